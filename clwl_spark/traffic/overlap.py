@@ -12,7 +12,7 @@ process, and a DataFrame is checked on its cluster.
 """
 
 from collections.abc import Iterator, Sequence
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import reduce
 from typing import Final
 
@@ -29,7 +29,7 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, PENDING_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, IS_BACKED_OUT, LINE, LOAD_ID
-from clwl_spark.tables.timestamps import FIRST, SECOND, to_epoch_micros
+from clwl_spark.tables.timestamps import FIRST, LAST, SECOND, from_epoch_micros, to_epoch_micros
 from clwl_spark.traffic.model import LoadFile
 from clwl_spark.traffic.spool import (
     Gatherer,
@@ -62,9 +62,7 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
     if not any(x.fields for x in sources):
         return 0
     keys = [x.rows[MESSAGES.name].select(IDENTITY) for x in sources]
-    period = pc.min_max(pa.concat_tables(keys)[c.PUT_TIME]).as_py()
-    first = period["min"] - timedelta(seconds=1)
-    last = period["max"] + timedelta(seconds=1)
+    first, last = _period_around(pa.concat_tables(keys)[c.PUT_TIME])
     # The rows that a file had before it grew are its own, so they are not earlier copies.
     own_loads = pa.array([y for x in sources for y in x.part.earlier_loads], pa.string())
     stored = spool_tables(
@@ -104,7 +102,7 @@ def _aligned_times(sources: Sequence[pa.Table]) -> dict[int, pa.Array]:
         The put times of the sources that change, by their position.
     """
     keys = pa.concat_tables(sources)
-    micros = keys[c.PUT_TIME].cast(pa.int64()).to_numpy()
+    micros = keys[c.PUT_TIME].cast(pa.int64()).fill_null(0).to_numpy()
     is_whole = micros % SECOND == 0
     if is_whole.all() or not is_whole.any():
         return {}
@@ -127,6 +125,31 @@ def _aligned_times(sources: Sequence[pa.Table]) -> dict[int, pa.Array]:
     times = np.split(micros, ends[:-1])
     kind = keys[c.PUT_TIME].type
     return {int(at): pa.array(times[at], kind) for at in puts["source"][is_moved].unique()}
+
+
+def is_listed_by_second(lake: Lake, keys: pa.Table) -> Mask:
+    """Mark the recorded puts that a loaded table of puts has with a time in whole seconds."""
+    is_listed = np.zeros(keys.num_rows, dtype=np.bool_)
+    times = keys[c.PUT_TIME]
+    if times.null_count == keys.num_rows:
+        return is_listed
+    names = (*IDENTITY, c.RECORDED_QMGR, LOAD_ID)
+    is_whole = pc.floor_temporal(pc.field(c.PUT_TIME), unit="second") == pc.field(c.PUT_TIME)
+    is_of_table = pc.field(c.RECORDED_QMGR).is_null() & pc.field(LOAD_ID).is_valid()
+    batches = read_rows_in_period(lake, MESSAGES.name, names, _period_around(times))
+    wanted = (batch.filter(is_whole & is_of_table).select(IDENTITY) for batch in batches)
+    listed = spool_tables(keys.schema, (batch.cast(keys.schema) for batch in wanted))
+    for aligned in _aligned_times([listed, keys]).values() if listed.num_rows else ():
+        is_listed = pc.not_equal(times, aligned).fill_null(False).to_numpy()
+    return is_listed
+
+
+def _period_around(times: pa.ChunkedArray) -> tuple[datetime, datetime]:
+    """Return the period in which a whole second can stand for one of some put times."""
+    period = pc.min_max(times.cast(pa.int64())).as_py()
+    first = max(period["min"] - SECOND + 1, FIRST)
+    last = min(period["max"] + SECOND - 1, LAST)
+    return from_epoch_micros(first), from_epoch_micros(last)
 
 
 def with_aligned_times(puts: DataFrame, stored: DataFrame) -> DataFrame:

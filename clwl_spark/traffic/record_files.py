@@ -24,7 +24,12 @@ from clwl_spark.tables.loading import IS_BACKED_OUT
 from clwl_spark.traffic.ledger import TimeBounds
 from clwl_spark.traffic.linking.handles import stored_opens, with_opens
 from clwl_spark.traffic.model import LoadFile, interrupted_loads
-from clwl_spark.traffic.overlap import IDENTITY, read_rows_in_period, suspected_repeats
+from clwl_spark.traffic.overlap import (
+    IDENTITY,
+    is_listed_by_second,
+    read_rows_in_period,
+    suspected_repeats,
+)
 from clwl_spark.traffic.records import operations as o
 from clwl_spark.traffic.records.operations import FILE
 from clwl_spark.traffic.records.parts import FilePart, RecordedRows, loaded_trace_parts, read_parts
@@ -112,6 +117,8 @@ def _find_repeats(
     rows = suspected_repeats(keys)
     rows = rows[is_comparable[rows]]
     is_repeat = is_in_lake(lake, name, keys, np.flatnonzero(is_comparable), without)
+    if name == MESSAGES.name:
+        is_repeat |= is_comparable & is_listed_by_second(lake, keys)
     is_repeat[rows] |= Gatherer(keys).take(rows).to_pandas().duplicated().to_numpy()
     return is_repeat
 
@@ -364,7 +371,8 @@ def _puts_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> Ma
     """Return a mask of activity trace's puts that are already stored, by time and message ID."""
     keys = trace.messages.select(IDENTITY)
     is_sure = trace.is_exact & keys[c.MESSAGE_ID].is_valid().to_numpy()
-    return is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_sure), without)
+    is_stored = is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_sure), without)
+    return is_stored | is_listed_by_second(lake, keys)
 
 
 def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:

@@ -11,12 +11,14 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 from deltalake import write_deltalake
+from support.platforms.spark_jobs import temporary_schema
 from support.random_cases.seed import CASES, SEED
 from traffic.random_exports import random_exports, random_stream
 
 import clwl_spark as cw
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import MESSAGES
+from clwl_spark.traffic import catalog_tables
 from clwl_spark.traffic.equal_puts import count_equal_puts
 from clwl_spark.traffic.table_comparison import COMPARED, VERSION, compare_puts
 
@@ -180,6 +182,37 @@ def test_another_order_of_the_same_second_does_not_stand_in_for_an_unloaded_one(
     supply(lake, "file", window(2), keep_columns="order_id")
     lake.unload(first)
     assert (stored_orders(lake), doubted(lake)) == ([*range(2, 14), 99], 0)
+
+
+@pytest.mark.spark
+def test_spark_compares_dataframes_and_tables_in_a_catalog(spark, tmp_path, monkeypatch):
+    monkeypatch.setattr(catalog_tables, "SAMPLE_ROWS", 1)  # More rows stay on the executors.
+    options = {"keep_columns": "order_id"}
+    settings = {"checkpoints": str(tmp_path / "checkpoints")}
+    with (
+        temporary_schema(spark, "identity", tmp_path / "tables") as schema,
+        cw.lake(catalog=schema, spark=spark, create=True, settings=settings) as lake,
+    ):
+
+        def overwrite(rows, **more):
+            table = pa.Table.from_pylist(rows).drop_columns("kept_values")
+            writer = spark.createDataFrame(table).write.format("delta").mode("overwrite")
+            writer.saveAsTable(f"{schema}.staging")
+            return lake.load(table=f"{schema}.staging", **options, **more)
+
+        supply(
+            lake,
+            "frame",
+            orders(1, message_id=None) + orders(2, second=0.5, message_id=b"a"),
+            **options,
+        )
+        again = orders(1, message_id=None) + orders(9, message_id=b"a")
+        assert len(supply(lake, "frame", again, **options)) == 2
+        assert (stored_orders(lake), doubted(lake)) == ([1, 1, 2], 1)
+
+        overwrite(orders(3, 4, second=5))
+        overwrite(orders(4, 5, second=5), keep_repeated=True)
+        assert (stored_orders(lake), doubted(lake)) == ([1, 1, 2, 3, 4, 5], 1)
 
 
 ROUNDS = 3

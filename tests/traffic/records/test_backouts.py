@@ -131,6 +131,22 @@ def test_a_dataframe_does_not_bring_back_a_backed_out_put(lake, trace, spark):
     assert stored(lake) == [2]
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("step", [1, -1], ids=["table first", "trace first"])
+def test_a_table_with_whole_seconds_repeats_the_traced_puts(lake, trace, tmp_path, step):
+    table = tmp_path / "puts.csv"
+    lines = [f"GATE,{at(10).isoformat()},LOANS,{number:048X}\n" for number in (1, 3)]
+    table.write_text("qmgr,put_time,object_name,message_id\n" + "".join(lines))
+    traced = trace(0, put(1), put(2))
+    for file in [table, traced][::step]:
+        lake.load(file)
+    rows = sorted(lake.tables.rows("messages"), key=lambda row: row["message_id"])
+    found = [(row["put_time"].microsecond, row["recorded_qmgr"]) for row in rows]
+    assert found == [(1000, "WEST"), (2000, "WEST"), (0, None)]
+    lake.unload(traced)
+    assert stored(lake) == [1, 3]
+
+
 @pytest.mark.soak
 def test_a_listed_put_leaves_and_returns_despite_a_kill(
     spark, lake, trace, application_log, tmp_path
