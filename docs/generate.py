@@ -51,6 +51,7 @@ INTERNAL_TABLES: Final = frozenset(
         "archive_files",
         "capture_log",
         "capture_times",
+        "table_captures",
         "closed_handles",
         "count_marks",
         "data_changes",

@@ -237,10 +237,13 @@ class OpenLake:
     @checked
     def daily(
         self,
-        topology: Paths = (),
+        topology: Paths | Mapping[str, Frame | str] = (),
         records: Paths | Frame = (),
         *,
         table: Names = (),
+        as_of: str | None = None,
+        valid_from: TimeOption | None = None,
+        topology_fields: Mapping[str, str] | None = None,
         snapshot: str | None = None,
         observer: str | None = None,
         fields: Mapping[str, str] | str | Path | None = None,
@@ -272,10 +275,14 @@ class OpenLake:
         'ok'
 
         Args:
-            topology: Files or folders with the whole MQ configuration, if there is a new one.
+            topology: Files or folders with the whole MQ configuration, if there is a new one. Or
+                a dict of DataFrames or catalog tables, by table name.
             records: Files or folders of puts or MQ's traffic records. Or a DataFrame, as for
                 `load_frame`.
             table: Delta tables of puts in a catalog. This needs Apache Spark.
+            as_of: Time column of topology tables that are histories.
+            valid_from: When the topology tables without a time column were captured.
+            topology_fields: Maps `COLUMN` or `TABLE.COLUMN` to the fields of topology tables.
             snapshot: Name of the new snapshot. Defaults to the files' capture time and hash.
             observer: Queue manager for topology files that do not name one.
             fields: Maps lake columns to the fields of the records, as in `load`.
@@ -307,9 +314,19 @@ class OpenLake:
         frame = None
         if isinstance(records, Frame):
             frame, records = records, ()
+        tables: Mapping[str, Frame | str] = {}
+        if isinstance(topology, Frame):
+            raise UsageError("invalid topology: name the table, as in {'queues': DataFrame}")
+        if isinstance(topology, Mapping):
+            if not topology:
+                raise UsageError("the dict of topology tables is empty; add tables, or omit it")
+            tables = topology
+            topology = ()
         options = daily.DailyOptions(
             as_locations(topology), as_locations(records), table=as_names("table", table),
             frame=frame, keep_columns=_as_kept(keep_columns),
+            topology_table=tables, topology_map=as_fields(topology_fields), as_of=as_of,
+            valid_from=valid_from,
             snapshot=snapshot, observer=observer, map=_as_map(fields), time_zone=time_zone,
             time_format=time_format, hops=hops, gates=as_gates(gates), on_failure=on_failure,
             since=since, report=None if report is None else as_location(report), fail_on=fail_on,
@@ -415,6 +432,7 @@ class OpenLake:
         tables: Mapping[str, Frame],
         snapshot: str,
         *,
+        fields: Mapping[str, str] | None = None,
         valid_from: TimeOption | None = None,
         keep_missing: bool = False,
         accept: Names = (),
@@ -434,6 +452,7 @@ class OpenLake:
         Args:
             tables: Spark or pandas DataFrames by table name.
             snapshot: Name of the snapshot.
+            fields: Maps `COLUMN` or `TABLE.COLUMN` to the fields of your tables.
             valid_from: When the snapshot takes effect. Defaults to now for a new snapshot.
             keep_missing: Keep the last known definitions of missing queue managers.
             accept: Queue managers whose doubtful dumps are right, or that are dumped less often.
@@ -462,7 +481,9 @@ class OpenLake:
                     as_names("retire", retire),
                 )
             return Result(
-                dataframes.ingest_frames(context.lake, tables, snapshot, valid_from, policy)
+                dataframes.ingest_frames(
+                    context.lake, tables, snapshot, valid_from, policy, fields=as_fields(fields)
+                )
             )
 
     @checked

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from functools import reduce
 from operator import or_
 from pathlib import Path
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from clwl_spark.job.load import LoadResult
     from clwl_spark.job.result import DailyResult
     from clwl_spark.job.settings import JobSettings, Scope
+    from clwl_spark.job.topology_tables import TableOptions
     from clwl_spark.pipeline.context import Context
     from clwl_spark.spark.user_frames import Frame
     from clwl_spark.time_options import TimeSpan
@@ -37,11 +38,37 @@ if TYPE_CHECKING:
 _CHANGED: Final = "changed"
 
 
+def _parse_topology_tables(names: Sequence[str]) -> Mapping[str, Frame | str]:
+    """Parse the `[TABLE=]NAME` values of --topology-table."""
+    tables = {}
+    for text in names:
+        table, _, name = text.rpartition("=")
+        table = table or name.rpartition(".")[2].lower()
+        if table in tables:
+            raise UsageError(f"--topology-table specifies '{table}' twice; specify it once")
+        tables[table] = name
+    return tables
+
+
+def _parse_topology_map(pairs: Sequence[str]) -> Mapping[str, str]:
+    fields = {}
+    for text in pairs:
+        column, equals, field = text.partition("=")
+        if not equals:
+            raise UsageError(
+                f"invalid --topology-map {text}: use COLUMN=FIELD or TABLE.COLUMN=FIELD, such as "
+                "queues.queue=name"
+            )
+        fields[column] = field
+    return fields
+
+
 @dataclass(frozen=True)
 class DailyOptions(Options):
     topology: Sequence[Location] = flag(
         "--topology PATH",
-        "File or folder with the whole MQ configuration: dumps, MQSC or DISPLAY output, local or "
+        "File or folder with the whole MQ configuration: dumps, MQSC or DISPLAY output, or CSV, "
+        "Parquet or Delta tables such as queues.csv. It can be "
         "in an object store. Dumps of several days become a snapshot each. Without it, the stored "
         "snapshots are used. May be repeated.",
         default=(),
@@ -126,13 +153,40 @@ class DailyOptions(Options):
     period: str | date | tuple[str | date, str | date] | None = same_flag(
         load.LoadOptions, "period"
     )
+    topology_table: Mapping[str, Frame | str] = flag(
+        "--topology-table [TABLE=]NAME",
+        "Table or view in a catalog with a part of the MQ configuration, such as main.mq.queues. "
+        "TABLE is clwl's name for it, if yours differs. Needs Apache Spark. May be repeated.",
+        default={},
+        parse=_parse_topology_tables,
+    )
+    topology_map: Mapping[str, str] = flag(
+        "--topology-map [TABLE.]COLUMN=FIELD",
+        "Specify which field of your topology tables holds one of clwl's columns, such as "
+        "queues.queue=name. COLUMN= leaves a column empty. May be repeated.",
+        default={},
+        parse=_parse_topology_map,
+    )
+    as_of: str | None = flag(
+        "--as-of COLUMN",
+        "Time column of topology tables that are histories. The rows of each time are that "
+        "table's whole content until its next time.",
+        not_blank=True,
+    )
+    valid_from: str | datetime | None = flag(
+        "--valid-from T",
+        "When the topology tables without a time column were captured (ISO 8601 with Z or an "
+        "offset). By default, a table that has changed applies from now.",
+    )
     frame: Frame | None = None
     """From Python, a DataFrame of puts in place of `records`."""
 
     def __post_init__(self) -> None:
         if self.fail_on not in (None, "harm", "unknown"):
             raise UsageError(f"--fail-on must be harm or unknown, got {self.fail_on!r}")
-        if not self.topology and (self.snapshot or self.observer or self.member):
+        if not self.has_topology and (self.as_of or self.valid_from or self.topology_map):
+            raise UsageError("--as-of, --topology-map and --valid-from need --topology")
+        if not self.has_topology and (self.snapshot or self.observer or self.member):
             raise UsageError("--member, --snapshot and --observer need --topology")
         if self.retire and not self.topology:
             raise UsageError("--retire needs --topology")
@@ -146,6 +200,7 @@ class DailyOptions(Options):
             raise UsageError("a retry cannot read standard input again; save it to a file first")
         self.table_access()  # Each step rejects its invalid options before anything is written.
         self.accepted()
+        self._captured_at()
 
     def accepted(self) -> list[str]:
         """Return the values of --accept and --accept-file."""
@@ -154,6 +209,11 @@ class DailyOptions(Options):
         from clwl_spark.paths.acceptance import read_accept_patterns
 
         return [*self.accept, *read_accept_patterns(self.accept_file)]
+
+    @property
+    def has_topology(self) -> bool:
+        """Whether the job has anything to ingest."""
+        return bool(self.topology or self.topology_table)
 
     @property
     def has_puts(self) -> bool:
@@ -170,7 +230,7 @@ class DailyOptions(Options):
         zone = context.settings.stated_zone(self.time_zone)
         accepted = self.accepted()
         captures = None
-        if self.topology:
+        if self.has_topology:
             ingesting = replace(self.ingesting(), time_zone=zone)
             captures = Captures(
                 self.topology, ingesting.reading(), self.snapshot, bare_names(accepted), self.retire
@@ -188,8 +248,32 @@ class DailyOptions(Options):
             records = Records(self.records, loading.reading(), self.frame, loading.feed_period())
         gates = self.validating(outcomes=False).request()
         return JobSettings(
-            captures, records, gates, self.scope(), self.hops, self.report, self.fail_on, accepted
+            captures,
+            records,
+            gates,
+            self.scope(),
+            self.hops,
+            self.report,
+            self.fail_on,
+            accepted,
+            tables=self.table_options(),
         )
+
+    def table_options(self) -> TableOptions:
+        """Return the options for a configuration that comes as tables."""
+        from clwl_spark.job.topology_tables import TableOptions
+        from clwl_spark.snapshots.table_columns import AS_OF
+
+        time_column = {AS_OF: self.as_of} if self.as_of else {}
+        fields = {**self.topology_map, **time_column}
+        return TableOptions(self.topology_table, fields, self._captured_at())
+
+    def _captured_at(self) -> datetime | None:
+        from clwl_spark.time_options import parse_time_option
+
+        if self.valid_from is None:
+            return None
+        return parse_time_option("--valid-from", self.valid_from).astimezone(UTC)
 
     def ingesting(self) -> ingest.IngestOptions:
         """Return the options of the step `ingest`. Without --snapshot, the job chooses the name."""
@@ -258,7 +342,7 @@ class DailyOptions(Options):
         """Return the tables that any of the steps reads or writes."""
         since = self.period_read().since
         steps = (
-            self.ingesting() if self.topology else None,
+            self.ingesting() if self.has_topology else None,
             self.validating(outcomes=False),
             self.loading(),
             route.RouteRunOptions(hops=DAILY_HOPS if self.hops is None else self.hops),
@@ -266,7 +350,8 @@ class DailyOptions(Options):
             self.validating(outcomes=True, since=since),
             report.ReportOptions(self.report, since=since) if self.report else None,
         )
-        return reduce(or_, (x.table_access() for x in steps if x))
+        access = reduce(or_, (step.table_access() for step in steps if step))
+        return replace(access, is_much=access.is_much or bool(self.topology_table))
 
 
 def run(context: Context, options: DailyOptions) -> DailyResult:
@@ -360,8 +445,9 @@ def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
     from clwl_spark.render.wording import counted
 
     if read := result.ingest:
-        files, rejects = counted(read.files, "file"), counted(len(read.rejects), "record")
-        yield "ingest", f"snapshot {read.snapshot_id} from {files}; {rejects} rejected"
+        inputs = counted(read.files, "file") if read.files else counted(len(read.rows), "table")
+        rejects = counted(len(read.rejects), "record")
+        yield "ingest", f"snapshot {read.snapshot_id} from {inputs}; {rejects} rejected"
         if read.earlier_snapshots:
             captures = counted(len(read.earlier_snapshots), "earlier capture")
             yield "", f"and {captures}, starting with {read.earlier_snapshots[0]}"

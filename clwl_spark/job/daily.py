@@ -12,13 +12,13 @@ import structlog
 
 from clwl_spark.checks.gates.new_warnings import find_new_warnings
 from clwl_spark.checks.gates.results import run_failure_command
-from clwl_spark.job.archive import ingest_captures
 from clwl_spark.job.failures import queue_managers_among
 from clwl_spark.job.load import load_records
 from clwl_spark.job.restate import restate_lake
 from clwl_spark.job.result import DailyResult
 from clwl_spark.job.settings import JobSettings
 from clwl_spark.job.summary import summarize
+from clwl_spark.job.topology_tables import ingest_topology
 from clwl_spark.job.validate import validate, validate_new_snapshots
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
@@ -45,6 +45,7 @@ from clwl_spark.tables import (
     MESSAGES,
     SNAPSHOTS,
     STATUS_EVENTS,
+    TABLE_CAPTURES,
 )
 from clwl_spark.tables.backlogs import HELD_PATHS
 from clwl_spark.time_options import TimeSpan
@@ -52,6 +53,7 @@ from clwl_spark.time_options import TimeSpan
 _READ_WHOLE: Final = (
     SNAPSHOTS,
     CAPTURE_TIMES,
+    TABLE_CAPTURES,
     LOADS,
     GATE_RESULTS,
     HOP_ENDINGS,
@@ -91,7 +93,7 @@ def _store_input(context: Context, settings: JobSettings) -> DailyResult:
         # No outcomes will be checked, so the gates on them must be reported as not evaluated.
         settings = replace(settings, gates=replace(settings.gates, is_daily=False))
     with _step(context, "ingest") as current:
-        ingested = ingest_captures(current, captures) if captures else None
+        ingested = ingest_topology(current, captures, settings.tables) if captures else None
     with _step(context, "validate") as current:
         summary = ingested.summary if ingested else None
         gates = validate_new_snapshots(current, settings.gates, summary)
@@ -99,7 +101,7 @@ def _store_input(context: Context, settings: JobSettings) -> DailyResult:
         loaded, load_error = load_records(current, settings.records)
         if captures and ingested and ingested.is_disproved(current.lake):
             is_about_earlier_day = gates.subject in ingested.summary.earlier_snapshots
-            ingested = ingest_captures(current, captures)
+            ingested = ingest_topology(current, captures, settings.tables)
             summary = ingested.summary
             repeated = validate_new_snapshots(current, settings.gates, summary)
             gates = gates if gates.failed and is_about_earlier_day else repeated

@@ -1,11 +1,12 @@
 """What the daily job is given."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from clwl_spark.filesystem.locations import Location
 from clwl_spark.job.ingest import Captures
 from clwl_spark.job.load import Records
+from clwl_spark.job.topology_tables import TableOptions
 from clwl_spark.job.validate import GateRequest
 from clwl_spark.pipeline.ledger.journal import Changes
 from clwl_spark.time_options import ALL_TIME, TimeSpan
@@ -47,6 +48,7 @@ class JobSettings:
         report: the folder for report.html.
         fail_on: the verdict from which the job fails.
         accept: the keys, names of puts and queue managers of --accept and its file.
+        tables: how to read a configuration that comes as tables.
     """
 
     captures: Captures | None
@@ -57,3 +59,4 @@ class JobSettings:
     report: Location | None = None
     fail_on: str | None = None
     accept: Sequence[str] = ()
+    tables: TableOptions = field(default_factory=TableOptions)

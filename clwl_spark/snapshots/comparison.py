@@ -32,6 +32,7 @@ from clwl_spark.tables import (
     SNAPSHOT_CONTENT,
     SNAPSHOT_REPLACEMENTS,
     SNAPSHOTS,
+    TABLE_CAPTURES,
     TABLES,
 )
 from clwl_spark.tables import columns as c
@@ -179,6 +180,7 @@ SNAPSHOT_TABLES: Final = (
     *WRITABLE,
     CAPTURE_LOG.name,
     CAPTURE_TIMES.name,
+    TABLE_CAPTURES.name,
     INGESTED_FILES.name,
     SNAPSHOT_CHANGES.name,
     SNAPSHOT_REPLACEMENTS.name,

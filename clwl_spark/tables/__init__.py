@@ -82,6 +82,7 @@ from clwl_spark.tables.topology import (
     SNAPSHOT_REPLACEMENTS,
     SNAPSHOTS,
     SUBSCRIPTIONS,
+    TABLE_CAPTURES,
     TOPICS,
     VIEWS,
 )
@@ -172,6 +173,7 @@ __all__ = [
     "SWITCHED_MESSAGES",
     "SWITCHES",
     "TABLES",
+    "TABLE_CAPTURES",
     "TIMELINE_GAPS",
     "TOLERANCES",
     "TOPICS",
@@ -229,6 +231,7 @@ TABLES: Final[dict[str, Table]] = {
         ARCHIVE_FILES,
         CAPTURE_LOG,
         CAPTURE_TIMES,
+        TABLE_CAPTURES,
         SNAPSHOT_CHANGES,
         SNAPSHOT_REPLACEMENTS,
         MESSAGES,

@@ -279,6 +279,19 @@ ARCHIVE_FILES: Final = Table(
     ),
 )
 
+TABLE_CAPTURES: Final = Table(
+    "table_captures",
+    "One row per table of a snapshot that daily has built from a user's topology tables",
+    (
+        SNAPSHOT_KEY,
+        key(c.TABLE, "Topology table"),
+        Column("captured_at", "timestamp", "The time of the table's rows in this snapshot"),
+        boolean("is_carried", "An earlier snapshot starts at that time"),
+        text("fingerprint", "Hash of the rows as the user wrote them; blank = they had no time"),
+        text("digest", "Hash of the cleaned rows"),
+    ),
+)
+
 
 ROW_KEY: Final = "row_key"
 CHANGE: Final = "change"

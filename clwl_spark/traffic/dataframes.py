@@ -150,6 +150,8 @@ def ingest_frames(
     snapshot: str,
     valid_from: TimeOption | None = None,
     policy: GapPolicy | None = None,
+    *,
+    fields: Mapping[str, str] | None = None,
 ) -> FrameIngestResult:
     """Validate DataFrames of cluster topology, and store them as a snapshot's entire content.
 
@@ -163,13 +165,13 @@ def ingest_frames(
 
     Raises:
         InputError: a table or column is unknown, or there are no rows.
-        MissingColumnsError: a key column is missing, or a column has the wrong type.
+        MissingColumnsError: a key column is missing.
         TopologyError: a value is invalid, or a key is null or repeated.
         LakeStateError: routing has used the snapshot, and it would change.
     """
     check_snapshot_name(snapshot)
     start = None if valid_from is None else parse_time_option("valid_from", valid_from)
-    inspection = checked_frames(lake, tables, snapshot)
+    inspection = checked_frames(lake, tables, snapshot, fields)
     if policy:
         given = {name: to_arrow(inspection.frames[name]) for name in tables}
         snapshot, inspection, captures = store_tables(lake, given, snapshot, start, SOURCE, policy)

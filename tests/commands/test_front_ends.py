@@ -53,7 +53,7 @@ MODES = {
 }
 """Options that select another method or function."""
 RENAMED = {
-    "daily": {"map": "fields"},
+    "daily": {"topology_map": "topology_fields", "topology_table": "topology", "map": "fields"},
     "load": {"map": "fields", "synthesize": "seed"},
     "shares": {"objects": "puts"},
     "what-if": {"change": "changes", "script": "scripts"},

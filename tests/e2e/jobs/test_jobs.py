@@ -6,7 +6,7 @@ import pytest
 pytestmark = pytest.mark.full
 
 JOBS = Path(__file__).parents[3] / "jobs"
-COMMANDS = sorted(set(JOBS.glob("*.py")) - set(JOBS.glob("*route_orders.py")))
+COMMANDS = sorted(set(JOBS.glob("*.py")) - set(JOBS.glob("*_orders.py")))
 
 
 def job(name):

@@ -1,0 +1,243 @@
+"""The daily job's step `ingest`, for a configuration that comes as tables."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+import pyarrow as pa
+
+from clwl_spark.errors import InputError, UsageError, first_names
+from clwl_spark.job.archive import IngestedCaptures, ingest_captures
+from clwl_spark.job.ingest import Captures
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.derived import Derived, Inputs, refresh
+from clwl_spark.pipeline.maintenance.earlier_puts import drop_outdated_copy
+from clwl_spark.pipeline.snapshots.ingest import IngestSummary
+from clwl_spark.pipeline.snapshots.table_captures import (
+    DEFINING,
+    Histories,
+    SnapshotPlan,
+    StoredTables,
+    TableCapture,
+)
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.from_frames import TableInput, UserTable, open_tables
+from clwl_spark.snapshots.from_tables import find_table_files, read_table_files
+from clwl_spark.snapshots.reading import as_table
+from clwl_spark.snapshots.store_copies import local_copies
+from clwl_spark.snapshots.table_columns import AS_OF, Fields
+from clwl_spark.snapshots.table_history import TableHistory, content_digest, read_whole
+from clwl_spark.snapshots.table_values import InvalidRow, InvalidRowsError
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import format_timestamp
+
+
+@dataclass(frozen=True, slots=True)
+class TableOptions:
+    """The tables that are not files, and how to read all of them.
+
+    Attributes:
+        inputs: DataFrames, or names in a catalog, by table.
+        fields: the user's mapping, which also names the time column as `as_of`.
+        valid_from: when the tables without a time column were captured; None = it is not stated.
+    """
+
+    inputs: Mapping[str, TableInput] = field(default_factory=dict)
+    fields: Fields = field(default_factory=dict)
+    valid_from: datetime | None = None
+
+    @property
+    def is_history(self) -> bool:
+        return any(target.rpartition(".")[2] == AS_OF for target in self.fields)
+
+
+class _Delivery(NamedTuple):
+    """A job's tables, and what to store as their source."""
+
+    inputs: Mapping[str, TableInput]
+    source: str
+    files: int = 0
+
+
+def ingest_topology(
+    context: Context, captures: Captures, options: TableOptions
+) -> IngestedCaptures:
+    """Store the job's configuration, whether it is MQ's own output or tables."""
+    delivery = _find_tables(captures, options)
+    if delivery.inputs:
+        return IngestedCaptures(_TableIngest(context, captures, options).store(delivery), None)
+    if options.fields or options.valid_from:
+        raise UsageError(
+            "--as-of, --topology-map and --valid-from apply only to tables, such as queues.csv. "
+            "Leave them out for MQ's own output"
+        )
+    return ingest_captures(context, captures)
+
+
+def _find_tables(captures: Captures, options: TableOptions) -> _Delivery:
+    names = [rows if isinstance(rows, str) else "DataFrame" for rows in options.inputs.values()]
+    if not captures.paths:
+        return _Delivery(options.inputs, "; ".join(dict.fromkeys(names)))
+
+    # Nothing is downloaded yet, because an archive of dumps knows which of its files it needs.
+    with local_copies(captures.paths, is_known=lambda *_: True) as copies:
+        sources = captures.settings.find_sources(copies.paths)
+        files = find_table_files(copies.paths, sources, copies.fetch)
+        inputs = {
+            table: read_table_files(parts, sources.encoding) for table, parts in files.items()
+        }
+    if options.inputs and not inputs:
+        raise UsageError(
+            f"--topology-table cannot be combined with {sources.named}, which has no tables. "
+            "Specify either MQ's own output or tables"
+        )
+    for table in sorted(inputs.keys() & options.inputs.keys()):
+        raise UsageError(f"both --topology and --topology-table have '{table}'; specify it once")
+    count = sum(map(len, files.values()))
+    return _Delivery({**inputs, **options.inputs}, "; ".join([sources.named, *names]), count)
+
+
+class _TableIngest:
+    """Adds one job's tables to the histories that the lake has."""
+
+    def __init__(self, context: Context, captures: Captures, options: TableOptions) -> None:
+        self._context = context
+        self._options = options
+        self._zone = captures.settings.zone
+        self._name = captures.snapshot
+        self._now = datetime.now(UTC)
+        self._stored = StoredTables(context.lake)
+        self._given: Histories = {}
+        self._invalid: list[InvalidRow] = []
+        self._notes: list[str] = []
+
+    def store(self, delivery: _Delivery) -> list[IngestSummary]:
+        """Return a summary of each new snapshot. The last is the tables' newest, even if known."""
+        tables = open_tables(self._context.lake.spark, delivery.inputs, self._options.fields)
+        self._read(tables)
+        histories = {
+            table: self._stored.histories.get(table, {}) | self._given.get(table, {})
+            for table in CONTENT
+        }
+        newest = max((time for history in self._given.values() for time in history), default=None)
+        plan = self._stored.plan(histories, self._names(newest))
+        if not (plan.snapshots and newest):
+            raise InputError(
+                f"no rows were supplied in {delivery.source}, or none for {', '.join(DEFINING)}. "
+                "Check the tables, or leave out the topology to use the stored snapshots"
+            )
+
+        self._stored.write(plan, delivery.source, self._context.progress)
+        drop_outdated_copy(self._context.lake)
+        refresh(Inputs.of(self._context), Derived.TIMELINES)
+
+        begun = [each for each in plan.snapshots if each.start <= newest]
+        last = (plan.new[-1:] or begun[-1:] or plan.snapshots)[0]
+        if plan.new:
+            self._notes += self._notes_on_new(tables, plan)
+        notes = (*self._notes, *self._notes_on_kept(plan))
+        rows = {table.table.name: self._new_rows(table.table.name) for table in tables}
+        earlier = [IngestSummary(each.snapshot_id, 0, {}, {}, ()) for each in plan.new[:-1]]
+        return [
+            *earlier,
+            IngestSummary(last.snapshot_id, delivery.files, rows, {}, (), notes=notes),
+        ]
+
+    def _read(self, tables: Sequence[UserTable]) -> None:
+        """Read and check everything that is new, before anything is written."""
+        dated = [table for table in tables if AS_OF in table.columns]
+        for table in dated:
+            self._read_history(table)
+
+        undated = {}
+        if not self._options.is_history:  # They are the whole configuration.
+            undated = {table: as_table(table, ()).drop_columns(c.SNAPSHOT_ID) for table in CONTENT}
+        for table in tables:
+            if AS_OF not in table.columns and table.columns:
+                undated[table.table.name], invalid = read_whole(table)
+                self._invalid += invalid
+        if self._invalid:
+            raise InvalidRowsError(self._invalid)
+        if not self._options.is_history and not any(undated[name].num_rows for name in DEFINING):
+            return
+
+        first = min((time for history in self._given.values() for time in history), default=None)
+        for name, rows in undated.items():
+            digest = content_digest(rows)
+            time = self._options.valid_from or self._unstated_time(name, digest, first)
+            self._given[name] = {time: TableCapture(time, "", digest, rows)}
+
+    def _read_history(self, table: UserTable) -> None:
+        name = table.table.name
+        history = TableHistory(table, self._zone)
+        fingerprints = history.fingerprints()
+        captures = {
+            time: capture
+            for time, capture in self._stored.histories.get(name, {}).items()
+            if capture.fingerprint == fingerprints.get(time)
+        }
+        new_rows = history.read(fingerprints.keys() - captures.keys())
+        for time, rows in new_rows.items():
+            captures[time] = TableCapture(time, fingerprints[time], content_digest(rows), rows)
+        self._given[name] = captures
+        self._invalid += history.invalid
+        if history.assumes_utc and new_rows:
+            self._notes.append(
+                f"the times in table '{name}' have no zone, and were read as UTC; see --time-zone"
+            )
+
+    def _unstated_time(self, table: str, digest: str, first: datetime | None) -> datetime:
+        """Date a table without a time column. `first` is the earliest time of the other tables."""
+        history = self._stored.histories.get(table, {})
+        if first and all(capture.digest == digest for capture in history.values()):
+            # It has never been seen to change, so it serves a backfill too.
+            return min(first, *history) if history else first
+        if history and history[max(history)].digest == digest:
+            return max(history)
+        # A change must not rewrite the days before it.
+        return self._now
+
+    def _names(self, newest: datetime | None) -> dict[datetime, str]:
+        if newest and self._name:
+            return {newest: self._name}
+        starting_now = [each[self._now] for each in self._given.values() if self._now in each]
+        return {self._now: self._stored.name_without_time([each.digest for each in starting_now])}
+
+    def _new_rows(self, table: str) -> int:
+        rows = (capture.rows for capture in self._given.get(table, {}).values())
+        return sum(each.num_rows for each in rows if each is not None)
+
+    def _notes_on_new(self, tables: Sequence[UserTable], plan: SnapshotPlan) -> Iterator[str]:
+        for table in tables:
+            if table.ignored:
+                yield f"unused columns of table '{table.table.name}': {first_names(table.ignored)}"
+        if any(snapshot.start == self._now for snapshot in plan.new):
+            yield (
+                f"the snapshot starts at {format_timestamp(self._now, 'seconds')}, which is now. "
+                "To say when tables were captured, use --as-of or --valid-from"
+            )
+
+    def _notes_on_kept(self, plan: SnapshotPlan) -> Iterator[str]:
+        """Say where the snapshots differ from what the job's tables alone would give."""
+        start = plan.snapshots[0].start
+        for table in CONTENT:
+            given = self._given.get(table)
+            stored = self._stored.histories.get(table, {})
+            if not given:
+                if stored and stored[max(stored)].digest != content_digest(pa.table({})):
+                    time = format_timestamp(max(stored))
+                    yield f"table '{table}' was not supplied, so it keeps its rows of {time}"
+                continue
+            gone = [time for time in stored if min(given) < time < max(given) and time not in given]
+            if gone:
+                names = first_names([stored[time].stored_in for time in gone])
+                yield (
+                    f"table '{table}' no longer has the times of some snapshots, which are kept: "
+                    f"{names}. If one is wrong, delete it with `clwl snapshots --drop`"
+                )
+            if sum(time <= start for time in given) > 1 and not stored:
+                yield (
+                    f"the history of table '{table}' is used from {format_timestamp(start)}, when "
+                    "all definitions begin"
+                )

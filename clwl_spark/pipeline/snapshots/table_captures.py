@@ -1,0 +1,283 @@
+"""Turn the captures of topology tables into snapshots. Source: SEMANTICS S10.
+
+Each time of any table starts a snapshot, which has every table's latest capture. `table_captures`
+records which those are, so the lake keeps the history even if the user's tables do not.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass
+from datetime import datetime
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+import xxhash
+
+from clwl_spark.logs import OnProgress
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.horizon import horizon
+from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture
+from clwl_spark.pipeline.snapshots.fact_times import OTHER_CHANNELS, FactTimes
+from clwl_spark.pipeline.snapshots.revisions import start_of
+from clwl_spark.pipeline.snapshots.write import commit_snapshots
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.from_frames import in_snapshot
+from clwl_spark.snapshots.inspection import Inspection
+from clwl_spark.snapshots.losses import defined_qmgrs
+from clwl_spark.snapshots.reading import ON_DEMAND, as_table
+from clwl_spark.spark.materialize import frame_at_hand
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    CAPTURE_LOG,
+    CLUSTER_CHANNELS,
+    QUEUE_MANAGERS,
+    QUEUES,
+    SNAPSHOTS,
+    STATUS_TABLES,
+    TABLE_CAPTURES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import to_epoch_micros
+
+DEFINING: Final = (QUEUE_MANAGERS.name, CLUSTER_CHANNELS.name, QUEUES.name)
+"""The tables without which a snapshot would refuse the puts."""
+
+_ROWS_AT_ONCE: Final = 500_000
+"""A backfill writes many snapshots with each commit, up to this size."""
+
+
+@dataclass(frozen=True, slots=True)
+class TableCapture:
+    """One table's whole content at one time.
+
+    Attributes:
+        fingerprint: a hash of the rows as the user wrote them; '' if the table has no time column.
+        digest: a hash of the cleaned rows.
+        rows: the cleaned rows; None if only the snapshot `stored_in` has them.
+    """
+
+    time: datetime
+    fingerprint: str
+    digest: str
+    rows: pa.Table | None = None
+    stored_in: str = ""
+
+
+Histories = dict[str, dict[datetime, TableCapture]]
+"""Captures by table and time."""
+
+
+class TableSnapshot(NamedTuple):
+    """A snapshot, and the capture of each table that it consists of."""
+
+    snapshot_id: str
+    start: datetime
+    captures: Mapping[str, TableCapture]
+
+    @property
+    def content(self) -> dict[str, tuple[datetime, str]]:
+        """The time and the digest of each table."""
+        return {table: (each.time, each.digest) for table, each in self.captures.items()}
+
+
+class SnapshotPlan(NamedTuple):
+    """The snapshots that histories give, oldest first.
+
+    Attributes:
+        new: those that the lake lacks, or has with other content.
+        respelled: those whose tables are written differently, but have the same content.
+    """
+
+    snapshots: list[TableSnapshot]
+    new: list[TableSnapshot]
+    respelled: list[TableSnapshot]
+
+
+class StoredTables:
+    """The snapshots that a lake has from tables.
+
+    Attributes:
+        histories: the captures that they consist of.
+    """
+
+    def __init__(self, lake: Lake) -> None:
+        self._lake = lake
+        heads = snapshot_catalog(lake).ordered if lake.exists(SNAPSHOTS.name) else ()
+        self._names = {head.snapshot_id for head in heads}
+        self._rows_by_snapshot = defaultdict(list)
+        for row in lake.in_memory(TABLE_CAPTURES.name).to_pylist():
+            self._rows_by_snapshot[row[c.SNAPSHOT_ID]].append(row)
+
+        # A correction comes after the snapshot that it replaces, and counts even in quarantine.
+        latest = {
+            start_of(head): head.snapshot_id
+            for head in heads
+            if head.snapshot_id in self._rows_by_snapshot and not head.being_written
+        }
+        self.histories: Histories = defaultdict(dict)
+        self._snapshots = {}
+        for start, name in latest.items():
+            captures = {}
+            for row in self._rows_by_snapshot[name]:
+                time = row["captured_at"]
+                capture = TableCapture(time, row["fingerprint"], row["digest"], stored_in=name)
+                captures[row[c.TABLE]] = capture
+                # Dropping the snapshot of a wrong capture also removes it from the later ones.
+                if not row["is_carried"]:
+                    self.histories[row[c.TABLE]][time] = capture
+            self._snapshots[start] = TableSnapshot(name, start, captures)
+
+    def plan(self, histories: Histories, names: Mapping[datetime, str]) -> SnapshotPlan:
+        """Compare the snapshots of some histories with the stored ones, and name the new ones."""
+        # Expired puts cannot be routed again.
+        expired_until = horizon(self._lake) if self._snapshots else None
+        states = list(_states(histories))
+        plan = SnapshotPlan([], [], [])
+        taken = set(self._names)
+        for start, captures in states:
+            stored = self._snapshots.get(start)
+            snapshot = TableSnapshot(stored.snapshot_id if stored else "", start, captures)
+            if stored and stored.content == snapshot.content:
+                if _fingerprints(stored) != _fingerprints(snapshot):
+                    plan.respelled.append(snapshot)
+            elif expired_until and start < expired_until and start != states[-1][0]:
+                continue
+            else:
+                name = names.get(start) or snapshot.snapshot_id or _name_of(start)
+                snapshot = snapshot._replace(snapshot_id=_unused_name(name, taken))
+                taken.add(snapshot.snapshot_id)
+                plan.new.append(snapshot)
+            plan.snapshots.append(snapshot)
+        return plan
+
+    def name_without_time(self, digests: Sequence[str]) -> str:
+        """Name a snapshot that starts now, so that the retry of a killed job reuses its rows."""
+        text = repr((sorted(digests), len(self._snapshots)))
+        return f"tables-{xxhash.xxh64_hexdigest(text.encode())[:8]}"
+
+    def write(self, plan: SnapshotPlan, source: str, on_progress: OnProgress) -> None:
+        """Store the new snapshots. One with the start of an earlier one replaces it (S1)."""
+        starts = {snapshot.start for snapshot in plan.snapshots}
+        self._record(plan.respelled, starts)
+
+        @lru_cache(maxsize=2 * len(CONTENT))
+        def stored_rows(table: str, snapshot_id: str) -> pa.Table:
+            rows = self._lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])
+            return rows.drop_columns(c.SNAPSHOT_ID)
+
+        batch = []
+        size = 0
+        for done, snapshot in enumerate(plan.new):
+            on_progress("writing", done, len(plan.new))
+            tables = {table: as_table(table, ()) for table in CONTENT}
+            for table, capture in snapshot.captures.items():
+                rows = (
+                    stored_rows(table, capture.stored_in) if capture.rows is None else capture.rows
+                )
+                schema = tables[table].schema
+                tables[table] = (
+                    in_snapshot(rows, snapshot.snapshot_id).select(schema.names).cast(schema)
+                )
+                size += rows.num_rows
+            batch.append((snapshot, tables))
+            if size >= _ROWS_AT_ONCE or snapshot is plan.new[-1]:
+                self._record([each for each, _ in batch], starts)
+                self._commit(batch, source)
+                batch = []
+                size = 0
+
+    def _record(self, snapshots: Sequence[TableSnapshot], starts: set[datetime]) -> None:
+        rows = [
+            {
+                c.SNAPSHOT_ID: snapshot.snapshot_id,
+                c.TABLE: table,
+                "captured_at": capture.time,
+                "is_carried": capture.time != snapshot.start and capture.time in starts,
+                "fingerprint": capture.fingerprint,
+                "digest": capture.digest,
+            }
+            for snapshot in snapshots
+            for table, capture in snapshot.captures.items()
+        ]
+        if rows:
+            names = [snapshot.snapshot_id for snapshot in snapshots]
+            self._lake.create([TABLE_CAPTURES])
+            table = as_table(TABLE_CAPTURES.name, rows)
+            self._lake.replace(TABLE_CAPTURES.name, table, c.SNAPSHOT_ID, names)
+
+    def _commit(
+        self, batch: Sequence[tuple[TableSnapshot, dict[str, pa.Table]]], source: str
+    ) -> None:
+        lake = self._lake
+        names = frozenset(snapshot.snapshot_id for snapshot, _ in batch)
+        log = []
+        heads = []
+        for snapshot, tables in batch:
+            name = {c.SNAPSHOT_ID: snapshot.snapshot_id}
+            qmgrs = sorted(defined_qmgrs(tables.__getitem__))
+            # The log makes it a capture, which can also serve the puts before it (S9).
+            captures = (QmgrCapture(qmgr, CaptureState.COMPLETE, snapshot.start) for qmgr in qmgrs)
+            log += [asdict(capture) | name for capture in captures]
+            _status_times(snapshot, qmgrs).write(lake, snapshot.snapshot_id)
+            status = SnapshotStatus.VALID.value
+            heads.append(name | {c.VALID_FROM: snapshot.start, c.STATUS: status, c.SOURCE: source})
+        lake.create([CAPTURE_LOG])
+        lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, log), c.SNAPSHOT_ID, names)
+
+        # A killed job can have left rows under these names, even in a table that is now empty.
+        is_retry = not names.isdisjoint(self._rows_by_snapshot)
+        frames = {}
+        counts = {}
+        changed = {}
+        for table in CONTENT:
+            rows = pa.concat_tables(tables[table] for _, tables in batch)
+            if rows.num_rows or table not in ON_DEMAND or (is_retry and lake.exists(table)):
+                frames[table] = frame_at_hand(lake.spark, rows)
+                counts[table] = rows.num_rows
+                changed[table] = names if rows.num_rows or is_retry else frozenset()
+        inspection = Inspection(frames, counts, {}, changed, frozenset())
+        commit_snapshots(
+            lake, inspection, frame_at_hand(lake.spark, as_table(SNAPSHOTS.name, heads))
+        )
+
+
+def _states(histories: Histories) -> Iterator[tuple[datetime, dict[str, TableCapture]]]:
+    """Yield each time with every table's latest capture, once all definitions have begun."""
+    first_times = [min(histories[table]) for table in DEFINING if histories.get(table)]
+    if not first_times:
+        return
+    latest = {}
+    for time in sorted({time for history in histories.values() for time in history}):
+        latest |= {table: history[time] for table, history in histories.items() if time in history}
+        if time >= max(first_times):
+            yield time, dict(latest)
+
+
+def _fingerprints(snapshot: TableSnapshot) -> dict[str, str]:
+    return {table: capture.fingerprint for table, capture in snapshot.captures.items()}
+
+
+def _name_of(start: datetime) -> str:
+    return f"{start:%Y-%m-%dT%H%M%S.%f}".removesuffix(".000000") + "Z"
+
+
+def _unused_name(name: str, taken: set[str]) -> str:
+    """Number a correction as `Revisions` does: NAME.r2, NAME.r3 and so on."""
+    stem = re.sub(r"\.r\d+$", "", name)
+    number = 1
+    while name in taken:
+        number += 1
+        name = f"{stem}.r{number}"
+    return name
+
+
+def _status_times(snapshot: TableSnapshot, qmgrs: Sequence[str]) -> FactTimes:
+    """Date a status that is older than its snapshot, so that it does not undo later events."""
+    times = [snapshot.captures[name].time for name in STATUS_TABLES if name in snapshot.captures]
+    if not times or max(times) == snapshot.start:
+        return FactTimes()
+    taken_at = {OTHER_CHANNELS: to_epoch_micros(max(times))}
+    return FactTimes(statuses=dict.fromkeys(qmgrs, taken_at))
