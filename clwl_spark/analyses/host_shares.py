@@ -10,19 +10,19 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.pipeline.counts.held import held_counts
+from clwl_spark.pipeline.counts.held import has_held, held_counts
 from clwl_spark.pipeline.counts.reading import current_tables
 from clwl_spark.pipeline.counts.recount import bucket_start
 from clwl_spark.pipeline.views.frames import open_views_over
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.spark.frames import NamedFrames, distinct_rows, to_arrow
+from clwl_spark.spark.frames import NamedFrames, distinct_rows, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.lookups import read_referenced
 from clwl_spark.tables import PATH_COUNTS, PATHS, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_PATH_ID, HELD_PATHS
+from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_PATH_ID, HELD_PATHS
 from clwl_spark.tables.counts import BUCKET, PATH_ID
 from clwl_spark.tables.timestamps import format_timestamp, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
@@ -68,6 +68,7 @@ class Chosen:
     failed: float
     unknown: float
     forwarded: int
+    delayed: int
 
     @property
     def chooser(self) -> tuple[str | int, ...]:
@@ -92,7 +93,7 @@ _CHOOSER_COLUMNS: Final = (
     "at_object_name",
     "at_object_qmgr",
 )
-_SUMS: Final = ("messages", "arrived", "waiting", "failed", "unknown", "forwarded")
+_SUMS: Final = ("messages", "arrived", "waiting", "failed", "unknown", "forwarded", "delayed")
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +110,6 @@ class HostShare(Chosen):
     snapshot_id: str
     plan_id: int | None
     bound: int
-    delayed: int
     rerouted: int
     share: float
     expected_share: float
@@ -137,20 +137,24 @@ class HostShares:
         return [list(rows) for _, rows in groups]
 
 
-def read_host_shares(lake: Lake, names: Collection[str], *, width: int | None = None) -> HostShares:
+def read_host_shares(
+    lake: Lake, names: Collection[str], *, width: int | None = None, sender: str | None = None
+) -> HostShares:
     """Return the shares in a lake's period, from the stored counts.
 
     Args:
         names: match what the application put to, or the queue on the queue manager that chose.
         width: the length of the intervals in microseconds, which is rounded up to a multiple of
             ten minutes; None = no intervals are needed.
+        sender: counts only the messages that were first put on this queue manager.
     """
     if not names:
         return HostShares()
     current = ("current_paths", "current_counts", "channel_turns")
     with open_views_over(lake, current, _stored_paths(lake)) as whole:
         frames = {name: _view(whole, name) for name in current}
-        frames |= _narrowed(lake, frames["current_paths"], names)
+        paths = frames["current_paths"]
+        frames |= _narrowed(lake, paths.where(F.col(c.QMGR) == sender) if sender else paths, names)
         with open_views_over(lake, ["host_shares"], frames, _READ_REPEATEDLY) as views:
             named = _view(views, "choice_stretches").where(_is_named(names))
             choosers = named.select(_CHOOSER, *_CHOOSER_COLUMNS).distinct()
@@ -167,13 +171,18 @@ def _view(views: NamedFrames, name: str) -> DataFrame:
 def _stored_paths(lake: Lake) -> dict[str, DataFrame]:
     """Return the period's counts, with its paths and those just before it."""
     paths, counts = current_tables(lake)
-    held = held_counts(lake)
+    if has_held(lake):
+        held = held_counts(lake)
+        held_paths = read_referenced(lake, HELD_PATHS, held, HELD_PATH_ID)
+    else:
+        held = frame_from_rows(lake.spark, [], HELD_COUNTS.schema)
+        held_paths = frame_from_rows(lake.spark, [], HELD_PATHS.schema)
     if earlier := _snapshots_before(lake):
         paths = paths.unionByName(lake.read_or_empty(PATHS.name, c.SNAPSHOT_ID, earlier))
     return {
         PATHS.name: paths,
         PATH_COUNTS.name: counts,
-        HELD_PATHS.name: read_referenced(lake, HELD_PATHS, held, HELD_PATH_ID),
+        HELD_PATHS.name: held_paths,
         "counted_held": held,
     }
 

@@ -12,6 +12,7 @@ from clwl_spark.analyses import replay
 from clwl_spark.analyses.conform.model import Conformity
 from clwl_spark.analyses.explain.explain import Explanation
 from clwl_spark.analyses.explain.wording import verdict_text
+from clwl_spark.analyses.host_shares import HostShare
 from clwl_spark.analyses.incident.model import BoundMessages, Incident, IncidentWay, WaitingMessages
 from clwl_spark.analyses.lake_shares import TrafficSharesResult
 from clwl_spark.analyses.shares.expected import SHARE
@@ -481,6 +482,12 @@ class IncidentResult(LakeAnswer):
         return self.incident.assessment.verdict.value
 
     @property
+    def shares(self) -> pd.DataFrame:
+        """The period's rows of the view `host_shares`: each host's share, and why."""
+        rows = map(asdict, self.incident.shares.rows)
+        return rows_to_pandas(rows, _field_names(HostShare))
+
+    @property
     def ways(self) -> pd.DataFrame:
         """One row per put and route, with the busiest puts and their lost routes first.
 
@@ -507,8 +514,8 @@ class IncidentResult(LakeAnswer):
 
     @property
     def changes(self) -> pd.DataFrame:
-        """One row per changed topology attribute that affects the object."""
-        names = ("table", "key", "change", "attribute", "old", "new")
+        """One row per changed topology attribute that affects the object, in time order."""
+        names = ("table", "key", "change", "attribute", "old", "new", "snapshot_id", "changed_at")
         return rows_to_pandas(self.incident.changes, names)
 
     @property

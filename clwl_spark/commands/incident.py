@@ -91,10 +91,9 @@ def show(context: Context, options: IncidentOptions, result: Incident) -> TextPa
 def main(common: Common, options: IncidentOptions) -> int:
     """Find out why a queue's messages changed route, which are stuck, and what to do.
 
-    Compares the snapshot in force before the incident with the one in force at its end. Shows the
-    shares, the rule that eliminated each lost route, and the configuration changes. Also counts the
-    routed messages before and during the incident, those bound to a lost route, and those waiting
-    for a channel that is down.
+    Shows each host's share whenever the choice changed in the period, with the rule or weight
+    behind it, and the configuration changes of every snapshot. Also counts the messages that are
+    bound to a lost route, and those waiting for a channel that is down.
 
     [bold]Examples[/bold]
 

@@ -9,6 +9,8 @@ from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.analyses.diagnose.sources import PutDiagnosis, PutSplit
 from clwl_spark.paths.findings import Finding, Impact
 from clwl_spark.paths.verdicts import percent
+from clwl_spark.render.host_shares import share_parts
+from clwl_spark.render.terminal import Listing
 from clwl_spark.text.lists import join_names
 
 _MAX_EXAMPLES: Final = 3
@@ -26,10 +28,10 @@ _LABELS: Final = {
 }
 
 
-def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text]:
+def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text | Listing]:
     """Render why messages do not arrive: verdict, causes, lesser findings and what was read."""
     assessment, damage = diagnosis.assessment, diagnosis.damage
-    lines = [Text(assessment.sentence, _STYLES[assessment.verdict])]
+    lines: list[Text | Listing] = [Text(assessment.sentence, _STYLES[assessment.verdict])]
     lines += [Text(assessment.assumption)] if assessment.assumption else []
     if isinstance(diagnosis, PutDiagnosis):
         lines += _split_lines(diagnosis.split, diagnosis.causes, limit)
@@ -58,7 +60,9 @@ def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text]:
     return [*lines, Text(diagnosis.examined.text, "dim")]
 
 
-def _split_lines(split: PutSplit, causes: Sequence[Finding], limit: int) -> Iterator[Text]:
+def _split_lines(
+    split: PutSplit, causes: Sequence[Finding], limit: int
+) -> Iterator[Text | Listing]:
     """Yield terminal lines with each destination's share of a put's messages.
 
     A last line says how many of the diagnosed faults affect this put, unless all do.
@@ -79,6 +83,9 @@ def _split_lines(split: PutSplit, causes: Sequence[Finding], limit: int) -> Iter
     if split.fix_commands:
         yield Text("Commands of the simulated fix:")
         yield from (Text(f"   {x}", "dim") for x in split.fix_commands)
+    if split.shares and any(row.change for row in split.shares.rows):
+        yield from share_parts(split.shares, limit)
+        yield Text()
     relevant = sum(x.concerns(split.put) for x in causes)
     if not relevant:
         yield Text(

@@ -2,15 +2,19 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from datetime import datetime
+from itertools import groupby
 
 from rich.console import RenderableType
 from rich.text import Text
 
+from clwl_spark.analyses.incident.history import CHANGED_AT
 from clwl_spark.analyses.incident.model import Incident, IncidentPut, IncidentWay
 from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.render.diagnose import cause_lines
 from clwl_spark.render.dispositions import disposition_lines
+from clwl_spark.render.host_shares import share_parts
 from clwl_spark.render.snapshots import change_location, group_changes_by_object, object_line
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.verdicts import verdict_lines
@@ -27,11 +31,13 @@ def render_incident(study: Incident, limit: int, diff_command: str) -> list[Rend
     return [
         *verdict_lines(study.assessment),
         Text(_headline(study, lost)),
+        *_choice_changes(study, limit),
         Text(_snapshots_note(study), style="dim"),
         *(Text(f"warning: {x}", style="yellow") for x in study.warnings[:limit]),
         *cause_lines(study.causes, limit, has_evidence=False),
         *disposition_lines(study.dispositions, 0),
-        *_changed_routes(study.puts, limit),
+        *share_parts(study.shares, limit),
+        *_changed_routes(_puts_without_final_shares(study), limit),
         *_topology_changes(study, limit, diff_command),
         *_stuck_messages(study, limit),
         *_advice_lines(study, limit),
@@ -75,12 +81,41 @@ def _headline(study: Incident, lost: int) -> str:
     if failing := {x.reason_after for x in study.puts} - {0}:
         start += "" if all(x.reason_after for x in study.puts) else "some "
         start += f"puts fail with {' or '.join(map(reason_text, sorted(failing)))}; "
+    changes = _changes_of_choice(study)
+    if not lost and not waits and changes:
+        return f"{start}{counted(len(changes), 'change')} in the choice of hosts"
+    if not lost and not waits and study.changes:
+        return f"{start}no message met a lost route on the first hop, but the configuration changed"
     if not lost and not waits and study.assessment.verdict != Verdict.OK:
         return f"{start}the first hop has lost no route"
     if not lost and not waits:
         return f"{start}no routes were lost, and no messages are waiting for a channel that is down"
     routes = "1 route was lost" if lost == 1 else f"{lost:,} routes were lost"
     return f"{start}{routes}, {waits:,} messages are waiting for a channel that is down (first hop)"
+
+
+def _changes_of_choice(study: Incident) -> list[tuple[datetime, str]]:
+    """Return when the choice of hosts changed, and how, in time order."""
+    return sorted({(row.starts_at, row.change) for row in study.shares.rows if row.change})
+
+
+def _choice_changes(study: Incident, limit: int) -> list[Text]:
+    changes = _changes_of_choice(study)
+    lines = [Text(f"  {time:%Y-%m-%dT%H:%M:%SZ}  {change}") for time, change in changes[:limit]]
+    if changes[limit:]:
+        lines.append(Text(f"  and {len(changes) - limit:,} more", "dim"))
+    return lines
+
+
+def _puts_without_final_shares(study: Incident) -> list[IncidentPut]:
+    """Return the puts whose routes at the end of the period no message has met."""
+    until = datetime.fromisoformat(study.until)
+    shown = {
+        (row.qmgr, row.object_name, row.object_qmgr)
+        for row in study.shares.rows
+        if row.hop == 1 and row.ends_at == until
+    }
+    return [put for put in study.puts if (put.qmgr, put.object_name, put.object_qmgr) not in shown]
 
 
 def _snapshots_note(study: Incident) -> str:
@@ -163,10 +198,17 @@ def _topology_changes(study: Incident, limit: int, diff_command: str) -> list[Re
     """Return terminal text on the MQ configuration changes that touch an incident's routes."""
     if not study.between:
         return []
-    objects = group_changes_by_object(study.changes)
+    objects = [
+        (time, changes)
+        for time, rows in groupby(study.changes, key=lambda change: change[CHANGED_AT])
+        for changes in group_changes_by_object(rows)
+    ]
     title = "What changed on these routes" if objects else "Nothing changed on these routes"
     parts: list[RenderableType] = [Text(f"\n{title}", "bold")]
-    parts += (Text("  ") + object_line(x, f" on {change_location(x[0])}") for x in objects[:limit])
-    if more := sum(map(len, objects[limit:])) + study.other_changes:
+    for time, changes in objects[:limit]:
+        parts.append(
+            Text(f"  {time}  ") + object_line(changes, f" on {change_location(changes[0])}")
+        )
+    if more := sum(len(changes) for _, changes in objects[limit:]) + study.other_changes:
         parts.append(Text(f"To see {counted(more, 'more change')}: {diff_command}", "dim"))
     return parts

@@ -1,4 +1,4 @@
-"""Find one put's real split, from stored or simulated hops, and explain its skew.
+"""Find one put's real split, from the stored shares or a simulation, and explain its skew.
 
 Source: SEMANTICS 5. A queue manager balances over channels, whatever the queue.
 """
@@ -11,20 +11,19 @@ from itertools import count
 from typing import Final
 
 import pyarrow as pa
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.diagnose.sources import PutSplit
 from clwl_spark.analyses.diagnose.stored_split import (
-    COUNT,
-    HOP_KEYS,
-    IS_OWN,
+    StoredSplit,
+    first_hop_decides,
     hop_weights,
-    is_at,
-    is_put,
-    read_stored_split,
+    past_shares,
+    stored_split,
 )
 from clwl_spark.analyses.fixes import paths_after_commands
+from clwl_spark.analyses.host_shares import HostShares, ShareReason
 from clwl_spark.analyses.replayer import Replayer
 from clwl_spark.analyses.shares.comparison import (
     FINAL_QMGR,
@@ -42,6 +41,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import DAILY_HOPS, PlanKind
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Depth, Finding, Impact
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ARRIVED, Hop, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
@@ -58,6 +58,11 @@ from clwl_spark.text.lists import join_names
 _MAX_MESSAGES: Final = 100_000
 """The latest messages are routed, up to the last one of the put."""
 _HIGHEST_PRIORITY: Final = 9
+IS_OWN: Final = "is_own"
+COUNT: Final = "count"
+_PLACE: Final = (j.AT_QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+HOP_KEYS: Final = (IS_OWN, *_PLACE, c.DEST_QMGR, c.CHANNEL, c.BOUND, j.DISPOSITION, FINAL_QMGR)
+"""The columns by which simulated hops are counted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,41 +116,44 @@ def with_traffic(paths: Paths, split: PutSplit, traffic: Traffic) -> tuple[PutSp
     put = split.put
     flow = paths.flow(put)
     choosing = [hop for hop in flow.hops if len(hop_weights(hop)) > 1]
+    lake = traffic.lake
+    if lake is not None and not flow.is_publication:
+        split = replace(split, shares=past_shares(lake, paths.network.snapshot_id, put))
     if flow.is_publication or not choosing:
         return split, []
     simulation = _Simulation(paths, put, choosing, traffic)
-    stored = None
-    if traffic.lake is not None:
-        stored = read_stored_split(traffic.lake, paths.network.snapshot_id, flow, choosing)
-    rows = stored.rows if stored else simulation.rows
-    if not _arrivals(rows):
+    stored, arrivals = _stored_arrivals(lake, split.shares, flow, choosing)
+    if stored is None:
+        arrivals = _arrivals(simulation.rows)
+    if not arrivals:
         return split, []
 
-    ends = Split(put, as_shares(arrival_shares(flow)), _arrivals(rows))
+    ends = Split(put, as_shares(arrival_shares(flow)), arrivals)
+    messages = stored.messages if stored else _own_messages(simulation.rows)
     split = replace(
         split,
-        messages=_own_messages(rows),
-        routed=_routed_shares(rows),
+        messages=messages,
+        routed={qmgr: arrived / messages for qmgr, arrived in arrivals.items()},
         is_skewed=ends.is_skewed,
         is_simulated=stored is None,
     )
     findings = []
     is_catching_up = False
     for hop in choosing:
-        if not _hop_split(hop, rows).is_skewed:
-            continue
         catching_up = stored.catching_up(hop) if stored else []
         is_catching_up |= bool(catching_up)
         findings += catching_up
+        is_suspect = stored is None or stored.with_reason(hop, ShareReason.SHARED_CHANNELS)
         # Other queues are to blame only if they skew the split from an empty history too.
-        if _sharers(hop, rows) and _is_skewed_by_sharers(hop, simulation.rows):
+        if is_suspect and _is_skewed_by_sharers(hop, simulation.rows):
             split, finding = _with_shared_channels(split, hop, simulation)
             findings.append(finding)
 
     ends.recorded = _recorded_ends(traffic.records, put)
-    ends.doubt = _doubt(choosing, rows)
-    if ends.recorded and stored and stored.follows_records:
-        # Routes that were copied from the records would always agree with them.
+    has_bound = stored.has_bound if stored else _has_bound(simulation.rows)
+    ends.doubt = _doubt(choosing, has_bound=has_bound)
+    if ends.recorded and stored:
+        # The stored shares follow the records, and so would always agree with them.
         ends.routed = _arrivals(simulation.rows)
         if is_catching_up:
             ends.doubt = "a host was catching up, so run clwl conform to compare the choices"
@@ -153,6 +161,35 @@ def with_traffic(paths: Paths, split: PutSplit, traffic: Traffic) -> tuple[PutSp
     if split.verdict == ShareVerdict.DIFFERS:
         findings.append(_recorded_split_finding(ends))
     return split, findings
+
+
+def _stored_arrivals(
+    lake: Lake | None, shares: HostShares | None, flow: Flow, choosing: Sequence[Hop]
+) -> tuple[StoredSplit | None, Counter[str]]:
+    """Return the stored split and its arrivals, if the lake shows where the messages ended."""
+    stored = stored_split(lake, shares, flow, choosing) if lake and shares else None
+    if stored is None:
+        return None, Counter()
+    # Without --hops, a message's end is unknown, but the first hop may show it.
+    decides = first_hop_decides(flow, choosing)
+    if not decides and any(row.unknown and row.hop == 1 for row in stored.rows):
+        return None, Counter()
+    return stored, stored.arrivals(with_unknown=decides)
+
+
+def is_put(put: Put) -> Column:
+    """Return a condition for the messages or records with a put's sender and target."""
+    names = {c.QMGR: put.qmgr, c.OBJECT_NAME: put.object_name, c.OBJECT_QMGR: put.object_qmgr}
+    qmgr, name, named = (
+        F.trim(F.coalesce(column, F.lit(""))) == value for column, value in names.items()
+    )
+    return qmgr & name & named
+
+
+def is_at(row: Row, hop: Hop) -> bool:
+    """Return whether a counted row is the put that a hop makes."""
+    place = hop.place
+    return [row[column] for column in _PLACE] == [place.qmgr, place.object_name, place.object_qmgr]
 
 
 def _compared_with_records(split: PutSplit, ends: Split) -> PutSplit:
@@ -194,10 +231,14 @@ def _routed_shares(rows: Sequence[Row]) -> dict[str, float]:
     return {qmgr: messages / total for qmgr, messages in _arrivals(rows).items()}
 
 
-def _doubt(choosing: Sequence[Hop], rows: Sequence[Row]) -> str:
+def _has_bound(rows: Sequence[Row]) -> bool:
+    return any(row[IS_OWN] and row[c.BOUND] for row in rows)
+
+
+def _doubt(choosing: Sequence[Hop], *, has_bound: bool) -> str:
     """Return why a put's recorded shares cannot be tested, or ""."""
     # The records count messages, which are the choices only if none is bound.
-    if any(x[IS_OWN] and x[c.BOUND] for x in rows):
+    if has_bound:
         return "handles are bound, so run clwl conform to count their choices"
     is_limited = any(not y[EXPECTED_SHARE] for x in choosing for y in x.routes)
     return "with CLWLMRUC, earlier puts decide which hosts are used" * is_limited

@@ -12,6 +12,7 @@ from clwl_spark.paths.model import Put
 from clwl_spark.paths.verdicts import percent
 
 if TYPE_CHECKING:
+    from clwl_spark.analyses.host_shares import HostShares
     from clwl_spark.paths.engine import Paths
 
 
@@ -37,6 +38,7 @@ class PutSplit:
         recorded: the shares that MQ recorded.
         verdict: whether those fit, as in `conform`; None without records. `why` it cannot be told.
         after_fix: the routed shares after `fix_commands`, which `what-if --change` takes.
+        shares: the put's rows of `host_shares` in the period; None without a lake.
     """
 
     put: Put
@@ -52,6 +54,7 @@ class PutSplit:
     why: str = ""
     is_simulated: bool = False
     binding_notes: Sequence[str] = ()
+    shares: "HostShares | None" = None
 
     @property
     def notes(self) -> list[str]:
@@ -106,6 +109,7 @@ class PutSplit:
             "fix_commands": [*self.fix_commands],
             "is_simulated": self.is_simulated,
             "notes": self.notes,
+            "shares": [row.to_json() for row in self.shares.rows] if self.shares else [],
         }
 
 

@@ -8,6 +8,7 @@ from typing import Any, Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.analyses.host_shares import HostShares, read_host_shares
 from clwl_spark.analyses.incident.model import IncidentPut, WaitingMessages
 from clwl_spark.analyses.reallocate.account import follows_waits, waiting_at
 from clwl_spark.analyses.reallocate.events import (
@@ -39,10 +40,20 @@ from clwl_spark.snapshots.diff import KEY, TABLE
 from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CHANNEL_STATUS, MESSAGES, OUTCOMES, QUEUES, ROUTE_PLANS, SUBSCRIPTIONS
+from clwl_spark.tables import (
+    CHANNEL_STATUS,
+    MESSAGES,
+    OUTCOMES,
+    QUEUES,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    SUBSCRIPTIONS,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import CHANNEL_STATE, FIRST_NAMES, WAIT_CHANNEL
 from clwl_spark.tables.hops import AT_QMGR, FIRST_PLAN_ID
+from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.time_options import TimeSpan
 
 RequestKey = tuple[str, str, str, str, str]
 """Queue manager, object type, object name, object queue manager and via of a put."""
@@ -53,10 +64,19 @@ _IS_AFTER: Final = "is_after"
 
 @dataclass(frozen=True, slots=True)
 class IncidentPeriod:
-    """The period of an incident, in microseconds. It is compared with an equal one before it."""
+    """The period of an incident, in microseconds. It is compared with an equal one before it.
+
+    It includes the time `until`, unless the user has ended it where the next snapshot begins.
+    """
 
     since: int
     until: int
+    includes_until: bool = True
+
+    @property
+    def last(self) -> int:
+        """The last microsecond in the period."""
+        return self.until if self.includes_until else self.until - 1
 
     @property
     def start(self) -> int:
@@ -118,7 +138,7 @@ def puts_by_bind_option(
     is_free = (bind == Bind.ON_GROUP.value) & F.col(c.GROUP_ID).isNull()
     rows = (
         lake.read_or_empty(MESSAGES.name)
-        .where(F.unix_micros(c.PUT_TIME).between(span.start, span.until))
+        .where(F.unix_micros(c.PUT_TIME).between(span.start, span.last))
         .where(F.col(c.OBJECT_NAME).isin(sorted({x[2] for x in requests})))
         .where(bind.isin([x.value for x in Bind]))
         .withColumn(c.BIND, F.when(is_free, Bind.NOT_FIXED.value).otherwise(bind))
@@ -148,7 +168,7 @@ def in_period(lake: Lake, requests: Collection[RequestKey], span: IncidentPeriod
         for x in plans.to_pylist()
         if tuple(x[y] for y in REQUEST_KEY_COLUMNS) in requests
     ]
-    is_then = F.unix_micros(c.PUT_TIME).between(span.since, span.until)
+    is_then = F.unix_micros(c.PUT_TIME).between(span.since, span.last)
     return is_then & F.col(FIRST_PLAN_ID).isin(ids) if ids else F.lit(False)
 
 
@@ -162,7 +182,7 @@ def last_put_time(lake: Lake, puts: PutFilter) -> int | None:
 def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[RouteCount]:
     """Count the messages routed to an object by sender and route, before and during an incident."""
     put_at = F.unix_micros(c.PUT_TIME)
-    rows = _object_outcomes(lake, puts).where((put_at >= span.start) & (put_at <= span.until))
+    rows = _object_outcomes(lake, puts).where((put_at >= span.start) & (put_at <= span.last))
     if puts.qmgr is not None:
         rows = rows.where(F.col(c.QMGR) == puts.qmgr)
     keys = [*REQUEST_KEY_COLUMNS, c.DEST_QMGR, c.CHANNEL, c.REASON, c.BOUND]
@@ -347,16 +367,19 @@ def objects_on_paths(
     puts: Sequence[IncidentPut],
     flows: FlowComparison,
     changes: Sequence[Change],
+    other_routes: Collection[tuple[str, str]] = (),
 ) -> PathObjects:
     """Collect the MQ objects that an incident's puts pass through, before or after it.
 
-    Subscriptions are matched only if `changes` includes one.
+    Subscriptions are matched only if `changes` includes one. `other_routes` are the (queue
+    manager, channel) pairs that were candidates in between.
     """
     steps = [z for x in flows.changes for y in (x.before, x.after) for z in y.steps]
     plans = [x.hop for x in steps]
     links = [y.crossing.link for x in steps for y in x.transfers if y.crossing]
     routes = {(y.dest_qmgr, y.channel) for x in puts for y in x.ways}
     routes |= {(x.dest, x.channel) for x in links}
+    routes.update(other_routes)
     strings = {y for x in plans if (y := topic_string(x.plan)) is not None}
     has_subscription = any(x[TABLE] == SUBSCRIPTIONS.name for x in changes)
     return PathObjects(
@@ -371,6 +394,32 @@ def objects_on_paths(
         subscriptions=_matching_subscriptions(topology, strings)
         if has_subscription
         else frozenset(),
+    )
+
+
+def candidate_routes(lake: Lake, shares: HostShares) -> set[tuple[str, str]]:
+    """Return the (queue manager, channel) pairs that were candidates in any stretch."""
+    plan_ids = sorted({row.plan_id for row in shares.rows if row.plan_id is not None})
+    names = (c.DEST_QMGR, c.CHANNEL)
+    rows = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids, names=names).to_pylist()
+    return {(row[c.DEST_QMGR], row[c.CHANNEL]) for row in rows}
+
+
+def shares_in_period(
+    lake: Lake, requests: Collection[RequestKey], span: IncidentPeriod, sender: str | None
+) -> HostShares:
+    """Return the shares of an incident's puts, on every queue manager that chose for them."""
+    period = TimeSpan.including(from_epoch_micros(span.since), from_epoch_micros(span.last))
+    targets = {(kind, name, object_qmgr) for _, kind, name, object_qmgr, _ in requests}
+    names = sorted({name for _, name, _ in targets})
+    rows = read_host_shares(lake.during(period), names, sender=sender).rows
+    until = from_epoch_micros(span.until)
+    return HostShares(
+        [
+            replace(row, ends_at=min(row.ends_at or until, until))
+            for row in rows
+            if (row.object_type, row.object_name, row.object_qmgr) in targets
+        ]
     )
 
 

@@ -1,7 +1,7 @@
 """Explain why an object's messages changed route, and advise what to do.
 
-Expected shares come from the plans of two snapshots, and counts from the routed messages. Both are
-reported, because bound messages keep their old route.
+The shares of the period and their reasons come from the view `host_shares`. The advice comes from
+comparing the routes before the period with those at its end, so it also works without messages.
 
 Source: SEMANTICS 1 (S1), 4, 5, 6 and 8.
 """
@@ -25,6 +25,7 @@ from clwl_spark.analyses.incident.evidence import (
     PutFilter,
     RequestKey,
     RouteCount,
+    candidate_routes,
     count_by_route,
     down_channels,
     enable_command,
@@ -33,9 +34,11 @@ from clwl_spark.analyses.incident.evidence import (
     objects_on_paths,
     put_disabled_queue_types,
     puts_by_bind_option,
+    shares_in_period,
     waiting_by_channel,
     with_aliases,
 )
+from clwl_spark.analyses.incident.history import change_history
 from clwl_spark.analyses.incident.model import (
     BoundMessages,
     Incident,
@@ -66,8 +69,12 @@ from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, sum_dispositions
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.links.hops import paths_by_snapshot
-from clwl_spark.snapshots.catalog import MissingSnapshotError, SnapshotCatalog, snapshot_catalog
-from clwl_spark.snapshots.diff import compare_snapshots
+from clwl_spark.snapshots.catalog import (
+    MissingSnapshotError,
+    SnapshotCatalog,
+    SnapshotRef,
+    snapshot_catalog,
+)
 from clwl_spark.snapshots.snapshot import Snapshot, read_checked_topology
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUE_STATUS
@@ -327,11 +334,12 @@ def investigate_incident(
         InputError: nothing was put to the object, and no queue manager is specified.
     """
     catalog = snapshot_catalog(lake)
-    span = IncidentPeriod(question.since, _period_end(lake, question))
+    ends_with_snapshot = any(ref.valid_from == question.until for ref in catalog.refs)
+    span = IncidentPeriod(question.since, _period_end(lake, question), not ends_with_snapshot)
     if span.until <= span.since:
         raise UsageError("--until must be later than --since")
     before, between = _snapshots_around(catalog, span)
-    after = between[-1] if between else before
+    after = between[-1].snapshot_id if between else before
     object_name = question.puts.object_name
     paths_of = paths_by_snapshot(lake, rules)
     old, new = paths_of(before), paths_of(after)
@@ -339,6 +347,7 @@ def investigate_incident(
         count_by_route(lake, question.puts, span), question.puts, old, new
     )
     by_request = _counts_by_request(put_counts, question.puts)
+    shares = shares_in_period(lake, by_request, span, question.puts.qmgr)
     topology = read_checked_topology(lake, sorted({before, after}))
     since = {
         x: sum(y.messages for y in route_counts if y.is_after)
@@ -361,10 +370,14 @@ def investigate_incident(
     }
     senders = {(x.qmgr, y.channel) for x in puts for y in x.ways if y.channel}
     down = down_channels(lake, after, senders)
-    stuck = waiting_by_channel(lake, down, question.puts, span.until, rules.semantics.edition)
-    changes = compare_snapshots(lake, before, after).changes if between else ()
-    on_paths = objects_on_paths(topology, object_name, puts, flows, changes)
-    near = [x for x in changes if on_paths.concerns(x)]
+    stuck = waiting_by_channel(lake, down, question.puts, span.last, rules.semantics.edition)
+    routes = candidate_routes(lake, shares)
+    channels = objects_on_paths(topology, object_name, puts, flows, (), routes).channels
+    history = change_history(
+        lake, before, between, channels, {row.snapshot_id for row in shares.rows}
+    )
+    on_paths = objects_on_paths(topology, object_name, puts, flows, history.changes, routes)
+    near = [change for change in history.changes if on_paths.concerns(change)]
     bound = _bound_to_lost_routes(put_counts, lost)
     routed = sum_dispositions(
         Counts.of_detail(lake, in_period(lake, by_request, span)), rules, paths_of
@@ -377,20 +390,35 @@ def investigate_incident(
         until=_timestamp_text(span.until),
         before=before,
         after=after,
-        between=between,
+        between=[ref.snapshot_id for ref in between],
         puts=puts,
         changes=near,
-        other_changes=len(changes) - len(near),
+        other_changes=len(history.changes) - len(near) + history.routine,
         bound=bound,
         waiting=stuck,
-        advice=[*fixes, *recovery_steps(lake.root, puts, bound, stuck, span.until, lake.option)],
-        warnings=[*_reader_warnings(puts, new.network.snapshot), *still_lost],
+        advice=[*fixes, *recovery_steps(lake.root, puts, bound, stuck, span.last, lake.option)],
+        warnings=[
+            *_reader_warnings(puts, new.network.snapshot),
+            *still_lost,
+            *_skipped_warnings(history.skipped),
+        ],
         assessment=assess_incident(new.network, flows, routed, stuck),
         comparison=flows,
         dispositions=routed,
         causes=find_causes(new, traffic, stuck) if find_causes else (),
         fix_check=fix_check,
+        shares=shares,
     )
+
+
+def _skipped_warnings(skipped: int) -> list[str]:
+    if not skipped:
+        return []
+    warning = (
+        f"the period has too many snapshots, so the changes of {skipped:,} are merged into those "
+        "of later ones. The shares cover them all. Specify a shorter period to see each change"
+    )
+    return [warning]
 
 
 def _with_readers(put: IncidentPut, now: PutPlan, snapshot: Snapshot) -> IncidentPut:
@@ -420,7 +448,9 @@ def _period_end(lake: Lake, question: IncidentQuestion) -> int:
     return now if last is None or last <= question.since else last
 
 
-def _snapshots_around(catalog: SnapshotCatalog, span: IncidentPeriod) -> tuple[str, list[str]]:
+def _snapshots_around(
+    catalog: SnapshotCatalog, span: IncidentPeriod
+) -> tuple[str, list[SnapshotRef]]:
     """Return the snapshot in force before an incident, and those that took effect during it."""
     first = from_epoch_micros(catalog.refs[0].valid_from) if catalog.refs else None
     name, valid_from = next(iter(catalog.history(first).items()))
@@ -431,8 +461,8 @@ def _snapshots_around(catalog: SnapshotCatalog, span: IncidentPeriod) -> tuple[s
             f"{name}, takes effect at {format_timestamp(valid_from)}. Specify a later --since"
         )
     before = list(catalog.history(from_epoch_micros(span.since - 1)))[-1]
-    between = [x.snapshot_id for x in catalog.refs if span.since <= x.valid_from <= span.until]
-    catalog.note_skipped(span.since, span.until)
+    between = [ref for ref in catalog.refs if span.since <= ref.valid_from <= span.last]
+    catalog.note_skipped(span.since, span.last)
     return before, between
 
 

@@ -1,10 +1,11 @@
 """The results of `clwl incident`."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from clwl_spark.analyses.fixes import FixCheck
+from clwl_spark.analyses.host_shares import HostShares
 from clwl_spark.analyses.reallocate.events import UP
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Via
 from clwl_spark.paths.compare import FlowComparison
@@ -104,13 +105,14 @@ class Incident:
         after: the snapshot in force at its end.
         between: the valid snapshots that took effect in the period, including `after`.
         puts: the most frequent first.
-        changes: the rows of `clwl diff` that concern the object's paths.
+        changes: the rows of `clwl diff` that concern the object's paths, snapshot by snapshot.
         other_changes: the number of other rows.
         warnings: puts that go to an instance without a reader, and the applications to suspect.
         comparison: the whole flows of the puts, in `before` and in `after`.
         dispositions: how the messages of the period end.
         causes: the findings, most important first.
         fix_check: the result of simulating the MQSC in `advice`.
+        shares: each host's share in the period and its reason, on every hop.
     """
 
     object_name: str
@@ -120,7 +122,7 @@ class Incident:
     after: str
     between: Sequence[str]
     puts: Sequence[IncidentPut]
-    changes: Sequence[dict[str, Any]] = ()
+    changes: Sequence[Mapping[str, Any]] = ()
     other_changes: int = 0
     bound: Sequence[BoundMessages] = ()
     waiting: Sequence[WaitingMessages] = ()
@@ -132,6 +134,7 @@ class Incident:
     causes: Sequence[Finding] = ()
     fix_check: FixCheck | None = None
     doubts: Sequence[Doubt] = ()
+    shares: HostShares = field(default_factory=HostShares)
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl incident --json`."""
@@ -142,6 +145,7 @@ class Incident:
             **self.assessment.to_json(),
             "causes": [x.to_json() for x in self.causes],
             "doubts": [doubt.to_json() for doubt in self.doubts],
+            "shares": [row.to_json() for row in self.shares.rows],
             "fix_check": self.fix_check.to_json() if self.fix_check else None,
             **{x: getattr(self, x) for x in (*plain, "other_changes", "advice", "warnings")},
             **{x: [*map(asdict, getattr(self, x))] for x in ("puts", "bound", "waiting")},
