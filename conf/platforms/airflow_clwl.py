@@ -6,13 +6,17 @@ Set these environment variables:
     CLWL_LANDING    the folder of MQSC files or DISPLAY output
     CLWL_REPORTS    the folder for the report
     CLWL_TIME_ZONE  the time zone of the queue managers, such as Europe/Paris or UTC
-    CLWL_RECORDS    optional: the folder of puts or MQ's traffic records
+    CLWL_PUTS       a file or folder with all puts of one day, such as /data/puts/{day}
+    CLWL_FEED       optional: the name of their source. The default is `puts`
+    CLWL_RECORDS    optional: the folder of MQ's traffic records or, without CLWL_PUTS, of any puts
     CLWL_CONFORM    optional: `true` runs `clwl conform`, which needs MQ's traces or statistics
     CLWL_GATES      optional: a file or folder of your own gates
     CLWL_FAIL_ON    optional: `harm` lets a day with an unknown verdict pass
     CLWL_INVENTORY  optional: collect from these queue managers, and save replies in CLWL_LANDING
     CLWL_RETENTION  optional: delete the puts that are older than this age, such as 90d
     CLWL_PYTHON     optional: a Python with clwl installed, if the scheduler's has none
+
+Each run loads the day before it. To correct a day, export it again and clear its run.
 
 Exit codes 1 (a verdict or a failed gate) and 2 (invalid input, or another run has locked the lake)
 fail the run without a retry. Others are retried. The lake is maintained after a bad day too.
@@ -22,8 +26,9 @@ import os
 import subprocess
 import sys
 from datetime import UTC, datetime, timedelta
+from zoneinfo import ZoneInfo
 
-from airflow.sdk import dag, task
+from airflow.sdk import dag, get_current_context, task
 
 try:
     from airflow.sdk.exceptions import AirflowException, AirflowFailException
@@ -33,6 +38,8 @@ except ImportError:  # Airflow 3.0 and 3.1
 LAKE = os.environ.get("CLWL_LAKE", "/data/lake")
 LANDING = os.environ.get("CLWL_LANDING", "/data/landing")
 INVENTORY = os.environ.get("CLWL_INVENTORY", "")
+PUTS = os.environ.get("CLWL_PUTS", "")
+FEED = os.environ.get("CLWL_FEED", "puts")
 RECORDS = os.environ.get("CLWL_RECORDS", "")
 REPORTS = os.environ.get("CLWL_REPORTS", "/data/reports")
 CONFORM = os.environ.get("CLWL_CONFORM", "").lower() == "true"
@@ -55,6 +62,18 @@ def daily_arguments() -> list[str]:
     if GATES:
         arguments.append(f"--gates={GATES}")
     return arguments
+
+
+def day_before(time: datetime) -> str:
+    """Return the last day that had ended at a time, in the queue managers' time zone."""
+    return str(time.astimezone(ZoneInfo(TIME_ZONE or "UTC")).date() - timedelta(days=1))
+
+
+def feed_arguments(day: str) -> list[str]:
+    """State that the export has all of a day's puts, so that a rerun replaces them."""
+    if not PUTS:
+        return []
+    return [f"--records={PUTS.replace('{day}', day)}", f"--feed={FEED}", f"--period={day}"]
 
 
 def clwl(*words: str) -> None:
@@ -85,7 +104,9 @@ def clwl_dag() -> None:
 
     @task
     def daily() -> None:
-        clwl("daily", *daily_arguments())
+        run = get_current_context()["dag_run"]
+        day = day_before(run.logical_date or run.run_after)  # A manual run may have no date.
+        clwl("daily", *daily_arguments(), *feed_arguments(day))
 
     @task
     def passed() -> None:

@@ -6,12 +6,17 @@ Set these environment variables:
     CLWL_LANDING    the folder of MQSC files or DISPLAY output
     CLWL_REPORTS    the folder for the report
     CLWL_TIME_ZONE  the time zone of the queue managers, such as Europe/Paris or UTC
-    CLWL_RECORDS    optional: the folder of puts or MQ's traffic records
+    CLWL_PUTS       a file or folder with all puts of one day, such as /data/puts/{day}
+    CLWL_FEED       optional: the name of their source. The default is `puts`
+    CLWL_RECORDS    optional: the folder of MQ's traffic records or, without CLWL_PUTS, of any puts
     CLWL_GATES      optional: a file or folder of your own gates
     CLWL_FAIL_ON    optional: `harm` lets a day with an unknown verdict pass
     CLWL_INVENTORY  optional: collect from these queue managers, and save replies in CLWL_LANDING
     CLWL_RETENTION  optional: delete the puts that are older than this age, such as 90d
     CLWL_PYTHON     optional: a Python with clwl installed, if the scheduler's has none
+
+Each run loads the day in its tag `day`, or else yesterday. To correct a day, export it again and
+re-execute its run.
 
 Exit codes 1 (a verdict or a failed gate) and 2 (invalid input, or another run has locked the lake)
 fail the run without a retry. Others are retried. The lake is maintained after a bad day too.
@@ -20,6 +25,8 @@ fail the run without a retry. Others are retried. The lake is maintained after a
 import os
 import subprocess
 import sys
+from datetime import UTC, datetime, timedelta
+from zoneinfo import ZoneInfo
 
 from dagster import (
     DagsterRunStatus,
@@ -29,6 +36,7 @@ from dagster import (
     In,
     Nothing,
     OpDefinition,
+    OpExecutionContext,
     RetryPolicy,
     RunRequest,
     RunsFilter,
@@ -44,6 +52,8 @@ LAKE = os.environ.get("CLWL_LAKE", "/data/lake")
 LANDING = os.environ.get("CLWL_LANDING", "/data/landing")
 INVENTORY = os.environ.get("CLWL_INVENTORY", "")
 REPORTS = os.environ.get("CLWL_REPORTS", "/data/reports")
+PUTS = os.environ.get("CLWL_PUTS", "")
+FEED = os.environ.get("CLWL_FEED", "puts")
 RECORDS = os.environ.get("CLWL_RECORDS", "")
 TIME_ZONE = os.environ.get("CLWL_TIME_ZONE", "")
 GATES = os.environ.get("CLWL_GATES", "")
@@ -68,6 +78,18 @@ def daily_arguments() -> list[str]:
     return arguments
 
 
+def day_before(time: datetime) -> str:
+    """Return the last day that had ended at a time, in the queue managers' time zone."""
+    return str(time.astimezone(ZoneInfo(TIME_ZONE or "UTC")).date() - timedelta(days=1))
+
+
+def feed_arguments(day: str) -> list[str]:
+    """State that the export has all of a day's puts, so that a rerun replaces them."""
+    if not PUTS:
+        return []
+    return [f"--records={PUTS.replace('{day}', day)}", f"--feed={FEED}", f"--period={day}"]
+
+
 def clwl(*words: str, tolerated: int = 0) -> OpDefinition:
     """An op that runs a command on the lake, without a shell, after another one.
 
@@ -75,9 +97,11 @@ def clwl(*words: str, tolerated: int = 0) -> OpDefinition:
     """
 
     @op(name=words[0], ins={"after": In(Nothing)}, retry_policy=RetryPolicy(2, delay=60))
-    def run() -> int:
+    def run(context: OpExecutionContext) -> int:
         command = [PYTHON, "-m", "clwl_spark", *words, "--lake", LAKE, "--log", "json"]
         command.append(f"--set=time_zone={TIME_ZONE}")
+        if words[0] == "daily":
+            command += feed_arguments(context.run.tags.get("day") or day_before(datetime.now(UTC)))
         code = subprocess.run(command, check=False).returncode
         if code not in (0, tolerated):
             raise Failure(
@@ -116,7 +140,7 @@ def daily(context: ScheduleEvaluationContext) -> RunRequest | SkipReason:
     wanted = RunsFilter(job_name=clwl_job.name, statuses=UNDER_WAY)
     if context.instance.get_runs(wanted, limit=1):
         return SkipReason("another run is in progress")
-    return RunRequest()
+    return RunRequest(tags={"day": day_before(datetime.now(UTC))})
 
 
 defs = Definitions(jobs=[clwl_job], schedules=[daily])

@@ -2,6 +2,8 @@
 # Copy it to the root of a project that has dist/clwl_spark_slim-*.whl, and add your permissions
 # and email_notifications. After a crash, repair the run, or let the next one resume its work.
 #   databricks bundle deploy --var catalog=main --var schema=mq --var node_type=m6gd.xlarge
+# If an earlier task exports each day's puts, point --records at that day, and add --feed=orders and
+# --period={{tasks.export.values.day}}, a task value that it sets. A rerun then replaces its day.
 # To collect from running queue managers, uncomment spark_env_vars, the task collect and the
 # dependency on it, and remove --topology.
 bundle:

@@ -28,6 +28,7 @@ spec:
               imagePullPolicy: IfNotPresent   # the default for :latest ignores a local image
               # After a quarantine (exit code 1), routing continues and the job fails at its end.
               # Add --topology and --records to read files from a volume.
+              # If they are all puts of a period, add --feed and --period, so that a rerun replaces it.
               args:
                 - daily
                 - --lake=/lake

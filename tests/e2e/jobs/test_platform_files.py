@@ -4,6 +4,7 @@ import re
 import runpy
 import sys
 import tomllib
+from datetime import UTC, datetime
 from pathlib import Path
 from unittest.mock import MagicMock
 
@@ -116,6 +117,20 @@ def test_a_scheduler_runs_the_daily_job_and_fails_on_its_verdict(name, inventory
     assert {*ALERTING, "--records=puts", "--gates=ours"}.issubset(arguments)
     assert any(each.startswith("--topology") for each in arguments) == (not inventory)
     assert set(template["NOT_WORTH_A_RETRY"]) == NO_RETRY
+
+
+@pytest.mark.parametrize("name", ["airflow_clwl.py", "dagster_clwl.py"])
+def test_a_scheduler_delivers_the_last_whole_day_of_the_stated_zone(name, monkeypatch):
+    for module in ("airflow.sdk", "airflow.sdk.exceptions", "dagster"):
+        monkeypatch.setitem(sys.modules, module, MagicMock())
+    monkeypatch.setenv("CLWL_PUTS", "puts/{day}")
+    monkeypatch.setenv("CLWL_TIME_ZONE", "America/New_York")
+    template = runpy.run_path(str(FOLDER / name))
+
+    day = template["day_before"](datetime(2026, 9, 24, tzinfo=UTC))
+    arguments = template["feed_arguments"](day)
+    assert arguments == ["--records=puts/2026-09-22", "--feed=puts", "--period=2026-09-22"]
+    assert parses(["daily", *template["daily_arguments"](), *arguments]) == "daily"
 
 
 def test_the_container_file_copies_what_a_checkout_has():
