@@ -37,6 +37,7 @@ from clwl_spark.web import queries as q
 from clwl_spark.web.actions import suggest_actions
 from clwl_spark.web.cluster_map import cluster_map
 from clwl_spark.web.flows import (
+    check_changes,
     draw_flows,
     draw_routed,
     explain_change,
@@ -44,6 +45,7 @@ from clwl_spark.web.flows import (
     put_path,
     trace_change,
 )
+from clwl_spark.web.routed import list_messages
 from clwl_spark.web.schemas import responses
 from clwl_spark.web.search import explain_code, search
 
@@ -295,7 +297,7 @@ async def get_map(app: _App, query: Annotated[q.MapArea, Query()]) -> Response:
 
 @router.get("/search", responses=responses("search"))
 async def get_search(app: _App, query: Annotated[q.Search, Query()]) -> Response:
-    """Find objects, host names, reason codes, log message IDs and the IDs of routed messages."""
+    """Find objects, host names, reason codes, log message IDs and messages by ID or kept value."""
     return await app.during(query).answer(
         lambda x: search(x, query.text, query.snapshot, query.kind)
     )
@@ -333,6 +335,14 @@ async def get_trace(app: _App, query: Annotated[q.PutQuery, Query()]) -> Respons
 async def get_what_if(app: _App, query: Annotated[q.Changes, Query()]) -> Response:
     """Return the document of `clwl what-if --method plans --json`."""
     return await app.during(query).answer(lambda x: what_if.run(x, query.for_what_if()))
+
+
+@router.get("/what-if/check", responses=responses("what-if/check"))
+async def get_change_check(app: _App, query: Annotated[q.Changes, Query()]) -> Response:
+    """Return whether the changes alter the snapshot. If they do not, /api/what-if fails."""
+    return await app.during(query).answer(
+        lambda context: check_changes(context, query.for_what_if().proposal())
+    )
 
 
 @router.get("/what-if/explain", responses=responses("what-if/explain"))
@@ -438,7 +448,15 @@ async def get_traffic(app: _App, query: Annotated[q.Period, Query()]) -> Respons
 @router.get("/traffic/flows", responses=responses("traffic/flows"))
 async def get_routed_flows(app: _App, query: Annotated[q.RoutedFlows, Query()]) -> Response:
     """Return the routed messages as /api/flows does, each under the snapshot of its own time."""
-    return await app.during(query).answer(lambda x: draw_routed(x, **query.model_dump()))
+    return await app.during(query).answer(lambda x: draw_routed(x, query))
+
+
+@router.get("/traffic/messages", responses=responses("traffic/messages"))
+async def get_messages(app: _App, query: Annotated[q.CauseMessages, Query()]) -> Response:
+    """List the messages that met a cause, with their kept columns."""
+    return await app.during(query).answer(
+        lambda context: list_messages(context, query.cause, query.limit)
+    )
 
 
 @router.get("/where", responses=responses("where"))

@@ -17,6 +17,8 @@ from clwl_spark.commands.explain import ExplainOptions
 from clwl_spark.commands.trace import TraceOptions
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.paths.changes.apply import NO_EFFECT
+from clwl_spark.paths.changes.operations import NothingHitError
 from clwl_spark.paths.changes.outages import Outage, OutageKind, list_components, paths_during
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
@@ -26,6 +28,7 @@ from clwl_spark.paths.model import ARRIVED, Put, rank_endings
 from clwl_spark.paths.verdicts import assess
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.render.diagrams import MAX_NODES, ending_state, path_diagram
+from clwl_spark.render.estate import Document
 from clwl_spark.render.flow_map import FlowMap, Selection, all_flows, flows_of_cause, sample_puts
 from clwl_spark.render.report.history import MAX_ROUTED_NODES
 from clwl_spark.render.report.traffic import period_history
@@ -34,6 +37,8 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.tables import columns as c
 from clwl_spark.web.change_effect import change_effect
+from clwl_spark.web.queries import RoutedFlows
+from clwl_spark.web.routed import Subject, draw_subject
 
 _Answer = TypeVar("_Answer", Explanation, Trace)
 _MAX_LISTED: Final = 2_000
@@ -248,10 +253,34 @@ def _flow_row(paths: Paths, flow: Flow) -> Row:
     }
 
 
-def draw_routed(context: Context, cause: str, *, estimate: bool, unfold: bool) -> FlowMap:
-    """Build the diagram of the period's routed messages, or of those of one cause."""
-    max_nodes = _MAX_UNFOLDED if unfold else MAX_ROUTED_NODES
-    return period_history(context).flow_map(cause, estimate=estimate, max_nodes=max_nodes)
+def draw_routed(context: Context, query: RoutedFlows) -> FlowMap:
+    """Build the diagram of the period's routed messages, or of those of one cause or object."""
+    max_nodes = _MAX_UNFOLDED if query.unfold else MAX_ROUTED_NODES
+    if not query.kind:
+        history = period_history(context)
+        return history.flow_map(query.cause, estimate=query.estimate, max_nodes=max_nodes)
+    if query.cause or query.estimate:
+        raise UsageError("kind cannot be combined with cause or estimate; /api/flows estimates")
+    subject = Subject(query.kind, query.name, query.qmgr, query.object_qmgr)
+    return draw_subject(context, subject, max_nodes)
+
+
+@dataclass(frozen=True)
+class Applicability(Document):
+    """Whether changes alter a snapshot. If not, there is nothing to estimate under it."""
+
+    has_effect: bool
+
+
+def check_changes(context: Context, proposal: Proposal) -> Applicability:
+    """Apply changes to a snapshot. Only one that has them already is no error."""
+    try:
+        apply_proposal(context, proposal)
+    except NothingHitError as error:
+        if not str(error).startswith(NO_EFFECT):
+            raise
+        return Applicability(has_effect=False)
+    return Applicability(has_effect=True)
 
 
 def draw_flows(

@@ -31,6 +31,19 @@ class RoutedFlows(Period):
         default=False, description="Follow the period's puts under the latest snapshot instead."
     )
     unfold: bool = Field(default=False, description="Name up to 150 nodes in each column.")
+    kind: Literal["", "queue", "topic", "channel", "qmgr", "cluster", "reason"] = Field(
+        "", description="Draw only the messages of an object or reason code, and add `selection`."
+    )
+    name: str = Field("", description="Its name or number.")
+    qmgr: str = Field("", description="Only this queue manager's puts to the queue or topic.")
+    object_qmgr: str = Field("", description="Object queue manager of those puts.")
+
+
+class CauseMessages(Period):
+    """The messages that met a cause."""
+
+    cause: str = Field(description="ID of a cause in /api/traffic.")
+    limit: int = Field(100, ge=1, le=100_000, description="Most messages to list.")
 
 
 class InSnapshot(Period):
@@ -186,7 +199,7 @@ class Script(InSnapshot):
 class Message(_Query):
     """One message."""
 
-    message: str = Field(description="QM:PUT_SEQ, or the message ID in hexadecimal.")
+    message: str = Field(description="QM:PUT_SEQ, a message ID, or the value of a kept column.")
 
 
 class SnapshotPair(Period):

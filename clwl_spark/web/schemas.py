@@ -195,6 +195,15 @@ _SERIES: Final[_Shape] = {
     "destinations": [str],
     "over_time": [{"from": str, "dest_qmgr?": str, "messages": int}],
 }
+_RESULT: Final[_Shape] = _STATE | {"disposition": {*Disposition}} | _all(float, "messages late")
+_SELECTION: Final[_Shape] = {
+    "messages": float,
+    "is_expected": bool,
+    "ends": [_RESULT | _all(str, "final_qmgr final_queue")],
+    "senders": [_RESULT | _PUT],
+    "totals": [_RESULT],
+    "causes": [str],
+}
 _DOCUMENTS: Final[dict[str, _Shape]] = {
     "lake": {
         **_all(str, "version latest? status_command"),
@@ -318,6 +327,22 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
     "explain": _EXPLAIN,
     "trace": _TRACE,
     "what-if": _WHAT_IF,
+    "what-if/check": {"has_effect": bool},
+    "traffic/messages": {
+        "messages": [
+            {
+                **_PUT,
+                **_all(str, "message put_time message_id? own_message_id? subscription?"),
+                **_all(str, "final_qmgr final_queue"),
+                **_all(int, "put_seq final_reason"),
+                "disposition": {*Disposition},
+                "copies": float,
+                "kept": dict,
+            }
+        ],
+        "is_complete": bool,
+        "kept_columns": [str],
+    },
     "what-if/explain": _all(_EXPLAIN, "before after"),
     "what-if/trace": _all(_TRACE, "before after"),
     "review": _REVIEW,
@@ -357,6 +382,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
             "bars": [_all(str, "from result cause progress") | {"messages": float}],
             "progress": _all(float, "arrived arrived_late waiting failed"),
             "basis": str,
+            "puts": [_PUT | {"messages": float}],
             "outages": [
                 _all(str, "outage cause started_at ended_at? would_fill_at? no_other_route?")
                 | _all(int, "channels peak_backlog sent moved waiting failed")
@@ -375,7 +401,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
 }
 _RESPONSES: Final[_Shape] = {
     **{name: shape | _COMMON for name, shape in _DOCUMENTS.items()},
-    "traffic/flows": {x: y for x, y in _DOCUMENTS["flows"].items() if x != "snapshot_id"} | _COMMON,
+    "traffic/flows": {x: y for x, y in _DOCUMENTS["flows"].items() if x != "snapshot_id"} | {"selection?": _SELECTION} | _COMMON,
     "where": [
         {
             **_COMMON,

@@ -214,6 +214,9 @@ def check_schema(client, path, method, operation):
     values |= {"before": "monday", "after": "monday", "reply_to": "BROKEN"}
     values |= {"name": names[path]} if path in names else {}
     values |= {"kind": "queue", "name": "ORDERS"} if path == "/api/flows" else {}
+    if path == "/api/traffic/messages":
+        values["cause"] = client.get("traffic")["history"]["causes"][0]["id"]
+    values |= {"kind": "queue", "name": "ORDERS"} if path.startswith("/api/traffic/") else {}
     known = {x["name"] for x in operation.get("parameters", [])}
     body = {"text": "DELETE QLOCAL(ORDERS)", "qmgr": "QM2"}
     if path == "/api/diagnose":

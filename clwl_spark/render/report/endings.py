@@ -100,6 +100,11 @@ class RoutedFlow(NamedTuple):
         return Put(*self.names[:3], object_type=self.names[3])
 
     @property
+    def state(self) -> str:
+        """The cause's state, except that a delivery that rests on an assumption is unknown."""
+        return "unknown" if self.cause.state == "ok" and self.is_unconfirmed else self.cause.state
+
+    @property
     def is_problem(self) -> bool:
         """Whether the messages failed, are not read, or have an unknown end."""
         return self.disposition not in ("delivered", "no_subscriber")

@@ -21,16 +21,20 @@ from clwl_spark.pipeline.hops.dispositions import describe_undelivered, format_a
 from clwl_spark.render.diagrams import Stream, map_streams
 from clwl_spark.render.flow_map import FlowMap, all_flows, flows_of_cause
 from clwl_spark.render.report.causes import ListedCause, Present, list_causes
-from clwl_spark.render.report.endings import RoutedEndings, RoutedFlow, read_endings
+from clwl_spark.render.report.endings import PutNames, RoutedEndings, RoutedFlow, read_endings
 from clwl_spark.render.report.repairs import Status
 from clwl_spark.render.report.timeline import timeline_json
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 MAX_ROUTED_NODES: Final = 10
 """The timeline leaves less room for this map than other pages have."""
+
+_LISTED_PUTS: Final = 100
+_PUT_KEYS: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
 
 _AcceptedFlows = Mapping[tuple[str, ...], Collection[tuple[str, ...]]]
 """The senders and targets of the puts, for each stored cause whose failures are all accepted."""
@@ -110,9 +114,7 @@ class History:
         With `estimate`, or if no routed message met the cause, the period's puts are followed
         under the latest snapshot instead.
         """
-        chosen = next((x for x in self.causes if x.id == cause), None)
-        if cause and not chosen:
-            raise UsageError(f"the period has no cause with the ID {cause}")
+        chosen = self.cause(cause) if cause else None
         present = self.present
         if present and (estimate or (chosen and not chosen.flows)):
             paths = present.paths
@@ -122,15 +124,36 @@ class History:
             )
             return FlowMap.of(paths, flows, max_nodes=max_nodes)
         names = {x.names for x in (chosen.flows if chosen else self.routed.flows)}
-        streams = [self._stream(x) for x in self.routed.flows if x.names in names]
-        facts = {"unit": "message", "is_routed": True, "flow_count": len(names), "split": []}
-        drawn = map_streams(present.paths if present else None, streams, max_nodes)
+        return self.map_flows([x for x in self.routed.flows if x.names in names], max_nodes)
+
+    def map_flows(self, flows: Sequence[RoutedFlow], max_nodes: int) -> FlowMap:
+        """Draw some of the routed messages."""
+        streams = [
+            Stream.of(flow.put, flow.final_qmgr, flow.disposition, flow.state, flow.messages)
+            for flow in flows
+        ]
+        flow_count = len({flow.names for flow in flows})
+        facts = {"unit": "message", "is_routed": True, "flow_count": flow_count, "split": []}
+        drawn = map_streams(self.present.paths if self.present else None, streams, max_nodes)
         return FlowMap(drawn | facts | {"not_followed": 0, "has_before": False})
 
-    def _stream(self, flow: RoutedFlow) -> Stream:
-        is_unsure = flow.cause.state == "ok" and flow.is_unconfirmed
-        state = "unknown" if is_unsure else flow.cause.state
-        return Stream.of(flow.put, flow.final_qmgr, flow.disposition, state, flow.messages)
+    def cause(self, cause_id: str) -> ListedCause:
+        """Return the cause with an ID, or raise `UsageError`."""
+        for cause in self.causes:
+            if cause.id == cause_id:
+                return cause
+        raise UsageError(f"the period has no cause with the ID {cause_id}")
+
+    def busiest_puts(self) -> list[Row]:
+        """Return the senders and names with the most messages. Each subscriber's copy counts."""
+        sums: dict[PutNames, float] = defaultdict(float)
+        for flow in self.routed.flows:
+            sums[flow.names] += flow.messages
+        busiest = sorted(sums, key=lambda names: (-sums[names], names))[:_LISTED_PUTS]
+        return [
+            dict(zip(_PUT_KEYS, names, strict=True), messages=round(sums[names], 6))
+            for names in busiest
+        ]
 
     def to_json(self) -> Row:
         """Return the totals, the timeline, and the causes with their status."""
@@ -141,6 +164,7 @@ class History:
             "progress": self.routed.counts.progress,
             "basis": self.routed.basis.text if self.routed.basis else "",
             "evidence": self.routed.basis and self.routed.basis.trust.to_json(),
+            "puts": self.busiest_puts(),
             "outages": [*self.routed.outages],
             "causes": [x.to_json() for x in self.causes],
             **timeline_json(self.routed, self.causes, present.catalog.refs if present else ()),

@@ -1,6 +1,6 @@
 // The dialog that turns a click on a channel, queue manager or queue into an MQSC change.
 
-import { get, lake } from "./api.js";
+import { currentSnapshot, get } from "./api.js";
 import { byId, fill, h, onSubmit } from "./dom.js";
 import { addChange, selectQmgr, state } from "./state.js";
 import { link, notice } from "./widgets.js";
@@ -29,7 +29,7 @@ function weightForm({ channel, clwlwght }, parameters) {
 /** Offer the changes that the server suggests for a queue manager, its queue and a channel to it. */
 async function open(qmgr, objects) {
   const now = state();
-  const parameters = { qmgr, ...objects, snapshot: now.snapshot || lake.latest, change: now.change };
+  const parameters = { qmgr, ...objects, snapshot: currentSnapshot(now), change: now.change };
   const body = await get("actions", parameters).then(
     (found) => [found.objects.map((x) => [h("h3", {}, x.title), x.actions.map(action)]), found.weights.map((x) => weightForm(x, parameters))],
     (error) => notice("error", error.message));

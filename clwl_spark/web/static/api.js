@@ -5,7 +5,7 @@ import { SAVED, period, query, redraw } from "./state.js";
 const MOST_KEPT = 60;
 const POLL_MS = 3000;
 /** The documents that follow the selected period. A review always weighs all traffic. */
-const TIMED = ["traffic", "traffic/flows", "flows", "what-if", "dependents", "instances", "split"];
+const TIMED = ["traffic", "traffic/flows", "traffic/hosts", "traffic/messages", "flows", "what-if", "what-if/check", "dependents", "instances", "split"];
 const entries = new Map();
 
 /** The latest document of /api/lake, and `error` while the server cannot be reached. */
@@ -45,6 +45,13 @@ export function use(path, parameters = {}) {
       });
   }
   return entry;
+}
+
+/** The selected snapshot, or else the last one of the selected period, or else the latest. */
+export function currentSnapshot(now) {
+  const until = /^\d{4}-/.test(now.until) ? Date.parse(now.until) : NaN;
+  const last = lake.snapshots.findLast((head) => head.status === "VALID" && Date.parse(head.valid_from) < until);
+  return now.snapshot || last?.snapshot_id || lake.latest;
 }
 
 export function forgetErrors() {

@@ -5,6 +5,7 @@ import { byId, fill, h } from "./dom.js";
 import { flowDrawing, flowTable, result } from "./flows.js";
 import { estateDrawing, estateLegend, estateTables, estateTitle } from "./map.js";
 import { causeName } from "./problems.js";
+import { useRouted } from "./routed.js";
 import { SAVED, show } from "./state.js";
 import { count, counted } from "./text.js";
 import { loaded, notice } from "./widgets.js";
@@ -20,7 +21,7 @@ export function useFlows(now, snapshot, { kind, name } = {}) {
 
 function flowsBody(flows, now, selection) {
   const incomplete = flows.not_followed > 0 && notice("unknown", `This map is incomplete: ${counted(flows.not_followed, "more possible put")} were not followed.`);
-  const none = now.change.length && !selection.kind ? "No known flow ends differently after your changes." : "There are no known flows for this selection.";
+  const none = now.change.length && !selection.kind ? "No known flow ends differently after your changes." : flows.is_routed ? "No routed message of the period matches this selection." : "There are no known flows for this selection.";
   return [incomplete, flows.links.length ? flowDrawing(flows, selection.name) : h("p.hint", {}, none)];
 }
 
@@ -36,18 +37,21 @@ const flowsLegend = (flows) => [
 export function drawCanvas(now, snapshot, selection) {
   const { isRouted, cause } = selection;
   const chosen = now.map || selection.map || (lake.has_messages || selection.kind || now.change.length ? "flows" : "estate");
-  const isEstimate = chosen === "estimate" && isRouted && !cause;
+  // The first page has its own estimate. An object's page is either routed or estimated as a whole.
+  const isObject = Boolean(selection.name);
+  const isEstimate = isObject ? selection.canBeRouted && !isRouted : isRouted && !cause && Boolean(now.estimate || chosen === "estimate");
   const mode = now.table ? "table" : chosen === "estate" ? "estate" : "flows";
-  const flows = mode !== "estate" && (isRouted ? use("traffic/flows", { cause, estimate: isEstimate && "true", unfold: now.unfold && "true" }) : useFlows(now, snapshot, selection));
+  const useWhole = () => use("traffic/flows", { cause, estimate: isEstimate && "true", unfold: now.unfold && "true" });
+  const flows = mode !== "estate" && (!isRouted ? useFlows(now, snapshot, selection) : isObject ? useRouted(now, selection) : useWhole());
   const estate = mode !== "flows" && use("estate", { snapshot });
   const inputs = [JSON.stringify([now, selection, mode]), flows.data, flows.error, estate.data, estate.error];
   if (mode !== "table" && !flows.error && inputs.every((x, at) => x === drawn[at])) return;
   drawn = inputs;
   const button = (label, update, isOn) => h("button.small", { onclick: () => show(update), "aria-pressed": isOn == null ? null : String(isOn) }, label);
-  const subject = selection.title ?? (now.change.length ? "that move" : isEstimate ? "under the latest snapshot (estimate)" : isRouted ? "in this period" : "");
+  const subject = selection.title ?? (now.change.length ? "that move" : isEstimate ? "under the latest snapshot" : isRouted ? "in this period" : "");
   const title = mode === "estate"
     ? [estateTitle(estate.data), now.change.length > 0 && ", before your changes"]
-    : [flows.data ? `${counted(flows.data.flow_count, "flow")} ` : "Flows ", subject, now.change.length > 0 && " after your changes"];
+    : [flows.data?.unit === "message" && !flows.data.is_routed && "Estimate: ", flows.data ? `${counted(flows.data.flow_count, "flow")} ` : "Flows ", subject, now.change.length > 0 && " after your changes"];
   const isFolded = flows.data?.columns.flat().some((x) => !x.name);
   const body = {
     flows: () => loaded(flows, (x) => flowsBody(x, now, selection), "Following the flows…"),
@@ -58,8 +62,8 @@ export function drawCanvas(now, snapshot, selection) {
     h("div.heading", {}, h("h2", {}, title), h("div.modes", {},
       selection.kind === "cause" && button("Clear selection", { cause: "" }),
       !SAVED && mode !== "estate" && (isFolded || now.unfold) && button("More names", { unfold: now.unfold ? "" : "1" }, Boolean(now.unfold)),
-      button("Flows", { map: "flows", table: "" }, mode === "flows" && !isEstimate),
-      isRouted && button("Estimate for now", { map: "estimate", table: "", cause: "" }, mode === "flows" && isEstimate),
+      button("Flows", { map: "flows", table: "", estimate: "" }, mode === "flows" && !isEstimate),
+      (isRouted || isEstimate) && !selection.isUnchanged && button(isObject ? "Estimate" : "Estimate for now", { map: "flows", estimate: "1", table: "", cause: "" }, mode === "flows" && isEstimate),
       button("Estate", { map: "estate", table: "" }, mode === "estate"),
       button("Table", { table: now.table ? "" : "1" }, mode === "table"))),
     h("div", { id: "map" }, body),

@@ -4,7 +4,8 @@ import { lake, post, use } from "./api.js";
 import { useFlows } from "./canvas.js";
 import { byId, fill, h, onSubmit } from "./dom.js";
 import { result } from "./flows.js";
-import { causeList, foldedFindings, problemsOf } from "./problems.js";
+import { causeList, foldedFindings } from "./problems.js";
+import { causesOf, routedOrEstimated } from "./routed.js";
 import { NO_SELECTION, go, redraw, state } from "./state.js";
 import { counted } from "./text.js";
 import { command, labelled, link, loaded, notice, verdict } from "./widgets.js";
@@ -93,7 +94,10 @@ export function codePanel(now, snapshot) {
     h("h1", {}, h("span.muted", {}, reason ? "Reason " : "Message "), code.title),
     h("p.lead", {}, code.meaning),
     h("div.lead", {}, labelled("Usual fix", code.fix)),
-    reason && [loaded(useFlows(now, snapshot, selection), failing), problemsOf(snapshot, (x) => new RegExp(`\\b${reason}\\b`).test(x.summary))],
+    reason && [
+      routedOrEstimated(now, snapshot, selection, "Estimate which puts can fail with it", () => loaded(useFlows(now, snapshot, selection), failing)),
+      causesOf(now, snapshot, selection, (x) => new RegExp(`\\b${reason}\\b`).test(x.summary)),
+    ],
     notice("info", h("p", {}, "To find the cause, ", link({ ...NO_SELECTION, view: "diagnose" }, `paste the ${reason ? "application's error" : "log"}`), ".")),
   ]);
   return [panel, selection];

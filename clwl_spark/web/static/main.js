@@ -1,12 +1,13 @@
 // Start the explorer, and draw the view that the URL describes.
 
-import { lake, use, watchLake } from "./api.js";
+import { currentSnapshot, lake, use, watchLake } from "./api.js";
 import { diffPage } from "./diff.js";
 import { byId, fill, h, onSubmit } from "./dom.js";
 import { evidencePage, startEvidence } from "./evidence.js";
 import { drawExplore, showsPeriod } from "./explore.js";
 import { findingsPage } from "./findings.js";
 import { reviewPage, startReview } from "./review.js";
+import { hasPeriod } from "./routed.js";
 import { startSearch } from "./search.js";
 import { NO_SELECTION, addChange, go, href, redraw, state } from "./state.js";
 import { count, duration, periodText, time } from "./text.js";
@@ -15,6 +16,8 @@ import { codeBlock, command, copyButton, link, servesFiles } from "./widgets.js"
 
 const VIEWS = { "": "Overview", diagnose: "Diagnose", review: "Review a change", changes: "What changed", findings: "Findings", traffic: "Traffic" };
 const FRESH_MINUTES = 60;
+
+let shownSnapshot;
 
 function emptyLake() {
   const body = h("div.empty", {},
@@ -32,7 +35,7 @@ function emptyLake() {
 
 /** A snapshot's time defaults to that of its ingest, so its status can be older but not newer. */
 function drawAge() {
-  const snapshot = state().snapshot || lake.latest;
+  const snapshot = shownSnapshot;
   const head = lake.snapshots?.find((x) => x.snapshot_id === snapshot);
   if (!head) return fill(byId("age"));
   const { total, with_status: known } = use("estate", { snapshot }).data ?? {};
@@ -55,6 +58,7 @@ function drawHeader(now, snapshot) {
     fill(picker, h("option", { value: "" }, `${lake.latest} (latest)`), lake.snapshots.toReversed().map((x) => h("option", { value: x.snapshot_id }, describe(x))));
     picker.dataset.version = lake.version;
   }
+  picker.options[0].text = now.snapshot || snapshot === lake.latest ? `${lake.latest} (latest)` : `${snapshot} (the period's last)`;
   picker.value = now.snapshot;
 }
 
@@ -73,6 +77,7 @@ function banner(now, snapshot) {
 
 /** The first page and the traffic state their period themselves. */
 function periodBanner(now, snapshot) {
+  if (hasPeriod(now) && now.view && now.view !== "traffic") return " The selected period does not apply here. Counts on this page are estimates for all traffic.";
   const isSelected = !now.view && (now.since || now.until);
   if (!(isSelected || lake.period) || showsPeriod(now, snapshot) || now.view === "traffic") return null;
   return [` Only the messages that were put ${periodText(isSelected ? now : lake.period)} are counted. `, isSelected && link({ since: "", until: "" }, "Count all")];
@@ -81,7 +86,9 @@ function periodBanner(now, snapshot) {
 function draw() {
   if (!lake.version) return fill(byId("banner"), lake.error);
   const now = state();
-  const snapshot = lake.latest && (now.snapshot || lake.latest);
+  // The first page tells what is broken now. An object or a change is shown as it was in the period.
+  const isAboutNow = now.view || showsPeriod(now, now.snapshot || lake.latest);
+  const snapshot = lake.latest && (isAboutNow ? now.snapshot || lake.latest : currentSnapshot(now));
   const pages = new Map([
     ["findings", () => findingsPage(snapshot)],
     ["diagnose", () => evidencePage(snapshot)],
@@ -91,6 +98,7 @@ function draw() {
   ]);
   const page = snapshot ? pages.get(now.view)?.() : emptyLake();
   drawHeader(now, snapshot);
+  shownSnapshot = snapshot;
   drawAge();
   fill(byId("banner"), banner(now, snapshot), periodBanner(now, snapshot));
   byId("explore").hidden = Boolean(page);
@@ -134,8 +142,8 @@ function startTheme() {
 }
 
 onSubmit(byId("put"), (put) =>
-  go({ ...NO_SELECTION, ...put, from: put.from.trim(), object: put.type ? put.object : put.object.trim(), object_qmgr: put.object_qmgr.trim() }));
-onSubmit(byId("lookup"), ({ message }) => go({ message: message.trim() }));
+  go({ ...NO_SELECTION, ...put, estimate: hasPeriod(state()) && "1", from: put.from.trim(), object: put.type ? put.object : put.object.trim(), object_qmgr: put.object_qmgr.trim() }));
+onSubmit(byId("lookup"), ({ message }) => go({ message: message.trim(), messages_of: "" }));
 onSubmit(byId("change"), ({ mqsc }) => {
   byId("change").reset();
   addChange(mqsc);

@@ -7,7 +7,7 @@ import { dependentsPanel, sendersPanel } from "./dependents.js";
 import { h } from "./dom.js";
 import { findingsPanel } from "./findings.js";
 import { splitTable } from "./flows.js";
-import { problemsOf } from "./problems.js";
+import { causesOf, routedOrEstimated } from "./routed.js";
 import { NO_SELECTION, selectPut } from "./state.js";
 import { count } from "./text.js";
 import { afterChanges } from "./what_if.js";
@@ -17,6 +17,7 @@ const queueColumn = column("Queue", "queue", (x) => objectLink(x.queue));
 const tryChannel = (x) => tryButton(`${x.channel} on ${x.qmgr}`, () => openChannelActions({ dest_qmgr: x.remote_qmgr, ...x }));
 const tryQueue = (x) => tryButton(`${x.queue} on ${x.qmgr}`, () => openQmgrActions(x.qmgr, x.queue));
 const tryQmgr = (x) => tryButton(x.qmgr, () => openQmgrActions(x.qmgr));
+const asOf = (snapshot) => h("p.as-of", {}, `In snapshot ${snapshot}`);
 const changed = (effect, name, rows) => rows.map((x) => afterChanges(effect, name, x));
 const changedQueues = (effect, rows) => changed(effect, "queue_status", changed(effect, "queues", rows));
 
@@ -43,7 +44,7 @@ export function overviewTables({ now, snapshot, effect }) {
       list("Instances without a reader", "without_reader", [queueColumn, qmgrColumn("On", "qmgr"), numberColumn("Depth", "curdepth")], tryQueue),
       list("Put-disabled instances", "put_disabled", [queueColumn, qmgrColumn("On", "qmgr")], tryQueue),
       list("Suspended queue managers", "suspended", [qmgrColumn("Queue manager", "qmgr"), column("Cluster", "cluster")], tryQmgr),
-      lake.has_outcomes && loaded(use("traffic"), (x) => table("Busiest puts", [...putColumns(), numberColumn("Messages", "messages")], x.puts, { most: 6 })),
+      lake.has_outcomes && loaded(use("traffic"), (x) => table("Busiest puts", [...putColumns(), numberColumn("Messages", "messages")], x.history.puts, { most: 6 })),
       table("Clusters", [
         column("Cluster", "cluster", (x) => link({ ...NO_SELECTION, cluster: x.cluster }, x.cluster)),
         numberColumn("Members", "members"), column("Full repositories", (x) => x.repositories.join(", ")),
@@ -53,7 +54,7 @@ export function overviewTables({ now, snapshot, effect }) {
   });
 }
 
-export function qmgrPanel({ now, snapshot, effect, changes }) {
+export function qmgrPanel(subject, { now, snapshot, effect, changes }) {
   const { qmgr } = now;
   const senders = use("estate", { snapshot }).data?.channels.filter((x) => x.chltype !== "CLUSSDR" && [x.qmgr, x.dest_qmgr].includes(qmgr)) ?? [];
   const putFromHere = (name, type) => link(selectPut({ qmgr, object_name: name, object_type: type }), name);
@@ -62,9 +63,10 @@ export function qmgrPanel({ now, snapshot, effect, changes }) {
     loaded(use("queue-manager", { name: qmgr, snapshot }), (details) => [
       details.receivers.length + details.queues.length === 0 && notice("warn", `Snapshot ${snapshot} has no cluster channels or queues of ${qmgr}.`),
       changes,
-      dependentsPanel("qmgr", now, snapshot),
+      routedOrEstimated(now, snapshot, subject, "Estimate what depends on it", () => dependentsPanel("qmgr", now, snapshot)),
       details.receivers.some((x) => x.qmtype === "REPOS") && notice("info", "It is a full repository. The first open of a cluster name needs one, which these flows do not show."),
-      problemsOf(snapshot, (x) => x.qmgr === qmgr || x.flows.some((y) => y.qmgr === qmgr)),
+      causesOf(now, snapshot, subject, (x) => x.qmgr === qmgr || x.flows.some((y) => y.qmgr === qmgr)),
+      asOf(snapshot),
       table("Sender channels", [channelColumn, qmgrColumn("From", "qmgr"), qmgrColumn("To", "dest_qmgr"), statusColumn], senders, { action: tryChannel }),
       table("Cluster receivers", [
         channelColumn, column("Cluster", (x) => `${x.cluster}${x.qmtype === "REPOS" ? " ★" : ""}${x.suspended ? " (suspended)" : ""}`),
@@ -86,29 +88,34 @@ export function definitions({ name, queues, topics }, effect) {
   ];
 }
 
-export function objectPanel(entry, { now, snapshot, effect, changes }) {
+export function objectPanel(entry, subject, { now, snapshot, effect, changes }) {
   const isTopic = now.type === "TOPIC";
+  const estimate = (details) => (isTopic
+    ? table("Senders", [column("Publish from", "qmgr", (x) => link({ from: x.qmgr }, x.qmgr)), numberColumn("Messages", "messages")], details.senders)
+    : [loaded(useFlows(now, snapshot, subject), splitTable), sendersPanel(now.object, snapshot)]);
   return [
     h("h1", {}, h("span.muted", {}, isTopic ? "Topic " : "Queue "), now.object),
     changes,
     loaded(entry, (details) => [
-      isTopic
-        ? table("Senders", [column("Publish from", "qmgr", (x) => link({ from: x.qmgr }, x.qmgr)), numberColumn("Messages", "messages")], details.senders)
-        : [loaded(useFlows(now, snapshot, { kind: "queue", name: now.object }), splitTable), sendersPanel(now.object, snapshot)],
-      problemsOf(snapshot, (x) => x.object === now.object),
+      routedOrEstimated(now, snapshot, subject, isTopic ? "Estimate who can publish" : "Estimate the split, and who can send", () => estimate(details)),
+      causesOf(now, snapshot, subject, (x) => x.object === now.object),
+      asOf(snapshot),
       definitions(details, effect),
       findingsPanel(snapshot, (x) => x.queue === now.object),
     ]),
   ];
 }
 
-export function channelPanel(entry, { now, snapshot, changes }) {
+const isKnown = (channel) => channel.definitions.length + channel.instances.length > 0;
+
+export function channelPanel(entry, subject, { now, snapshot, changes }) {
   return [
     h("h1", {}, h("span.muted", {}, "Channel "), now.channel),
     changes,
-    loaded(entry, (details) => (details.definitions.length + details.instances.length === 0 ? notice("warn", `Snapshot ${snapshot} has no such channel.`) : [
-      dependentsPanel("channel", now, snapshot),
-      problemsOf(snapshot, (x) => x.object === now.channel),
+    routedOrEstimated(now, snapshot, subject, "Estimate what depends on it", () => entry.data && isKnown(entry.data) && dependentsPanel("channel", now, snapshot)),
+    loaded(entry, (details) => (!isKnown(details) ? notice("warn", `Snapshot ${snapshot} has no such channel.`) : [
+      causesOf(now, snapshot, subject, (x) => x.object === now.channel),
+      asOf(snapshot),
       table("Status", [qmgrColumn("From", "qmgr"), qmgrColumn("To", "dest_qmgr"), statusColumn], details.instances, { most: 5, action: tryChannel })
         ?? notice("unknown", "No sender shows a status for this channel. It is inactive, or its status was not ingested."),
       table("Definitions", [qmgrColumn("On", "qmgr"), column("Type", "chltype"), column("CONNAME", "conname"), column("Cluster or XMITQ", (x) => x.cluster || x.xmitq)], details.definitions),

@@ -4,7 +4,7 @@ import { lake, use } from "./api.js";
 import { h } from "./dom.js";
 import { doubtList } from "./doubts.js";
 import { outageList } from "./outages.js";
-import { NO_SELECTION, show, state } from "./state.js";
+import { NO_SELECTION, SAVED, show, state } from "./state.js";
 import { capitalised, count, counted, percent, time } from "./text.js";
 import { column, disclosure, firstRows, labelled, link, loaded, notice, numberColumn, putColumns, qmgrLink, section, table, tag, verdict } from "./widgets.js";
 
@@ -58,7 +58,7 @@ function card(cause, isOpen, rank) {
     cause.status !== "repaired" && labelled("Fix", cause.fix),
     labelled("To confirm", cause.confirm),
     table("Flows", [...putColumns(() => (past ? { snapshot: cause.snapshot_id } : {})), amount, ...estimated], cause.flows, { most: 3, note, name: `Flows of ${key}` }),
-    h("p.source", {}, number && cause.flow_count > 0 && !isSelected && h("button.small", { onclick: () => show({ cause: number }) }, "Show on the map"), " ",
+    h("p.source", {}, !SAVED && cause.routed_messages > 0 && [link({ ...NO_SELECTION, view: "traffic", message: "", messages_of: cause.id }, "List the messages"), " · "], number && cause.flow_count > 0 && !isSelected && h("button.small", { onclick: () => show({ cause: number }) }, "Show on the map"), " ",
       (cause.qmgrs ?? [cause.qmgr]).slice(0, 5).map((x) => x && [qmgrLink(x), " "]), cause.evidence.filter((x) => x.line).slice(0, 2).map((x) => h("span", { title: `${x.file}: ${x.text}` }, ` · ${x.file.split("/").at(-1)}:${x.line}`))));
   if (number) details.firstChild.addEventListener("click", () => (details.open ? isSelected && show({ cause: "" }) : show({ cause: number })));
   return h(`li.card.${tone}${isSelected ? ".selected" : ""}`, {}, details);

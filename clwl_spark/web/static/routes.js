@@ -6,7 +6,7 @@ import { h, onSubmit, roving } from "./dom.js";
 import { findingsPanel } from "./findings.js";
 import { definitions } from "./objects.js";
 import { amount, pathDrawing } from "./path.js";
-import { problemsOf } from "./problems.js";
+import { causesOf, estimateButton, estimateNotice, hasPeriod, hasRouted, routedSummary } from "./routed.js";
 import { go, redraw, selectPut } from "./state.js";
 import { count, percent } from "./text.js";
 import { effectPanel, useEffect } from "./what_if.js";
@@ -137,9 +137,15 @@ export function routesPanel(now, snapshot) {
   const put = { qmgr: now.from, object_name: now.object, object_type: now.type, object_qmgr, via, bind, snapshot };
   const options = (x) => [x.length > 0 && `${count(Number(x.length))} bytes`, x.bind && `bind ${x.bind}`].filter(Boolean).join(", ");
   const isThisPut = (x) => x.qmgr === now.from && x.object_name === now.object && x.object_qmgr === object_qmgr;
+  const subject = { kind: now.type === "TOPIC" ? "topic" : "queue", name: now.object, qmgr: now.from, object_qmgr };
+  const problems = () => causesOf(now, snapshot, subject, (x) => x.flows.some(isThisPut));
+  const title = h("h1", {}, now.from, h("span.muted", {}, now.type === "TOPIC" ? " publishes to " : " puts to "), putText(put),
+    h("span.muted", {}, options(now) && ` (${options(now)})`, change.length > 0 && ", after your changes"));
+  const showsRouted = hasRouted(now, snapshot) && !change.length && !now.estimate;
+  if (showsRouted && hasPeriod(now)) return [title, routedSummary(now, subject), problems(), estimateButton(`Estimate its path under snapshot ${snapshot}`)];
   return [
-    h("h1", {}, now.from, h("span.muted", {}, now.type === "TOPIC" ? " publishes to " : " puts to "), putText(put),
-      h("span.muted", {}, options(now) && ` (${options(now)})`, change.length > 0 && ", after your changes")),
+    title,
+    showsRouted ? [routedSummary(now, subject), h("p.as-of", {}, `Estimate for a new put under snapshot ${snapshot}`)] : estimateNotice(now, snapshot),
     loaded(use("path", { ...put, length, reply_to, reply_to_qmgr, change }), (path) => [
       verdict(path, endingsOf(path).some((x) => x.state === "warn") || path.failing_variants.length > 0),
       path.failing_variants.map((x) => notice(x.verdict, h("p", {}, link(selectPut(x), `Recorded puts with ${options(x)}`), `: ${x.verdict_text}`))),
@@ -149,7 +155,7 @@ export function routesPanel(now, snapshot) {
       h("div.cards", {},
         h("div", {}, causes(path), destinations(path),
           !change.length && !path.request.is_publication && path.dispositions.length > 1 && splitOfTraffic(put),
-          change.length ? effectPanel(now, snapshot) : problemsOf(snapshot, (x) => x.flows.some(isThisPut)), hops(path.request)),
+          change.length ? effectPanel(now, snapshot) : problems(), hops(path.request)),
         h("div", {}, details(now, put, path))),
     ]),
   ];

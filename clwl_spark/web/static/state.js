@@ -1,6 +1,6 @@
 // The URL is the only state of a view, so that every view can be shared and reloaded.
 
-const SELECTION = ["view", "from", "object", "type", "object_qmgr", "via", "bind", "length", "reply_to", "reply_to_qmgr", "qmgr", "channel", "cluster", "possible", "cause", "code", "unfold"];
+const SELECTION = ["view", "from", "object", "type", "object_qmgr", "via", "bind", "length", "reply_to", "reply_to_qmgr", "qmgr", "channel", "cluster", "possible", "cause", "code", "unfold", "estimate", "messages_of"];
 const KEYS = [...SELECTION, "snapshot", "since", "until", "base", "message", "table", "map"];
 
 /** In a report, the documents that were saved with it, by request. In the explorer, null. */
@@ -15,6 +15,7 @@ export const NO_SELECTION = Object.fromEntries(SELECTION.map((key) => [key, ""])
 export function state() {
   const parameters = new URLSearchParams(SAVED ? savedQuery : location.search);
   const values = Object.fromEntries(KEYS.map((key) => [key, parameters.get(key) ?? ""]));
+  if (values.map === "estimate") Object.assign(values, { map: "", estimate: "1" }); // a link of an earlier release
   return { ...values, change: parameters.getAll("change"), toggle: parameters.getAll("toggle") };
 }
 

@@ -17,7 +17,7 @@ const resultOf = (x) => (["waiting", "arrived_late"].includes(x.progress) ? x.pr
 
 const sum = (rows) => rows.reduce((total, x) => total + x.messages, 0);
 const iso = (ms) => new Date(ms).toISOString().replace(".000", "");
-const select = (since, until) => show({ since: since != null && iso(since), until: until != null && iso(until), cause: "", snapshot: "", map: "" });
+const select = (since, until) => show({ since: since != null && iso(since), until: until != null && iso(until), cause: "", snapshot: "", map: "", estimate: "" });
 
 function length(ms) {
   const [size, unit] = [[DAY, "day"], [HOUR, "hour"], [MINUTE, "minute"], [SECOND, "second"]].find(([x]) => ms % x === 0);

@@ -2,9 +2,10 @@
 
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
-import { causesByStatus, currentVerdict } from "./problems.js";
+import { causeMessages } from "./messages.js";
+import { causeName, causesByStatus, currentVerdict } from "./problems.js";
 import { count, counted, periodText, time } from "./text.js";
-import { DISPOSITIONS, codeBlock, column, command, figure, link, loaded, notice, numberColumn, operands, periodOptions, putColumns, putText, qmgrLink, reasonText, section, servesFiles, table } from "./widgets.js";
+import { DISPOSITIONS, codeBlock, column, command, figure, labelled, link, loaded, notice, numberColumn, operands, periodOptions, putColumns, putText, qmgrLink, reasonText, section, servesFiles, table } from "./widgets.js";
 import { selectPut } from "./state.js";
 
 const TONES = { delivered: "", no_subscriber: "", no_reader: "warn", unknown: "unknown" };
@@ -33,12 +34,38 @@ function chart({ over_time: rows, destinations, bucket_seconds: seconds }) {
       h("div.axis.muted", {}, h("span", {}, time(rows[0].from)), h("span", {}, `one bar per ${width}; the tallest is ${counted(peak, "message")}`), h("span", {}, time(rows.at(-1).from)))));
 }
 
+function candidateVerdict(row) {
+  if (row.eliminated_by == null) return row.isChosen ? "Chosen" : "Valid route";
+  return `Removed by rule ${row.eliminated_by}: ${row.why}`;
+}
+
+function messagesOfCause(traffic, id) {
+  const cause = traffic.history.causes.find((x) => x.id === id);
+  if (!cause) return notice("warn", "No message of this period met that cause.");
+  return [
+    h("h1", { "data-announce": "" }, `${counted(cause.routed_messages, "message")} met ${causeName(cause)}`, h("span.muted", {}, ` ${periodText(traffic.period)}`)),
+    h("p.lead", {}, cause.summary),
+    traffic.history.basis && h("p.source", {}, traffic.history.basis),
+    causeMessages(cause),
+  ];
+}
+
+function foundMessages(found) {
+  const more = found[0].more_matches;
+  return [more > 0 && notice("info", `These are the latest matches. ${count(more)} more are not shown.`), found.map(messageCard)];
+}
+
 function messageCard(message) {
   const advice = message.hops.flatMap((x) => [...x.causes.map((y) => `Fix: ${y.fix}`), ...x.warnings, ...x.notes]);
   return h("div.effect", {},
     h("h1", { "data-announce": "" }, `${message.qmgr}:${message.put_seq}`, h("span.muted", {}, ` ${message.summary}`)),
     h("p", {}, `Put at ${time(message.put_time)} to `, link({ ...selectPut(message), snapshot: message.hops[0]?.snapshot_id }, putText(message))),
+    Object.entries({ "Message ID": message.own_message_id ?? message.message_id, ...message.kept }).map(([name, value]) => labelled(name, value)),
     table("The message's hops", [numberColumn("Hop", "hop"), column("On", "qmgr"), column("Route", "way"), column("State", "state"), column("Evidence", "why")], message.hops),
+    table("Candidates at each hop", [
+      numberColumn("Hop", "hop"), column("On", "qmgr"), column("Candidate", "dest_qmgr"), column("Channel", (row) => (row.is_local ? "local" : row.channel)), column("Verdict", candidateVerdict),
+    ], message.hops.flatMap(({ hop, qmgr, dest_qmgr: chosen, channel, candidates }) =>
+      candidates.map((row) => ({ ...row, hop, qmgr, isChosen: row.dest_qmgr === chosen && (row.is_local || row.channel === channel) }))), { most: 12 }),
     h("ul.notes", {}, advice.map((x) => h("li", {}, x))));
 }
 
@@ -72,7 +99,7 @@ export function trafficDetails(traffic) {
         table("Failures", [...putColumns((x) => ({ snapshot: x.snapshot_id })), column("Reason", (x) => reasonText(x.reason)), numberColumn("Messages", "messages")], traffic.failures,
           { most: 5, note: "Puts that the sending queue manager refused." }),
         table("Rejected messages", [column("Error", "error"), numberColumn("Messages", "messages")], rejections(traffic))),
-      table("Busiest puts", [...putColumns(), numberColumn("Messages", "messages")], traffic.puts, { most: 6 })),
+      table("Busiest puts", [...putColumns(), numberColumn("Messages", "messages")], traffic.history.puts, { most: 6 })),
   ];
 }
 
@@ -84,8 +111,8 @@ export function trafficPage(now) {
     return { body: h("div.empty", {}, h("h1", {}, "No messages have been routed yet"), h("p", {}, "Traffic appears here once you run:"), steps.map(codeBlock)), command: command("route", "--hops=8") };
   }
   const body = [
-    now.message && loaded(use("where", { message: now.message }), (x) => (x.length ? x.map(messageCard) : notice("warn", "No such message."))),
-    loaded(use("traffic"), (x) => [currentVerdict(x), trafficSummary(x), causesByStatus(x, { most: 3 }), trafficDetails(x)]),
+    now.message && loaded(use("where", { message: now.message }), foundMessages),
+    loaded(use("traffic"), (x) => (now.messages_of ? messagesOfCause(x, now.messages_of) : [currentVerdict(x), trafficSummary(x), causesByStatus(x, { most: 3 }), trafficDetails(x)])),
   ];
   return { body, command: now.message ? command("where", ...operands(now.message)) : command("report", ...periodOptions(), "--out", "report") };
 }

@@ -6,11 +6,28 @@ import { h } from "./dom.js";
 import { go, period, query, redraw } from "./state.js";
 import { count, counted } from "./text.js";
 import { historySection } from "./what_if_history.js";
-import { DISPOSITIONS, codeBlock, column, figure, firstRows, labelled, loaded, notice, numberColumn, putColumns, putText, table, verdict } from "./widgets.js";
+import { DISPOSITIONS, codeBlock, column, command, figure, firstRows, labelled, loaded, notice, numberColumn, periodOptions, putColumns, putText, table, verdict } from "./widgets.js";
 
 const replays = new Map();
 
+/** The times of the period's replays that were started, by their key. */
+const replayTimes = new Map();
+
+/** After an incident, the snapshot usually has the fix that the user wants to replay. Then there is nothing to estimate. */
+export const useCheck = (now, snapshot) => use("what-if/check", { change: now.change, snapshot });
+
 export const useEffect = (now, snapshot) => (now.change.length ? use("what-if", { change: now.change, snapshot }) : null);
+
+const periodKey = (now) => query({ change: now.change, ...period(), method: "history", version: lake.version });
+
+/** The command for the replay of the period, if that was started or is the only answer, and otherwise for the estimate. */
+export function whatIfCommand(now, snapshot) {
+  const changes = now.change.flatMap((x) => ["--change", x]);
+  const times = replayTimes.get(periodKey(now)) ?? (lake.has_messages && useCheck(now, snapshot).data?.has_effect === false && {});
+  if (!times) return command("what-if", "--snapshot", snapshot, ...periodOptions(), "--method", "plans", ...changes);
+  const limits = Object.entries(times).flatMap(([name, time]) => (time ? [`--${name}`, time] : []));
+  return command("what-if", ...periodOptions(), "--method", "history", ...limits, ...changes);
+}
 
 /** Return a snapshot's row with the values that the server reports for it after the changes. */
 export function afterChanges(effect, tableName, row) {
@@ -98,19 +115,30 @@ function replayed(effect) {
 /** It needs no estimate, which fails if the shown snapshot has the change already. */
 function periodReplay(now, estimate) {
   if (!lake.has_messages) return null;
-  const parameters = { change: now.change, ...period() };
-  const key = query({ ...parameters, method: "history", version: lake.version });
-  return historySection(replays.get(key) ?? {}, estimate?.had_outage, (times) => replay("what-if/history", key, { ...parameters, ...times }));
+  const key = periodKey(now);
+  const start = (times) => {
+    replayTimes.set(key, { ...times });
+    replay("what-if/history", key, { change: now.change, ...period(), ...times });
+  };
+  return historySection(replays.get(key) ?? {}, estimate?.had_outage, start);
 }
+
+const effectBox = (now, ...body) =>
+  h("div.effect", {}, h("h2", {}, now.since || now.until || lake.period ? "Effect on the period's traffic" : "Effect on all traffic"), body);
+
+/** The panel for changes that the snapshot has already. */
+export const replayPanel = (now, snapshot) => effectBox(now, periodReplay(now),
+  h("p.hint", {}, `Snapshot ${snapshot} has these changes already, so there is nothing to estimate.`, lake.has_messages && " “Replay the period” shows whether they would have helped earlier."));
 
 export function effectPanel(now, snapshot) {
   const entry = useEffect(now, snapshot);
   if (!entry) return null;
   const parameters = { change: now.change, snapshot, ...period() };
   const key = query({ ...parameters, version: lake.version });
-  return h("div.effect", {}, h("h2", {}, now.since || now.until || lake.period ? "Effect on the period's traffic" : "Effect on all traffic"), periodReplay(now, entry.data), loaded(entry, (estimate) => {
+  return effectBox(now, periodReplay(now, entry.data), loaded(entry, (estimate) => {
     const effect = replays.get(key)?.result ?? estimate;
     return [
+      lake.has_outcomes && h("h2", {}, `${effect === estimate ? "Estimate" : "Replay"} under snapshot ${snapshot}`),
       verdict(withOwnPutsLast(effect)),
       loaded(useFlows(now, snapshot), wholePaths),
       table("Flows that stop arriving", [...putColumns(), column("Result", "text")], stoppedFlows(effect), { most: 4 }),

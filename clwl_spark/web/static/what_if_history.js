@@ -61,5 +61,5 @@ export function historySection({ progress, error, result }, hadOutage, start) {
       ? h("label.progress", {}, "Replaying the period ", h("progress", { max: progress.total || 1, value: progress.done || null }))
       : h("form.rehearsal", { onsubmit }, timeField("start", "Start (UTC)", "optional"), timeField("end", "End (UTC)", "optional"), h("button.small", {}, "Replay the period")),
     error && notice("error", error),
-    result && [replayedPeriod(result), h("h2", {}, "Estimate under one snapshot")]);
+    result && replayedPeriod(result));
 }

@@ -62,10 +62,6 @@ export function loaded(entry, draw, waiting = "Working…") {
   if (entry.data) return draw(entry.data);
   if (!entry.error) return h("p.loading", { "aria-busy": "true" }, waiting);
   if (SAVED) return h("p.hint", {}, entry.error);
-  // After an incident, the latest snapshot usually has the fix that the user wants to replay.
-  if (/^the change has no effect.*--method history/.test(entry.error)) {
-    return h("p.hint", {}, "The selected snapshot has this change already. “Replay the period” shows whether it would have helped in the outage.");
-  }
   const retry = () => {
     forgetErrors();
     redraw();
@@ -115,16 +111,20 @@ export function download(name, text) {
   URL.revokeObjectURL(url);
 }
 
-/** A section with a CSV download. Each column is {name, value(row)}. */
-export function section(title, columns, rows, ...body) {
-  const onclick = () => {
-    const cells = [columns.map((x) => x.name), ...rows.map((row) => columns.map((x) => x.value(row)))];
-    // Excel needs the byte order mark to read UTF-8.
-    download(`${title.toLowerCase().replace(/\W+/g, "-")}.csv`, `\ufeff${csv(cells)}`);
-  };
-  const button = rows.length > 0 && h("button.quiet.csv", { onclick, "aria-label": `Download CSV: ${title}` }, "CSV");
+/** Each column is {name, value(row)}. */
+export function downloadCsv(title, columns, rows) {
+  const cells = [columns.map((x) => x.name), ...rows.map((row) => columns.map((x) => x.value(row)))];
+  // Excel needs the byte order mark to read UTF-8.
+  download(`${title.toLowerCase().replace(/\W+/g, "-")}.csv`, `\ufeff${csv(cells)}`);
+}
+
+function downloadable(title, onclick, ...body) {
+  const button = onclick && h("button.quiet.csv", { onclick, "aria-label": `Download CSV: ${title}` }, "CSV");
   return h("section", { "aria-label": title }, h("h2", {}, title), body, button);
 }
+
+/** A section with a CSV download of its rows. */
+export const section = (title, columns, rows, ...body) => downloadable(title, rows.length > 0 && (() => downloadCsv(title, columns, rows)), body);
 
 /** A column for `section` and `table`. `value` is a key or a function, and `draw` builds the cell. */
 export function column(name, value, draw) {
@@ -155,14 +155,14 @@ export function firstRows(title, rows, most, draw) {
 }
 
 /** A titled table, or nothing if there are no rows. `action` adds a last cell that the CSV omits. */
-export function table(title, columns, rows, { most = 8, action, note, name = title } = {}) {
+export function table(title, columns, rows, { most = 8, action, note, name = title, onDownload = () => downloadCsv(title, columns, rows) } = {}) {
   if (!rows.length) return null;
   const kind = (x) => (x.isNumber ? ".number" : "");
   const cell = (x, row) => h(`td${kind(x)}${/^\S{1,16}$/.test(x.value(row)) ? ".short" : ""}`, {}, x.draw ? x.draw(row) : String(x.value(row) ?? ""));
   const line = (row) => h("tr", {}, columns.map((x) => cell(x, row)), action && h("td.number", {}, action(row)));
   const head = h("tr", {}, columns.map((x) => h(`th${kind(x)}`, { scope: "col" }, x.name)), action && h("td"));
   const draw = (shown) => roving(h("table", {}, h("thead", {}, head), h("tbody", {}, shown.map(line))));
-  const whole = section(title, columns, rows, note && h("p.muted", {}, note), firstRows(name, rows, most, draw));
+  const whole = downloadable(title, onDownload, note && h("p.muted", {}, note), firstRows(name, rows, most, draw));
   whole.ariaLabel = name;
   return whole;
 }

@@ -1,0 +1,262 @@
+"""What became of a period's routed messages: those of one object, or those that met a cause.
+
+The sums equal those of the view `traffic`. They are built from columns, because the embedded
+engine keeps memory for each piece of SQL text, and a server answers for many periods.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import reduce
+from typing import Final
+
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.analyses.own_values import PutKey, own_message_id, read_kept_values
+from clwl_spark.mq.vocabulary import Disposition, ObjectType
+from clwl_spark.paths.model import Ending, Put
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.counts.reading import Counts, read_counts
+from clwl_spark.pipeline.hops.dispositions import CompletedHops, complete_hops
+from clwl_spark.pipeline.views.kept_columns import read_kept_types
+from clwl_spark.render.diagrams import ending_state
+from clwl_spark.render.estate import Document
+from clwl_spark.render.flow_map import FlowMap
+from clwl_spark.render.report.endings import RootCause, RoutedFlow
+from clwl_spark.render.report.history import History
+from clwl_spark.render.report.traffic import period_history
+from clwl_spark.routing.links.hops import paths_by_snapshot
+from clwl_spark.routing.links.legs import CUT_OFF_CAUSES
+from clwl_spark.routing.plans.class_counts import by_class
+from clwl_spark.routing.plans.classes import COUNT
+from clwl_spark.rows import Row
+from clwl_spark.spark.frames import to_arrow
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import hops as hop_columns
+from clwl_spark.tables.backlogs import DELAYED_UNTIL
+from clwl_spark.tables.counts import WEIGHT
+from clwl_spark.tables.hops import (
+    AT_QMGR,
+    CAUSE,
+    COPIES,
+    DISPOSITION,
+    ENDING_ID,
+    FIRST_PLAN_ID,
+    HOP,
+    IS_EXPECTED,
+    SUBSCRIPTION,
+)
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.time_options import TimeSpan
+
+_MAX_ROWS: Final = 2_000
+_FINAL_QMGR: Final = "final_qmgr"
+_FINAL_QUEUE: Final = "final_queue"
+_FINAL_REASON: Final = "final_reason"
+_ROOT_CAUSE: Final = (CAUSE, "cause_qmgr", "cause_object")
+_END: Final = (DISPOSITION, _FINAL_QMGR, _FINAL_QUEUE, _FINAL_REASON, *_ROOT_CAUSE, IS_EXPECTED)
+_NAMES: Final = (c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
+_PATH: Final = "path_key"
+_IS_MATCH: Final = "is_match"
+_IS_LATE: Final = "is_late"
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """What a page is about. With `qmgr`, it is only that queue manager's puts to the name."""
+
+    kind: str
+    name: str
+    qmgr: str = ""
+    object_qmgr: str = ""
+
+    @property
+    def on_hop(self) -> Column:
+        """Whether a hop uses it."""
+        if self.kind == "reason":
+            return F.lit(False)
+        if self.kind not in (c.QUEUE, c.TOPIC):
+            return F.col(AT_QMGR if self.kind == c.QMGR else self.kind) == self.name
+
+        is_typed = F.col(c.OBJECT_TYPE) == self.kind.upper()
+        is_put = is_typed & (F.col(c.OBJECT_NAME) == self.name)
+        if self.qmgr:
+            # A forwarded put is addressed to the gateway that it reaches.
+            addressee = F.coalesce(c.OBJECT_QMGR, F.lit(""))
+            is_forwarded = (F.col(HOP) > 1) & (addressee == self.qmgr) & F.lit(not self.object_qmgr)
+            is_addressed = (addressee == self.object_qmgr) | is_forwarded
+            return is_put & (F.col(AT_QMGR) == self.qmgr) & is_addressed
+        is_resolved = is_typed & (F.col(c.DEST_OBJECT) == self.name)
+        return is_put | is_resolved | (F.col(c.XMITQ) == self.name)
+
+    @property
+    def at_end(self) -> Column:
+        """Whether a message ends on it, or with it."""
+        columns = {c.QUEUE: _FINAL_QUEUE, c.QMGR: _FINAL_QMGR, "reason": _FINAL_REASON}
+        if self.qmgr or self.kind not in columns:
+            return F.lit(False)
+        return F.col(columns[self.kind]).cast("string") == self.name
+
+
+def _completed_hops(context: Context, counts: Counts) -> CompletedHops:
+    return complete_hops(counts, paths_by_snapshot(counts.lake, context.rule_set()))
+
+
+def _with_ends(hops: DataFrame, completed: CompletedHops) -> DataFrame:
+    """Join hops to the ends of their messages, and give them the names of the first put."""
+    endings = completed.endings().select(ENDING_ID, SUBSCRIPTION, COPIES, *_END)
+    ended = endings.join(hops.drop(*hop_columns.FINAL, *_NAMES), ENDING_ID)
+    # A cut-off no longer counts once a later run has followed more hops.
+    is_superseded = F.isnull(hop_columns.ENDS) & F.isnull(SUBSCRIPTION)
+    is_superseded &= F.col(CAUSE).isin(*CUT_OFF_CAUSES)
+    puts = completed.source.plans.select(F.col(c.PLAN_ID).alias(FIRST_PLAN_ID), *_NAMES)
+    named = ended.where((F.col(COPIES) > 0) & ~is_superseded).join(puts, FIRST_PLAN_ID, "left")
+    return named.fillna("", list(_NAMES))
+
+
+def _ends_of_subject(completed: CompletedHops, subject: Subject) -> DataFrame:
+    """Return the ends of the messages that have used a subject by the time that they end."""
+    path = F.xxhash64(c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID, FIRST_PLAN_ID)
+    hops = completed.hops.withColumns({_PATH: path, _IS_MATCH: subject.on_hop})
+
+    # A publication has a hop for each copy, and only that copy's next hop follows from it.
+    is_copied = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
+    from_hop = F.min(F.col(HOP) + F.when(is_copied, 2).otherwise(0)).alias("from_hop")
+    next_places = F.collect_list(_place(F.col(HOP) + 1, c.DEST_QMGR)).alias("next_places")
+    uses = hops.where(F.col(_IS_MATCH)).groupBy(_PATH).agg(from_hop, next_places)
+
+    follows = F.col(HOP) >= F.col("from_hop")
+    follows |= F.array_contains("next_places", _place(F.col(HOP), AT_QMGR))
+    ends = _with_ends(hops, completed).join(uses, _PATH, "left")
+    return ends.where(F.col(_IS_MATCH) | follows | subject.at_end)
+
+
+def _place(hop: Column, qmgr: str) -> Column:
+    return F.concat_ws(" ", hop.cast("string"), F.col(qmgr))
+
+
+def draw_subject(context: Context, subject: Subject, max_nodes: int) -> FlowMap:
+    """Map the routed messages of an object or a reason code, and sum them under `selection`."""
+    history = period_history(context)
+    rows = _sum_ends(context, history, subject) if history.routed.flows else []
+    unconfirmed = {flow.names for flow in history.routed.flows if flow.is_unconfirmed}
+    flows = [_as_flow(row, unconfirmed) for row in rows]
+    met = {flow.cause for flow in flows}
+    selection = {
+        "messages": round(sum(flow.messages for flow in flows), 6),
+        "is_expected": any(row[IS_EXPECTED] for row in rows),
+        "ends": _sums(rows, flows, (_FINAL_QMGR, _FINAL_QUEUE)),
+        "senders": _sums(rows, flows, (c.QMGR, *_NAMES)),
+        "totals": _sums(rows, flows, ()),
+        "causes": [
+            cause.id for cause in history.causes if any(flow.cause in met for flow in cause.flows)
+        ],
+    }
+    return FlowMap(history.map_flows(flows, max_nodes).document | {"selection": selection})
+
+
+def _sum_ends(context: Context, history: History, subject: Subject) -> list[Row]:
+    ends = _ends_of_subject(_completed_hops(context, read_counts(context.lake)), subject)
+    groups = ends.groupBy(c.QMGR, *_NAMES, *_END, F.isnotnull(DELAYED_UNTIL).alias(_IS_LATE))
+    sums = groups.agg(F.sum(F.col(WEIGHT) * F.col(COPIES)).alias(COUNT))
+    collect = to_arrow
+    if history.present:
+        collect = by_class(history.present.paths.network.snapshot, context.rule_set())
+    rows: list[Row] = collect(sums).to_pylist()
+    return rows
+
+
+def _as_flow(row: Row, unconfirmed: set[tuple[str, str, str, str]]) -> RoutedFlow:
+    put = Put(row[c.QMGR], row[c.OBJECT_NAME], row[c.OBJECT_QMGR], object_type=row[c.OBJECT_TYPE])
+    names = (put.qmgr, put.object_name, put.object_qmgr, put.object_type)
+    ending = Ending(Disposition(row[DISPOSITION]), row[_FINAL_QMGR], cause=row[CAUSE])
+    return RoutedFlow(
+        cause=RootCause(ending_state(ending), *(row[name] for name in _ROOT_CAUSE)),
+        names=names,
+        disposition=row[DISPOSITION],
+        final_qmgr=row[_FINAL_QMGR],
+        reason=row[_FINAL_REASON],
+        detail="",
+        fix="",
+        is_unconfirmed=names in unconfirmed,
+        messages=row[COUNT],
+        first_put=0,
+        last_put=0,
+    )
+
+
+def _sums(rows: Sequence[Row], flows: Sequence[RoutedFlow], columns: Sequence[str]) -> list[Row]:
+    """Sum the messages by some columns and their result, failures first and then the largest."""
+    messages = Counter[tuple[str, ...]]()
+    late = Counter[tuple[str, ...]]()
+    for row, flow in zip(rows, flows, strict=True):
+        key = (*(row[name] for name in columns), flow.disposition, flow.state)
+        messages[key] += row[COUNT]
+        if row[_IS_LATE] and flow.cause.state in ("ok", "warn"):
+            late[key] += row[COUNT]
+
+    ranked = sorted(messages, key=lambda key: (key[-1] != "harm", -messages[key], key))
+    return [
+        dict(zip((*columns, DISPOSITION, "state"), key, strict=True))
+        | {"messages": round(messages[key], 6), "late": round(late[key], 6)}
+        for key in ranked[:_MAX_ROWS]
+    ]
+
+
+@dataclass(frozen=True)
+class CauseMessages(Document):
+    """The first messages that met a cause, in the order of their puts.
+
+    Attributes:
+        is_complete: no further message met it in the period.
+        kept_columns: the keys of each message's `kept`.
+    """
+
+    messages: list[Row]
+    is_complete: bool
+    kept_columns: list[str]
+
+
+def list_messages(context: Context, cause_id: str, limit: int) -> CauseMessages:
+    """List up to `limit` of the period's messages that met a cause, with their kept columns."""
+    history = period_history(context)
+    flows = history.cause(cause_id).flows
+    kept_columns = list(read_kept_types(context.lake))
+    if not flows:
+        return CauseMessages([], is_complete=True, kept_columns=kept_columns)
+
+    lake = context.lake
+    if not history.routed.counts.is_expected:  # An estimate depends on the period's snapshots.
+        since = from_epoch_micros(min(flow.first_put for flow in flows))
+        until = from_epoch_micros(max(flow.last_put for flow in flows) + 1)
+        lake = lake.during(TimeSpan(since, until))
+    completed = _completed_hops(context, Counts.of_detail(lake))
+    endings = {(flow.disposition, *flow.cause[1:]) for flow in flows}
+    has_met = reduce(Column.__or__, map(_ends_with, endings))
+    put = (c.PUT_TIME, c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
+    result = (*_NAMES, DISPOSITION, _FINAL_QMGR, _FINAL_QUEUE, _FINAL_REASON, SUBSCRIPTION, COPIES)
+    ends = _with_ends(completed.hops, completed).where(has_met).select(*put, *result)
+    rows = to_arrow(ends.orderBy(*put, _FINAL_QMGR, SUBSCRIPTION).limit(limit + 1)).to_pylist()
+
+    listed = rows[:limit]
+    kept = read_kept_values(lake, [PutKey.of(row) for row in listed])
+    messages = [_message_json(row, values) for row, values in zip(listed, kept, strict=True)]
+    return CauseMessages(messages, len(rows) <= limit, kept_columns)
+
+
+def _ends_with(ending: Sequence[str]) -> Column:
+    pairs = zip((DISPOSITION, *_ROOT_CAUSE), ending, strict=True)
+    return reduce(Column.__and__, (F.col(name).eqNullSafe(F.lit(value)) for name, value in pairs))
+
+
+def _message_json(row: Row, kept: Row) -> Row:
+    """Return a listed message. `message` is text, because JavaScript would round a long put_seq."""
+    message_id = row[c.MESSAGE_ID]
+    return row | {
+        "message": f"{row[c.QMGR]}:{row[c.PUT_SEQ]}",
+        c.MESSAGE_ID: message_id and message_id.hex().upper() or None,
+        "own_message_id": own_message_id(message_id),
+        c.PUT_TIME: format_timestamp(row[c.PUT_TIME]),
+        "kept": kept,
+    }

@@ -1,0 +1,52 @@
+// The messages that met a cause, with the user's kept columns.
+
+import { get, use } from "./api.js";
+import { fill, h } from "./dom.js";
+import { NO_SELECTION, period } from "./state.js";
+import { count, counted, time } from "./text.js";
+import { DISPOSITIONS, column, downloadCsv, link, loaded, notice, numberColumn, putText, table } from "./widgets.js";
+
+const MOST_DOWNLOADED = 100_000;
+
+const keptColumns = ({ kept_columns: names }) => names.map((name) => column(name, (row) => row.kept[name]));
+const identifier = (row) => row.own_message_id ?? row.message_id;
+
+function csvColumns(found) {
+  const plain = (names) => names.split(" ").map((name) => column(name, name));
+  return [
+    ...plain("put_time message"), column("message_id", identifier),
+    ...plain("qmgr object_name object_qmgr disposition final_qmgr final_queue final_reason subscription copies"), ...keptColumns(found),
+  ];
+}
+
+/** The page lists only the first messages, so the download asks for the others. */
+async function downloadAll(cause, status) {
+  fill(status, "Reading the messages…");
+  try {
+    const found = await get("traffic/messages", { ...period(), cause, limit: MOST_DOWNLOADED });
+    downloadCsv(found.is_complete ? "messages" : `first ${MOST_DOWNLOADED} messages`, csvColumns(found), found.messages);
+    fill(status, !found.is_complete && notice("warn", `The file has only the first ${count(MOST_DOWNLOADED)} messages. Select shorter periods, or query the view puts.`));
+  } catch (error) {
+    fill(status, notice("error", error.message));
+  }
+}
+
+const downloadStatus = new Map();
+
+export function causeMessages(cause) {
+  return loaded(use("traffic/messages", { cause: cause.id }), (found) => {
+    const key = JSON.stringify([cause.id, period()]);
+    if (!downloadStatus.has(key)) downloadStatus.set(key, h("div", { role: "status" }));
+    const has = (value) => found.messages.some(value);
+    const columns = [
+      column("Message", "message", (row) => link({ ...NO_SELECTION, view: "traffic", message: row.message }, row.message)),
+      ...(has((row) => row.own_message_id) ? [column("ID", identifier)] : []), ...keptColumns(found),
+      column("Put", (row) => time(row.put_time)), column("To", putText),
+      column("Result", (row) => `${DISPOSITIONS[row.disposition]} on ${row.final_qmgr}`),
+      ...(has((row) => row.copies < 1) ? [numberColumn("Chance", "copies", (share) => `${Math.round(100 * share)}%`)] : []),
+    ];
+    const note = !found.is_complete && `The first ${count(found.messages.length)} of ${counted(cause.routed_messages, "message")}. The CSV file has up to ${count(MOST_DOWNLOADED)}.`;
+    const onDownload = () => downloadAll(cause.id, downloadStatus.get(key));
+    return [table("Messages", columns, found.messages, { most: 20, note, onDownload }), downloadStatus.get(key)];
+  }, "Finding the messages…");
+}
