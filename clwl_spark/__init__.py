@@ -26,6 +26,7 @@ from clwl_spark.version import __version__ as __version__
 if TYPE_CHECKING:
     from clwl_spark.api import CheckResult as CheckResult
     from clwl_spark.api import ExplainResult as ExplainResult
+    from clwl_spark.api import HostChart as HostChart
     from clwl_spark.api import IncidentResult as IncidentResult
     from clwl_spark.api import (
         OpenLake,
@@ -88,6 +89,7 @@ __all__ = [
 _RESULTS: Final = (
     "CheckResult",
     "ExplainResult",
+    "HostChart",
     "IncidentResult",
     "Result",
     "RunningExplorer",

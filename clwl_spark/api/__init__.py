@@ -4,6 +4,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
+    from clwl_spark.api.chart import HostChart
     from clwl_spark.api.diagnosis import diagnose
     from clwl_spark.api.document import CheckResult, Result
     from clwl_spark.api.functions import (
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
 __all__ = [
     "CheckResult",
     "ExplainResult",
+    "HostChart",
     "IncidentResult",
     "OpenLake",
     "Result",
@@ -67,6 +69,7 @@ __all__ = [
 ]
 
 _EXPORTS: Final = {
+    "chart": ("HostChart",),
     "diagnosis": ("diagnose",),
     "document": ("CheckResult", "Result"),
     "functions": (

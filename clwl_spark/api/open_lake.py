@@ -57,6 +57,7 @@ from clwl_spark.api.arguments import (
     is_pair,
     optional_path,
 )
+from clwl_spark.api.chart import HostChart, queue_chart
 from clwl_spark.api.contexts import reports_skipped, with_overrides, works_in_session_copies
 from clwl_spark.api.document import CheckResult, Result
 from clwl_spark.api.functions import collect_options, review_options, review_result, sharing_options
@@ -1559,6 +1560,25 @@ class OpenLake:
         ask.require_catalog(self.settings)
         with self._use("ask", ask.AskOptions(create_views=True).table_access()):
             return view_frames.create_views(self.tables)
+
+    @checked
+    def chart(
+        self, queue: str, *, since: TimeOption | None = None, until: TimeOption | None = None
+    ) -> HostChart:
+        """Chart a queue's arrivals per host over time, with the reason for each share.
+
+        >>> lake.chart("PARCEL.IN").shares[["host", "share", "reason"]]
+
+        Args:
+            queue: A name that applications put to, or the queue that it resolves to.
+            since: Start of the period: a timestamp, a UTC date, or an age such as "2d".
+            until: End of the period, which is not included.
+
+        Raises:
+            UsageError: The period has no routed messages to that name.
+        """
+        with self._use("ask", ask.AskOptions().table_access()) as context:
+            return queue_chart(context.lake.during(TimeSpan.parse(since, until)), queue)
 
     @checked
     def report(

@@ -45,7 +45,7 @@ from clwl_spark.web.flows import (
     put_path,
     trace_change,
 )
-from clwl_spark.web.routed import list_messages
+from clwl_spark.web.routed import chart_hosts, list_messages
 from clwl_spark.web.schemas import responses
 from clwl_spark.web.search import explain_code, search
 
@@ -449,6 +449,12 @@ async def get_traffic(app: _App, query: Annotated[q.Period, Query()]) -> Respons
 async def get_routed_flows(app: _App, query: Annotated[q.RoutedFlows, Query()]) -> Response:
     """Return the routed messages as /api/flows does, each under the snapshot of its own time."""
     return await app.during(query).answer(lambda x: draw_routed(x, query))
+
+
+@router.get("/traffic/hosts", responses=responses("traffic/hosts"))
+async def get_hosts(app: _App, query: Annotated[q.ChartedQueue, Query()]) -> Response:
+    """Chart the arrivals per host over time. A drawing is SVG, as [tag, attributes, children]."""
+    return await app.during(query).answer(lambda context: chart_hosts(context, query.name))
 
 
 @router.get("/traffic/messages", responses=responses("traffic/messages"))

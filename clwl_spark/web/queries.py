@@ -39,6 +39,12 @@ class RoutedFlows(Period):
     object_qmgr: str = Field("", description="Object queue manager of those puts.")
 
 
+class ChartedQueue(Period):
+    """The queue whose arrivals to chart."""
+
+    name: str = Field("", description="Default: the queues in which most messages moved or failed.")
+
+
 class CauseMessages(Period):
     """The messages that met a cause."""
 

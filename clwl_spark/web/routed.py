@@ -16,6 +16,7 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses.own_values import PutKey, own_message_id, read_kept_values
 from clwl_spark.mq.vocabulary import Disposition, ObjectType
 from clwl_spark.paths.model import Ending, Put
+from clwl_spark.pipeline.account.reading import ACCOUNT_TABLES
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.hops.dispositions import CompletedHops, complete_hops
@@ -23,6 +24,7 @@ from clwl_spark.pipeline.views.kept_columns import read_kept_types
 from clwl_spark.render.diagrams import ending_state
 from clwl_spark.render.estate import Document
 from clwl_spark.render.flow_map import FlowMap
+from clwl_spark.render.host_chart.charts import HostCharts, main_queues, read_charts
 from clwl_spark.render.report.endings import RootCause, RoutedFlow
 from clwl_spark.render.report.history import History
 from clwl_spark.render.report.traffic import period_history
@@ -204,6 +206,14 @@ def _sums(rows: Sequence[Row], flows: Sequence[RoutedFlow], columns: Sequence[st
     ]
 
 
+def chart_hosts(context: Context, name: str) -> HostCharts:
+    """Chart a queue's arrivals per host, or without a name those of the period's main queues."""
+    names = [name] if name else main_queues(period_history(context).routed.flows)
+    return context.cached(
+        ("charts", *names), ACCOUNT_TABLES, lambda: read_charts(context.lake, names)
+    )
+
+
 @dataclass(frozen=True)
 class CauseMessages(Document):
     """The first messages that met a cause, in the order of their puts.
@@ -255,7 +265,7 @@ def _message_json(row: Row, kept: Row) -> Row:
     message_id = row[c.MESSAGE_ID]
     return row | {
         "message": f"{row[c.QMGR]}:{row[c.PUT_SEQ]}",
-        c.MESSAGE_ID: message_id and message_id.hex().upper() or None,
+        c.MESSAGE_ID: message_id.hex().upper() if message_id else None,
         "own_message_id": own_message_id(message_id),
         c.PUT_TIME: format_timestamp(row[c.PUT_TIME]),
         "kept": kept,

@@ -21,6 +21,7 @@ _TYPES: Final[dict[object, str]] = {
     float: "number",
     bool: "boolean",
     dict: "object",
+    list: "array",
 }
 
 
@@ -328,6 +329,25 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
     "trace": _TRACE,
     "what-if": _WHAT_IF,
     "what-if/check": {"has_effect": bool},
+    "traffic/hosts": {
+        "charts": [
+            {
+                "name": str,
+                "drawing": list,
+                "shares": [
+                    {
+                        **_all(str, "host? starts_at ends_at reason"),
+                        **_all(
+                            float, "share expected_share messages arrived delayed waiting failed"
+                        ),
+                        "chosen_on": [str],
+                    }
+                ],
+                "share_count": int,
+            }
+        ],
+        "compared": int,
+    },
     "traffic/messages": {
         "messages": [
             {
@@ -401,7 +421,9 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
 }
 _RESPONSES: Final[_Shape] = {
     **{name: shape | _COMMON for name, shape in _DOCUMENTS.items()},
-    "traffic/flows": {x: y for x, y in _DOCUMENTS["flows"].items() if x != "snapshot_id"} | {"selection?": _SELECTION} | _COMMON,
+    "traffic/flows": {x: y for x, y in _DOCUMENTS["flows"].items() if x != "snapshot_id"}
+    | {"selection?": _SELECTION}
+    | _COMMON,
     "where": [
         {
             **_COMMON,

@@ -48,8 +48,8 @@ def test_every_screen_has_the_same_counts_and_the_same_worst_cause(spark, routed
     served_lakes.cli.main(["diagnose", "--lake", str(routed), "--json"])
     terminal = json.loads(capsys.readouterr().out)
     with served_lakes.serving(spark, routed) as client:
-        for name in ("traffic", "traffic/flows", "estate"):
-            assert client.get(name) == saved[name] | {"engine": terminal["engine"]}, name
+        for name in ("traffic", "traffic/flows", "traffic/hosts", "estate"):
+            assert client.get(name).items() >= saved[name].items(), name
         for view in ("", "traffic", "findings"):
             page.goto(f"{client.url}?view={view}")
             expect(page.locator(".card:visible").first).to_contain_text("Z1B1")

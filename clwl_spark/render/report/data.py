@@ -230,8 +230,7 @@ class ReportData:
         held: channels that were down and had messages put to them.
         conformity: the comparison with MQ's own records; None = there are no records.
         paths: the path engine of the latest valid snapshot, if there is one.
-        choices: as `timeline`, which has first hops, for every hop.
-        failed_choices: the same for the rows of `failures`.
+        failed_choices: as the rows of `failures`, which has first hops, for every hop.
         received: the (qmgr, object_name, reason) whose puts mostly come from cluster channels.
     """
 
@@ -245,13 +244,11 @@ class ReportData:
     idle: tuple[ChannelFinding, ...] = ()
     avoided: tuple[ChannelFinding, ...] = ()
     funnel: Funnel = field(default_factory=Funnel)
-    timeline: FlowSeries = field(default_factory=FlowSeries)
     failures: Failures = field(default_factory=Failures)
     held: tuple[ChannelFinding, ...] = ()
     conformity: Conformity | None = None
     publications: tuple[Publication, ...] = ()
     endings: RoutedEndings = field(default_factory=RoutedEndings)
     paths: Paths | None = None
-    choices: FlowSeries = field(default_factory=FlowSeries)
     failed_choices: tuple[FailedPuts, ...] = ()
     received: frozenset[tuple[str, str, int]] = frozenset()

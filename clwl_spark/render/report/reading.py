@@ -241,7 +241,7 @@ def _compare_with_observed(lake: Lake, options: RouteOptions) -> Conformity | No
 
 
 def _count_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
-    """Return the report's message totals, failures, route changes and time series, as a dict."""
+    """Return the report's message totals, failures and route changes, as a dict."""
     first = aggregate.first_hops
     outcomes, failed = outcome_counts(first)
     used, missing = snapshots_used(lake, first), read_failures(lake, first, failed)
@@ -252,8 +252,6 @@ def _count_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
         "snapshots": used,
         "failures": missing,
         "moves": find_traffic_shifts(aggregate, used),
-        "timeline": messages_over_time(first),
-        "choices": messages_over_time(aggregate),
         "failed_choices": _failed_puts(aggregate),
         "puts": busiest_puts(first, LISTED_PUTS),
     }

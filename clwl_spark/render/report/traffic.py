@@ -42,18 +42,16 @@ class Traffic:
 
     Attributes:
         failed: the number of outcomes with a reason code.
-        over_time: outcomes per time bucket and destination.
         puts: the busiest combinations of sender and object, busiest first.
         failures: the most frequent failures.
-        choices: as `over_time`, for every hop that sends a message on.
+        series: keys of /api/traffic that no page draws: the routes that were chosen over time.
     """
 
     outcomes: int = 0
     failed: int = 0
-    over_time: FlowSeries = field(default_factory=FlowSeries)
     puts: tuple[Row, ...] = ()
     failures: Failures = field(default_factory=Failures)
-    choices: FlowSeries = field(default_factory=FlowSeries)
+    series: Row = field(default_factory=dict)
 
     def to_json(self) -> Row:
         """Return the routed messages' totals, time series, busiest puts and failures as JSON."""
@@ -61,11 +59,14 @@ class Traffic:
             "outcomes": self.outcomes,
             "failed": self.failed,
             "rejected": dict(self.failures.rejected),
-            "choices": _series_json(self.choices),
-            **_series_json(self.over_time),
+            **self.series,
             "puts": list(self.puts[:LISTED_PUTS]),
             "failures": [asdict(x) for x in self.failures.rows],
         }
+
+
+def _route_series(first_hops: FlowSeries, all_hops: FlowSeries) -> Row:
+    return {"choices": _series_json(all_hops), **_series_json(first_hops)}
 
 
 def _series_json(series: FlowSeries) -> Row:
@@ -185,19 +186,19 @@ def period_history(context: Context) -> History:
 
 def _aggregate_outcomes(lake: Lake) -> Traffic:
     """Count routed messages by time, put and failure; empty if nothing is routed."""
+    empty = Traffic(series=_route_series(FlowSeries(), FlowSeries()))
     if not lake.exists(OUTCOMES.name):
-        return Traffic()
+        return empty
     try:
         choices = sum_choices(lake)
     except NothingRoutedError:
-        return Traffic()
+        return empty
     aggregate = choices.first_hops
     outcomes, failed = outcome_counts(aggregate)
     return Traffic(
         outcomes,
         failed,
-        messages_over_time(aggregate),
         busiest_puts(aggregate, _MAX_PUTS),
         read_failures(lake, aggregate, failed),
-        messages_over_time(choices),
+        _route_series(messages_over_time(aggregate), messages_over_time(choices)),
     )

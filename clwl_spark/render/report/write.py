@@ -13,6 +13,7 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.pipeline.skipped import skipped_text, watching_skipped
 from clwl_spark.render.estate import Inventory, map_estate
+from clwl_spark.render.host_chart.charts import main_queues, read_charts
 from clwl_spark.render.output_files import write_page
 from clwl_spark.render.report.data import ReportData
 from clwl_spark.render.report.history import History, read_history
@@ -88,14 +89,13 @@ def write_report(context: Context, folder: Location) -> ReportResult:
     data = read_report(context.lake, route_options(context.settings))
     head, findings = data.head, route_findings(data)
     history = read_history(context, data.endings, data.paths)
-    first_hops = Traffic(
-        head.outcomes, head.failed, data.timeline, data.puts, data.failures, data.choices
-    )
+    first_hops = Traffic(head.outcomes, head.failed, data.puts, data.failures)
     traffic = WholePaths.of(first_hops, history)
     documents: dict[str, Row] = {
         "lake": {"has_messages": True, "reasons": {**REASON_TEXTS}, "tiers": {**STATUS_TIERS}},
         "report": route_document(data, findings, warning),
         "traffic": traffic.to_json(),
+        "traffic/hosts": read_charts(context.lake, main_queues(data.endings.flows)).to_json(),
         **_maps(context, history),
     }
     lead = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]

@@ -3,6 +3,7 @@
 import { lake, use } from "./api.js";
 import { byId, fill, h } from "./dom.js";
 import { flowDrawing, flowTable, result } from "./flows.js";
+import { hostChart } from "./hosts.js";
 import { estateDrawing, estateLegend, estateTables, estateTitle } from "./map.js";
 import { causeName } from "./problems.js";
 import { useRouted } from "./routed.js";
@@ -40,20 +41,24 @@ export function drawCanvas(now, snapshot, selection) {
   // The first page has its own estimate. An object's page is either routed or estimated as a whole.
   const isObject = Boolean(selection.name);
   const isEstimate = isObject ? selection.canBeRouted && !isRouted : isRouted && !cause && Boolean(now.estimate || chosen === "estimate");
-  const mode = now.table ? "table" : chosen === "estate" ? "estate" : "flows";
+  // A queue's page opens with its chart. One that nobody chooses, such as a transmission queue, has none.
+  const hosts = isRouted && selection.kind === "queue" && use("traffic/hosts", { name: selection.name });
+  const hasChart = Boolean(hosts) && hosts.data?.charts.length !== 0;
+  const mode = now.table ? "table" : chosen === "estate" ? "estate" : hasChart && !now.map ? "hosts" : "flows";
   const useWhole = () => use("traffic/flows", { cause, estimate: isEstimate && "true", unfold: now.unfold && "true" });
   const flows = mode !== "estate" && (!isRouted ? useFlows(now, snapshot, selection) : isObject ? useRouted(now, selection) : useWhole());
-  const estate = mode !== "flows" && use("estate", { snapshot });
-  const inputs = [JSON.stringify([now, selection, mode]), flows.data, flows.error, estate.data, estate.error];
-  if (mode !== "table" && !flows.error && inputs.every((x, at) => x === drawn[at])) return;
+  const estate = ["estate", "table"].includes(mode) && use("estate", { snapshot });
+  const inputs = [JSON.stringify([now, selection, mode]), flows.data, flows.error, estate.data, estate.error, hosts.data];
+  if (!["table", "hosts"].includes(mode) && !flows.error && inputs.every((x, at) => x === drawn[at])) return;
   drawn = inputs;
   const button = (label, update, isOn) => h("button.small", { onclick: () => show(update), "aria-pressed": isOn == null ? null : String(isOn) }, label);
   const subject = selection.title ?? (now.change.length ? "that move" : isEstimate ? "under the latest snapshot" : isRouted ? "in this period" : "");
-  const title = mode === "estate"
+  const title = mode === "hosts" ? "Where its messages went, and why" : mode === "estate"
     ? [estateTitle(estate.data), now.change.length > 0 && ", before your changes"]
     : [flows.data?.unit === "message" && !flows.data.is_routed && "Estimate: ", flows.data ? `${counted(flows.data.flow_count, "flow")} ` : "Flows ", subject, now.change.length > 0 && " after your changes"];
   const isFolded = flows.data?.columns.flat().some((x) => !x.name);
   const body = {
+    hosts: () => h("div.tables", { tabindex: "0", role: "group", "aria-label": "Chart" }, loaded(hosts, (x) => x.charts.map(hostChart), "Reading the shares…")),
     flows: () => loaded(flows, (x) => flowsBody(x, now, selection), "Following the flows…"),
     estate: () => loaded(estate, (x) => estateDrawing(x, now, selection.qmgrs ?? [])),
     table: () => h("div.tables", {}, loaded(flows, flowTable), loaded(estate, estateTables)),
@@ -61,13 +66,14 @@ export function drawCanvas(now, snapshot, selection) {
   fill(byId("canvas"),
     h("div.heading", {}, h("h2", {}, title), h("div.modes", {},
       selection.kind === "cause" && button("Clear selection", { cause: "" }),
-      !SAVED && mode !== "estate" && (isFolded || now.unfold) && button("More names", { unfold: now.unfold ? "" : "1" }, Boolean(now.unfold)),
+      !SAVED && ["flows", "table"].includes(mode) && (isFolded || now.unfold) && button("More names", { unfold: now.unfold ? "" : "1" }, Boolean(now.unfold)),
+      (hasChart || (isEstimate && selection.kind === "queue")) && button("Hosts", { map: "", table: "", estimate: "" }, mode === "hosts"),
       button("Flows", { map: "flows", table: "", estimate: "" }, mode === "flows" && !isEstimate),
-      (isRouted || isEstimate) && !selection.isUnchanged && button(isObject ? "Estimate" : "Estimate for now", { map: "flows", estimate: "1", table: "", cause: "" }, mode === "flows" && isEstimate),
+      (isRouted || isEstimate) && !selection.isUnchanged && button(isObject ? "Estimate" : "Estimate for now", { map: "", estimate: "1", table: "", cause: "" }, mode === "flows" && isEstimate),
       button("Estate", { map: "estate", table: "" }, mode === "estate"),
       button("Table", { table: now.table ? "" : "1" }, mode === "table"))),
     h("div", { id: "map" }, body),
-    mode !== "table" && h("ul", { id: "legend", "aria-label": "Legend" }, mode === "estate" ? estateLegend() : flows.data && flowsLegend(flows.data)));
+    ["flows", "estate"].includes(mode) && h("ul", { id: "legend", "aria-label": "Legend" }, mode === "estate" ? estateLegend() : flows.data && flowsLegend(flows.data)));
   queueMicrotask(() => (byId("map").querySelector(":focus") ?? byId("map").querySelector(".selected"))?.closest(".box")?.scrollIntoView({ block: "nearest", inline: "nearest" }));
 }
 

@@ -2,37 +2,14 @@
 
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
+import { mainCharts } from "./hosts.js";
 import { causeMessages } from "./messages.js";
 import { causeName, causesByStatus, currentVerdict } from "./problems.js";
 import { count, counted, periodText, time } from "./text.js";
-import { DISPOSITIONS, codeBlock, column, command, figure, labelled, link, loaded, notice, numberColumn, operands, periodOptions, putColumns, putText, qmgrLink, reasonText, section, servesFiles, table } from "./widgets.js";
+import { DISPOSITIONS, codeBlock, column, command, figure, labelled, link, loaded, notice, numberColumn, operands, periodOptions, putColumns, putText, reasonText, servesFiles, table } from "./widgets.js";
 import { selectPut } from "./state.js";
 
 const TONES = { delivered: "", no_subscriber: "", no_reader: "warn", unknown: "unknown" };
-
-/** One labelled row of bars per destination, on a common scale. */
-function chart({ over_time: rows, destinations, bucket_seconds: seconds }) {
-  if (!rows.length) return null;
-  const slot = (row) => Math.round((Date.parse(row.from) - Date.parse(rows[0].from)) / (1000 * seconds));
-  const slots = slot(rows.at(-1)) + 1;
-  const peak = Math.max(...rows.map((x) => x.messages));
-  const series = (name) => {
-    const own = rows.filter((x) => x.dest_qmgr === name);
-    const bars = own.map((x) => h("i", {
-      title: `${time(x.from)}: ${counted(x.messages, "message")}`,
-      style: { left: `${(100 * slot(x)) / slots}%`, width: `${85 / slots}%`, height: `${(100 * x.messages) / peak}%` },
-    }));
-    return own.length > 0 && [
-      h("span", {}, name == null ? "all others" : qmgrLink(name)),
-      h("div.bars", { "aria-hidden": "true" }, bars),
-      h("span.number", {}, count(own.reduce((sum, x) => sum + x.messages, 0))),
-    ];
-  };
-  const width = seconds < 120 ? `${seconds} s` : seconds < 7200 ? `${seconds / 60} min` : `${seconds / 3600} h`;
-  return section("Messages over time, by destination of each hop", ["from", "dest_qmgr", "messages"].map((x) => column(x, x)), rows,
-    h("div.chart", {}, [...destinations, null].map(series),
-      h("div.axis.muted", {}, h("span", {}, time(rows[0].from)), h("span", {}, `one bar per ${width}; the tallest is ${counted(peak, "message")}`), h("span", {}, time(rows.at(-1).from)))));
-}
 
 function candidateVerdict(row) {
   if (row.eliminated_by == null) return row.isChosen ? "Chosen" : "Valid route";
@@ -92,8 +69,8 @@ export function trafficDetails(traffic) {
   const evidence = traffic.history.evidence;
   const hasRecords = Boolean(evidence?.corrected || evidence?.confirmed);
   return [
-    hasRecords && h("p", {}, h("strong", {}, "The destinations, failures and findings below are the prediction, without the corrections from MQ's records.")),
-    chart(traffic.choices),
+    mainCharts(),
+    hasRecords && h("p", {}, h("strong", {}, "The failures and findings below are the prediction, without the corrections from MQ's records.")),
     h("div.cards", {},
       (traffic.failures.length > 0 || rejections(traffic).length > 0) && h("div", {},
         table("Failures", [...putColumns((x) => ({ snapshot: x.snapshot_id })), column("Reason", (x) => reasonText(x.reason)), numberColumn("Messages", "messages")], traffic.failures,

@@ -8,7 +8,6 @@ from clwl_spark.render.report.data import (
     Deviation,
     FailedPuts,
     Failures,
-    FlowSeries,
     Funnel,
     ObjectShares,
     ReportData,
@@ -20,17 +19,10 @@ from clwl_spark.render.report.data import (
 
 FIRST = datetime(2026, 9, 14, 8, tzinfo=UTC)
 HOUR = timedelta(hours=1)
-STEP = 600_000_000
 
 
 def parcels() -> ReportData:
     """Every section has something to tell; 4,300 outcomes, 50 failed, 7 rejected."""
-    start = int(FIRST.timestamp()) * 1_000_000
-    counts: dict[tuple[int, str | None], int] = {}
-    for step in range(26):
-        counts[start + step * STEP, "DEPOT1"] = 100 if step < 13 else 20
-        counts[start + step * STEP, "DEPOT2"] = 40 if step < 13 else 120
-        counts[start + step * STEP, None] = 3
     return ReportData(
         ReportHead(
             "build/lake", FIRST, FIRST + 4 * HOUR, 4_307, 4_300, 50, 7,
@@ -66,7 +58,6 @@ def parcels() -> ReportData:
             ),
         ),
         Funnel(9_000, {1: 400, 2: 1_200, 8: 1_700, 12: 300, 0: 100}, 3_000),
-        FlowSeries(STEP, ("DEPOT1", "DEPOT2"), counts),
         Failures(
             (
                 FailedPuts("SHOP2", "PARCEL.BOOK", "", 2085, 25, 25),

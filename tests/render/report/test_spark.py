@@ -81,11 +81,6 @@ def test_figures_are_counts_of_the_outcomes(routed):
     puts = Counter(x["object_name"] for x in outcomes)
     assert [(x["object_name"], x["messages"]) for x in data.puts] == puts.most_common()
 
-    by_dest = Counter()
-    for (_, dest), count in data.timeline.counts.items():
-        by_dest[dest] += count
-    assert by_dest == Counter(x["dest_qmgr"] for x in good)
-
 
 def test_surprises_of_a_lake(routed, monkeypatch):
     halves = [("GATE", "Q", x, f"TO.{x}", 0.5) for x in ("QM1", "QM2")]

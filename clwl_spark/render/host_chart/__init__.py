@@ -1,0 +1,1 @@
+"""The chart of a queue's arrivals per host, for the explorer, the report and notebooks."""

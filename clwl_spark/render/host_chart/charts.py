@@ -1,0 +1,79 @@
+"""Read and draw the charts of some queues."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Final
+
+from clwl_spark.analyses.host_shares import read_host_shares
+from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.pipeline.covered_period import covered_period
+from clwl_spark.render.host_chart.drawing import draw_history
+from clwl_spark.render.host_chart.summary import QueueHistory, summarize_queue
+from clwl_spark.render.report.aggregate import bucket_width
+from clwl_spark.render.report.endings import RoutedFlow
+from clwl_spark.rows import Row
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import OUTCOMES
+from clwl_spark.tables.counts import BUCKET
+from clwl_spark.tables.timestamps import to_epoch_micros
+
+_MAX_BARS: Final = 80
+_MAX_EPISODES: Final = 500
+_COMPARED_QUEUES: Final = 12
+_SHOWN_QUEUES: Final = 3
+
+
+@dataclass(frozen=True, slots=True)
+class HostCharts:
+    """The charts of those of `compared` queues in which most messages moved, waited or failed."""
+
+    histories: Sequence[QueueHistory]
+    compared: int
+
+    def to_json(self) -> Row:
+        """Return each chart's drawing, and its shares with their reasons."""
+        charts = [_chart_json(history) for history in self.histories]
+        return {"charts": charts, "compared": self.compared}
+
+
+def _chart_json(history: QueueHistory) -> Row:
+    episodes = history.all_episodes
+    return {
+        "name": history.name,
+        "drawing": draw_history(history),
+        "shares": [episode.to_json() for episode in episodes[:_MAX_EPISODES]],
+        "share_count": len(episodes),
+    }
+
+
+def read_charts(lake: Lake, names: Sequence[str]) -> HostCharts:
+    """Read some queues' shares in a lake's period. A queue without messages has no chart."""
+    period = covered_period(lake) if names and lake.exists(OUTCOMES.name) else None
+    if not (period and period.first_put and period.last_put):
+        return HostCharts([], len(names))
+
+    first_put = to_epoch_micros(period.first_put)
+    width = bucket_width(first_put, to_epoch_micros(period.last_put), _MAX_BARS)
+    width += -width % BUCKET  # The stored counts are no finer.
+    shares = read_host_shares(lake, names, width=width)
+    histories = (summarize_queue(name, shares, timedelta(microseconds=width)) for name in names)
+    ranked = sorted(filter(None, histories), key=lambda history: -history.size)
+    return HostCharts(ranked[:_SHOWN_QUEUES], len(names))
+
+
+def main_queues(flows: Iterable[RoutedFlow]) -> list[str]:
+    """Choose the queues to compare: half for their failures, and the others for their messages."""
+    messages: dict[str, float] = defaultdict(float)
+    harmed: dict[str, float] = defaultdict(float)
+    for flow in flows:
+        put = flow.put
+        if put.object_type == ObjectType.QUEUE:
+            messages[put.object_name] += flow.messages
+            if flow.cause.state == "harm":
+                harmed[put.object_name] += flow.messages
+
+    worst = sorted(harmed, key=lambda name: (-harmed[name], name))[: _COMPARED_QUEUES // 2]
+    busiest = sorted(messages, key=lambda name: (-messages[name], name))
+    return list(dict.fromkeys([*worst, *busiest]))[:_COMPARED_QUEUES]

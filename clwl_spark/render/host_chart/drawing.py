@@ -1,0 +1,424 @@
+"""Draw a queue's history as SVG: a lane for each host, and the numbered changes below.
+
+The drawing is a tree of elements. The explorer builds its nodes from that, so no name is ever
+parsed as markup there. It has no styles, which the pages' security policy would block.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from html import escape
+from textwrap import wrap
+from typing import Final, NamedTuple
+
+from clwl_spark.analyses.host_shares import HostInterval
+from clwl_spark.pipeline.hops.dispositions import format_amount
+from clwl_spark.render.host_chart.summary import (
+    RESULTS,
+    Change,
+    Episode,
+    QueueHistory,
+    results_of,
+)
+from clwl_spark.render.terminal import printable
+from clwl_spark.render.wording import counted
+from clwl_spark.text.lists import join_names
+
+_WIDTH: Final = 760
+_LEFT: Final = 112
+_RIGHT: Final = _WIDTH - 8
+_LINE: Final = 13
+_FONT_SIZE: Final = 11
+_NARROW_CHARACTER: Final = 4.5
+_MAX_LANES: Final = 6
+_MAX_TRACKS: Final = 3
+_MAX_CHANGES: Final = 8
+_MAX_MOVES: Final = 3
+_LEAST_MOVE: Final = 0.02
+_LEAST_LABEL: Final = 100
+_MAX_TICKS: Final = 12
+_MARK_RADIUS: Final = 8
+_TICK_MINUTES: Final = (10, 30, 60, 120, 180, 360, 720, 1440, 2880, 10_080, 40_320, 161_280)
+
+# These have enough contrast on a light and on a dark page.
+_COLOURS: Final = {
+    "arrived": "#45a578",
+    "delayed": "#3f86d6",
+    "forwarded": "#8d99ab",
+    "unknown": "#9467d8",
+    "waiting": "#e8930c",
+    "failed": "#dc3545",
+}
+_WORDS: Final = {
+    "arrived": "arrived",
+    "delayed": "arrived late",
+    "forwarded": "passed on",
+    "unknown": "unknown",
+    "waiting": "still waiting",
+    "failed": "failed",
+}
+_GREY: Final = "#8d99ab"
+
+
+class Element(NamedTuple):
+    """An SVG element. As JSON, it is a list of three."""
+
+    tag: str
+    attributes: Mapping[str, str | float]
+    children: Sequence["Element | str"]
+
+    def markup(self) -> str:
+        """Return it as XML."""
+        attributes = "".join(
+            f' {name}="{escape(str(value))}"' for name, value in self.attributes.items()
+        )
+        content = "".join(
+            escape(child) if isinstance(child, str) else child.markup() for child in self.children
+        )
+        return f"<{self.tag}{attributes}>{content}</{self.tag}>"
+
+
+def _element(tag: str, *children: Element | str, **attributes: str | float) -> Element:
+    return Element(
+        tag,
+        {
+            name.replace("_", "-"): printable(value) if isinstance(value, str) else round(value, 2)
+            for name, value in attributes.items()
+        },
+        [printable(child) if isinstance(child, str) else child for child in children],
+    )
+
+
+def _text(left: float, baseline: float, *parts: Element | str, **style: str | float) -> Element:
+    return _element("text", *parts, x=left, y=baseline, **style)
+
+
+def _bold(text: str) -> Element:
+    return _element("tspan", text, font_weight="bold")
+
+
+def _measure(text: str) -> float:
+    """Estimate the width of a text. MQ's names are in capitals, which are much wider."""
+    return sum(
+        10.0 if letter in "MW%" else 7.7 if letter.isupper() else 3.1 if letter in " .,;" else 5.8
+        for letter in text
+    )
+
+
+def _wrapped(text: str, width: float, lines: int) -> list[str]:
+    """Wrap a text into lines that fit a width. An ellipsis stands for what is left over."""
+    wrapped = []
+    for columns in range(int(width / _NARROW_CHARACTER), 1, -1):
+        wrapped = wrap(text, columns, max_lines=lines, placeholder="…")
+        if all(_measure(line) <= width for line in wrapped):
+            break
+    return wrapped
+
+
+def _label_lines(text: str, width: float, lines: int) -> list[str]:
+    """Wrap a reason; no lines if so little of it fits that it would say nothing."""
+    wrapped = _wrapped(text, width, lines)
+    is_whole = " ".join(wrapped) == text
+    return wrapped if is_whole or width >= _LEAST_LABEL else []
+
+
+def _percent(share: float) -> str:
+    """Format a share. A little is not rounded to none, nor nearly all to all."""
+    rounded = round(100 * share)
+    if rounded in (0, 100) and 0 < share < 1:
+        return "<1%" if rounded == 0 else ">99%"
+    return f"{rounded}%"
+
+
+def _time(at: datetime) -> str:
+    return f"{at:%a} {at.day} {at:%b %H:%M}"
+
+
+def _length(width: timedelta) -> str:
+    units = (("day", timedelta(days=1)), ("hour", timedelta(hours=1)))
+    unit, size = next(
+        ((unit, size) for unit, size in units if not width % size), ("minute", timedelta(minutes=1))
+    )
+    return unit if width == size else counted(width // size, unit)
+
+
+@dataclass(frozen=True, slots=True)
+class _Lane:
+    """One host, or several that are drawn as their average."""
+
+    label: str
+    intervals: Sequence[HostInterval]
+    episodes: Sequence[Episode] = ()
+    hosts: int = 1
+
+    def bars(self) -> dict[datetime, dict[str, float]]:
+        by_start: dict[datetime, list[HostInterval]] = defaultdict(list)
+        for interval in self.intervals:
+            by_start[interval.starts_at].append(interval)
+        return {start: results_of(intervals) for start, intervals in by_start.items()}
+
+    def peak(self) -> float:
+        return max((sum(bar.values()) for bar in self.bars().values()), default=0) / self.hosts
+
+
+def _lanes(history: QueueHistory) -> list[_Lane]:
+    hosts = list(history.episodes)
+    named = hosts if len(hosts) <= _MAX_LANES else hosts[: _MAX_LANES - 1]
+    lanes = [
+        _Lane(
+            host or "No host",
+            [interval for interval in history.intervals if interval.host == host],
+            history.episodes[host],
+        )
+        for host in sorted(named, key=lambda host: (host is None, host))
+    ]
+    if others := len(hosts) - len(named):
+        intervals = [interval for interval in history.intervals if interval.host not in named]
+        lanes.append(_Lane(f"{others:,} other hosts", intervals, hosts=others))
+    return lanes
+
+
+def draw_history(history: QueueHistory) -> Element:
+    """Return the chart as an `svg` element, whose text has the colour of the page around it."""
+    return _Chart(history).draw()
+
+
+class _Chart:
+    """Draws from top to bottom. `top` is where the next part begins."""
+
+    def __init__(self, history: QueueHistory) -> None:
+        self.history = history
+        self.lanes = _lanes(history)
+        self.peak = max(lane.peak() for lane in self.lanes) or 1
+        self.is_roomy = len(self.lanes) <= _MAX_LANES // 2
+        self.choosers = {interval.qmgr for interval in history.intervals}
+        largest = sorted(history.changes, key=lambda change: -change.size)[:_MAX_CHANGES]
+        self.changes = sorted(largest, key=lambda change: change.at)
+        self.top = 0.0
+
+    def draw(self) -> Element:
+        parts = [*self._heading()]
+        marks_top = self.top
+        self.top += 2 * _MARK_RADIUS + 4 if self.changes else 0
+        for lane in self.lanes:
+            parts += self._lane(lane)
+        parts += self._marks(marks_top)
+        parts += self._axis()
+        parts += self._key()
+
+        changes = "".join(f" {_time(change.at)}: {change.text}." for change in self.changes)
+        return _element(
+            "svg",
+            *parts,
+            xmlns="http://www.w3.org/2000/svg",
+            viewBox=f"0 0 {_WIDTH} {self.top + 4:g}",
+            width=_WIDTH,
+            role="img",
+            aria_label=f"Arrivals per host for {self.history.name}.{changes}",
+            fill="currentColor",
+            font_family="Helvetica, Arial, sans-serif",
+            font_size=_FONT_SIZE,
+        )
+
+    def _place(self, at: datetime) -> float:
+        history = self.history
+        fraction = (at - history.start) / (history.end - history.start)
+        return _LEFT + (_RIGHT - _LEFT) * min(1.0, max(0.0, fraction))
+
+    def _heading(self) -> Iterator[Element]:
+        history = self.history
+        (title,) = _wrapped(history.name, _WIDTH / 2, 1) or [""]
+        yield _text(0, 14, _bold(title), ": arrivals per host", font_size=14)
+        chosen_on = (
+            join_names(self.choosers)
+            if len(self.choosers) == 1
+            else counted(len(self.choosers), "queue manager")
+        )
+        scale = f"Bars: puts per {_length(history.width)}, up to {format_amount(self.peak)}"
+        yield _text(0, 30, f"Chosen on {chosen_on}. {scale}. Times in UTC.", opacity=0.75)
+
+        right = float(_RIGHT)
+        totals = results_of(history.intervals)
+        for result in reversed([result for result in RESULTS if totals[result]]):
+            right -= _measure(_WORDS[result]) + 14
+            yield _element("rect", x=right, y=5, width=9, height=9, fill=_COLOURS[result])
+            yield _text(right + 13, 13.5, _WORDS[result])
+            right -= 8
+        self.top = 38
+
+    def _lane(self, lane: _Lane) -> Iterator[Element]:
+        top = self.top
+        tracks = _tracks(lane.episodes)
+        track_height = 2 * _LINE + 2
+        names = self._lane_names(lane)
+        bar_height = 44 if self.is_roomy else 26
+        bottom = top + max(max(1, len(tracks)) * track_height + bar_height, len(names) * _LINE) + 4
+
+        for number, name in enumerate(names, 1):
+            yield _text(0, top + number * _LINE, name)
+        for number, track in enumerate(tracks):
+            for episode in track:
+                track_top = top + number * track_height
+                # Where no queue manager chose the host, its bars leave room for more text.
+                is_empty = len(tracks) == 1 and not episode.share
+                lines = int((bottom - track_top) / _LINE) if is_empty else 2
+                yield self._episode(episode, track_top, bottom, lines)
+        if lane.hosts > 1:
+            yield _text(_LEFT + 3, top + _LINE, "Their average", opacity=0.75)
+        yield from self._bars(lane, bottom, bar_height)
+        yield _element("path", d=f"M0 {bottom:g}H{_RIGHT}", stroke=_GREY, stroke_width=0.7)
+        self.top = bottom + 1
+
+    def _lane_names(self, lane: _Lane) -> list[Element | str]:
+        """Return the lines at a lane's left: its name, and its totals as `traffic` has them."""
+        totals = results_of(lane.intervals)
+        totals["arrived"] += totals.pop("delayed")
+        amounts = [
+            f"{format_amount(count)} {_WORDS[result]}" for result, count in totals.items() if count
+        ]
+        names = _wrapped(lane.label, _LEFT - 8, 5)
+        return [*map(_bold, names), *(amounts or ["0 arrived"])]
+
+    def _episode(self, episode: Episode, top: float, bottom: float, lines: int) -> Element:
+        """Shade a time in which a host was out or in trouble, and write its share and reason."""
+        left = self._place(episode.starts_at)
+        width = max(1.0, self._place(episode.ends_at) - left)
+        share = _percent(episode.share)
+        text = f"{share} {episode.main.reason}"
+        if episode.choosers != self.choosers:
+            text += f" (on {_names_or_count(episode.choosers)})"
+        colour = _COLOURS["failed"] if episode.is_troubled else _COLOURS["waiting"]
+        opacity = 0.16 if episode.is_troubled or episode.is_excluded else 0
+        area = {"x": left, "y": top, "width": width, "height": bottom - top}
+        parts = [
+            _element("title", f"{_time(episode.starts_at)} to {_time(episode.ends_at)}: {text}"),
+            _element("rect", fill=colour, opacity=opacity, **area),
+        ]
+        if width >= _measure(share):
+            first, *others = _label_lines(text, width - 4, lines) or [share]
+            parts.append(_text(left + 3, top + _LINE, _bold(share), first.removeprefix(share)))
+            for number, line in enumerate(others, 2):
+                parts.append(_text(left + 3, top + number * _LINE, line))
+        return _element("g", *parts)
+
+    def _bars(self, lane: _Lane, bottom: float, height: float) -> Iterator[Element]:
+        for start, results in lane.bars().items():
+            left = self._place(start)
+            width = 0.86 * (self._place(start + self.history.width) - left)
+            top = bottom
+            amounts = []
+            parts = []
+            for result, count in results.items():
+                if count:
+                    size = max(1.0, height * count / lane.hosts / self.peak)
+                    top -= size
+                    area = {"x": left, "y": top, "width": width, "height": size}
+                    parts.append(_element("rect", fill=_COLOURS[result], **area))
+                    amounts.append(f"{format_amount(count)} {_WORDS[result]}")
+            yield _element("g", _element("title", f"{_time(start)}: {', '.join(amounts)}"), *parts)
+
+    def _marks(self, top: float) -> Iterator[Element]:
+        """Draw a line through all lanes at each change. Numbers that would collide move aside."""
+        step = 2 * _MARK_RADIUS + 1
+        centre = float(_LEFT - step)
+        for number, change in enumerate(self.changes, 1):
+            left = self._place(change.at)
+            last_free = _WIDTH - _MARK_RADIUS - step * (len(self.changes) - number)
+            centre = min(max(left, centre + step), last_free)
+            line = f"M{centre:.1f} {top + 2 * _MARK_RADIUS:g}L{left:.1f} {top + step + 3:g}"
+            style = {"stroke": "currentColor", "stroke_dasharray": "3 2", "fill": "none"}
+            yield _element("path", d=f"{line}V{self.top:g}", opacity=0.7, **style)
+            yield _number(number, centre, top + _MARK_RADIUS)
+
+    def _axis(self) -> Iterator[Element]:
+        history = self.history
+        steps = (timedelta(minutes=minutes) for minutes in _TICK_MINUTES)
+        length = history.end - history.start
+        step = next((step for step in steps if length / step <= _MAX_TICKS), length / _MAX_TICKS)
+        epoch = datetime(1970, 1, 1, tzinfo=UTC)
+        tick = history.start + (epoch - history.start) % min(step, timedelta(days=1))
+        day = None
+        while tick < history.end:
+            left = self._place(tick)
+            yield _element("path", d=f"M{left:.1f} {self.top:g}v4", stroke=_GREY)
+            labels = [f"{tick:%H:%M}"] if step < timedelta(days=1) else []
+            if tick.date() != day:
+                labels.append(f"{tick:%a} {tick.day} {tick:%b}" if labels else f"{tick:%d %b}")
+            day = tick.date()
+            for number, label in enumerate(labels, 1):
+                centre = min(left, _WIDTH - _measure(label) / 2)
+                yield _text(centre, self.top + 2 + number * _LINE, label, text_anchor="middle")
+            tick += step
+        self.top += 2 * _LINE + 8
+
+    def _key(self) -> Iterator[Element]:
+        indent = 2 * _MARK_RADIUS + 6
+        for number, change in enumerate(self.changes, 1):
+            yield _number(number, _MARK_RADIUS + 1, self.top + _MARK_RADIUS + 1)
+            choosers = {row.qmgr for row in change.after}
+            where = "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
+            heading = _wrapped(f"{_time(change.at)} · {change.text}{where}", _WIDTH - 80, 2)
+            for line in (*map(_bold, heading), *_wrapped(_effect(change), _WIDTH - indent, 3)):
+                self.top += _LINE
+                yield _text(indent, self.top, line)
+            self.top += 5
+        if smaller := len(self.history.changes) - len(self.changes):
+            self.top += _LINE
+            note = f"{counted(smaller, 'smaller change')} not marked. Select a shorter period."
+            yield _text(indent, self.top, note, opacity=0.75)
+
+
+def _tracks(episodes: Sequence[Episode]) -> list[list[Episode]]:
+    """Arrange a host's episodes in rows. They overlap if its senders had different reasons."""
+    tracks: list[list[Episode]] = []
+    for episode in sorted(episodes, key=lambda episode: (not episode.is_troubled, -episode.total)):
+        for track in tracks:
+            if not any(_overlap(episode, other) for other in track):
+                track.append(episode)
+                break
+        else:
+            tracks.append([episode])
+    return tracks[:_MAX_TRACKS]
+
+
+def _overlap(first: Episode, second: Episode) -> bool:
+    """Return whether two labels would collide. Senders notice one outage minutes apart."""
+    shared = min(first.ends_at, second.ends_at) - max(first.starts_at, second.starts_at)
+    shorter = min(episode.ends_at - episode.starts_at for episode in (first, second))
+    return shared > shorter / 10
+
+
+def _names_or_count(qmgrs: set[str]) -> str:
+    return counted(len(qmgrs), "queue manager") if len(qmgrs) > 1 else join_names(qmgrs)
+
+
+def _number(number: int, centre: float, middle: float) -> Element:
+    ring = _element(
+        "circle", cx=centre, cy=middle, r=_MARK_RADIUS - 0.5, fill="none", stroke="currentColor"
+    )
+    return _element("g", ring, _text(centre, middle + 4, _bold(str(number)), text_anchor="middle"))
+
+
+def _effect(change: Change) -> str:
+    """Describe the shares after a change, and the messages that then waited or failed."""
+    shares = []
+    first, *others = change.moves()
+    if len(others) >= _MAX_MOVES:
+        others = [move for move in others if move.distance >= _LEAST_MOVE]
+    for host, before, after in [first, *others][:_MAX_MOVES]:
+        is_same = before is None or _percent(before) == _percent(after)
+        earlier = "" if is_same else f"{_percent(before or 0)} → "
+        shares.append(f"{host or 'no host'} {earlier}{_percent(after)}")
+    text = f"{', '.join(shares)}."
+
+    results = results_of(change.after)
+    troubles = [
+        f"{format_amount(results[result])} {_WORDS[result]}"
+        for result in ("delayed", "waiting", "failed")
+        if results[result]
+    ]
+    if troubles:
+        worst = max(change.after, key=lambda row: row.failed + row.waiting)
+        text += f" {', '.join(troubles)}{f': {worst.detail}' if worst.detail else ''}."
+    return text

@@ -1,0 +1,280 @@
+"""Combine the rows of `host_shares` for a chart, in which many senders must read like one."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+from clwl_spark.analyses.host_shares import Chosen, HostInterval, HostShare, HostShares
+from clwl_spark.rows import Row
+from clwl_spark.tables.timestamps import format_timestamp
+
+RESULTS: Final = ("arrived", "delayed", "forwarded", "unknown", "waiting", "failed")
+"""What became of a host's messages. Here, `arrived` leaves out the `delayed` ones."""
+
+_LEAD_IN: Final = 6
+"""The axis grows by at most this fraction of its length."""
+
+Stretch = Sequence[HostShare]
+
+
+def results_of(rows: Iterable[Chosen]) -> dict[str, float]:
+    """Sum the messages by `RESULTS`, so that each counts once."""
+    sums = dict.fromkeys(RESULTS, 0.0)
+    for row in rows:
+        delayed = min(getattr(row, "delayed", 0), row.arrived)
+        parts = (
+            row.arrived - delayed,
+            delayed,
+            row.forwarded,
+            row.unknown,
+            row.waiting,
+            row.failed,
+        )
+        for result, messages in zip(RESULTS, parts, strict=True):
+            sums[result] += messages
+    return sums
+
+
+def _is_troubled(row: Chosen) -> bool:
+    return bool(row.delayed or row.waiting or row.failed)
+
+
+@dataclass(slots=True)
+class Episode:
+    """A time in which a host got its share for one reason, on one or more choosing queue managers.
+
+    Attributes:
+        total: the messages that they divided among all hosts.
+    """
+
+    starts_at: datetime
+    ends_at: datetime
+    rows: list[HostShare] = field(default_factory=list)
+    total: int = 0
+
+    @property
+    def main(self) -> HostShare:
+        """The row whose words stand for all. The others can cite different numbers."""
+        return max(self.rows, key=lambda row: (row.failed + row.waiting, row.messages))
+
+    @property
+    def share(self) -> float:
+        return sum(row.messages for row in self.rows) / (self.total or 1)
+
+    @property
+    def choosers(self) -> set[str]:
+        return {row.qmgr for row in self.rows}
+
+    @property
+    def is_troubled(self) -> bool:
+        """Whether messages failed or had to wait."""
+        return _is_troubled(self.rows[0])
+
+    @property
+    def is_excluded(self) -> bool:
+        """Whether the rules gave the host no share."""
+        return not self.rows[0].expected_share
+
+    def to_json(self) -> Row:
+        """Return its host, times, counts, share and reason."""
+        return {
+            "host": self.main.host,
+            "starts_at": format_timestamp(self.starts_at, "seconds"),
+            "ends_at": format_timestamp(self.ends_at, "seconds"),
+            "chosen_on": sorted(self.choosers),
+            "share": self.share,
+            "expected_share": self.main.expected_share,
+            "reason": self.main.reason,
+            **{
+                name: round(sum(getattr(row, name) for row in self.rows), 6)
+                for name in ("messages", "arrived", "delayed", "waiting", "failed")
+            },
+        }
+
+
+class Move(NamedTuple):
+    """A host's share around a change. `before` is None if the period begins with the change."""
+
+    host: str | None
+    before: float | None
+    after: float
+
+    @property
+    def distance(self) -> float:
+        return abs(self.after - (self.before or 0))
+
+
+@dataclass(slots=True)
+class Change:
+    """One change, as the stretches that it began at about the same time, and those before them."""
+
+    text: str
+    at: datetime
+    after: list[HostShare] = field(default_factory=list)
+    before: list[HostShare] = field(default_factory=list)
+
+    def moves(self) -> list[Move]:
+        """Return each host's share before and after, those that changed or moved most first."""
+        before = _shares_by_host(self.before)
+        after = _shares_by_host(self.after)
+        changed = {row.host for row in self.after if row.has_changed}
+        moves = [
+            Move(host, before.get(host, 0.0) if before else None, after.get(host, 0.0))
+            for host in {*before, *after}
+        ]
+        return sorted(
+            moves, key=lambda move: (move.host not in changed, -move.distance, move.host or "")
+        )
+
+    @property
+    def size(self) -> float:
+        """The messages that went elsewhere than before, failed or had to wait."""
+        moved = sum(move.distance for move in self.moves()) / 2
+        return sum(
+            moved * row.messages + row.delayed + row.waiting + row.failed for row in self.after
+        )
+
+
+def _shares_by_host(rows: Sequence[HostShare]) -> dict[str | None, float]:
+    messages = Counter[str | None]()
+    for row in rows:
+        messages[row.host] += row.messages
+    return {host: count / (messages.total() or 1) for host, count in messages.items()}
+
+
+@dataclass(frozen=True, slots=True)
+class QueueHistory:
+    """What the chart of one queue shows. The axis runs from `start` to `end`.
+
+    Attributes:
+        width: the length of an interval.
+        episodes: by host, the hosts that explain most first. None stands for refused puts.
+    """
+
+    name: str
+    start: datetime
+    end: datetime
+    width: timedelta
+    intervals: Sequence[HostInterval]
+    episodes: dict[str | None, list[Episode]]
+    changes: Sequence[Change]
+
+    @property
+    def all_episodes(self) -> list[Episode]:
+        return [episode for own in self.episodes.values() for episode in own]
+
+    @property
+    def size(self) -> float:
+        """Ranks the queues: the messages that moved, failed or had to wait."""
+        troubled = sum(row.waiting + row.failed for row in self.intervals)
+        return troubled + sum(change.size for change in self.changes)
+
+
+def summarize_queue(name: str, shares: HostShares, width: timedelta) -> QueueHistory | None:
+    """Summarize one of the names that `shares` were read for; None if it has no messages."""
+    names = {
+        row.object_name
+        for row in shares.rows
+        if name in (row.object_name, row.at_object_name, row.queue)
+    }
+    related = HostShares([row for row in shares.rows if row.object_name in names]).stretches()
+    choosers = {
+        stretch[0].chooser
+        for stretch in related
+        if name in (stretch[0].object_name, stretch[0].at_object_name, stretch[0].queue)
+        and not _only_passes_on(stretch)
+    }
+    stretches = [stretch for stretch in related if stretch[0].chooser in choosers]
+    intervals = [
+        interval
+        for interval in shares.intervals
+        if interval.object_name in names and interval.chooser in choosers
+    ]
+    if not intervals:
+        return None
+
+    start = min(interval.starts_at for interval in intervals)
+    end = max(interval.starts_at for interval in intervals) + width
+    changes = _changes(stretches, width)
+    # A change shortly before the first put, such as the morning's capture, is drawn at its time.
+    if changes and changes[0].at > start - (end - start) / _LEAD_IN:
+        start = min(start, changes[0].at)
+    episodes = _episodes(stretches, start, end)
+    return QueueHistory(name, start, end, width, intervals, _ranked(episodes, changes), changes)
+
+
+def _only_passes_on(stretch: Stretch) -> bool:
+    """Return whether all messages went to the only gateway, which explains nothing."""
+    first, *others = stretch
+    return not others and first.forwarded == first.messages and not _is_troubled(first)
+
+
+def _episodes(stretches: Sequence[Stretch], start: datetime, end: datetime) -> list[Episode]:
+    episodes = []
+    latest: dict[tuple[object, ...], Episode] = {}
+    for stretch in sorted(stretches, key=lambda rows: rows[0].starts_at):
+        total = sum(row.messages for row in stretch)
+        for row in stretch:
+            starts_at = max(row.starts_at, start)
+            ends_at = min(row.ends_at or end, end)
+            # Later clauses can cite a queue manager's own counts.
+            first_clause = row.reason.partition(";")[0]
+            key = (row.host, row.reason_kind, first_clause, row.expected_share, _is_troubled(row))
+            episode = latest.get(key)
+            if episode is None or not _continues(episode, row):
+                episode = latest[key] = Episode(starts_at, ends_at)
+                episodes.append(episode)
+            episode.rows.append(row)
+            episode.total += total
+            episode.ends_at = max(episode.ends_at, ends_at)
+    return episodes
+
+
+def _continues(episode: Episode, row: HostShare) -> bool:
+    if row.starts_at == episode.ends_at:
+        return row.reason == episode.rows[-1].reason
+    return row.starts_at < episode.ends_at
+
+
+def _changes(stretches: Sequence[Stretch], width: timedelta) -> list[Change]:
+    """Group equal changes that lie within one interval. Senders notice an outage one by one."""
+    previous = {id(later): earlier for earlier, later in pairwise(stretches)}
+    changes = []
+    latest: dict[str, Change] = {}
+    for stretch in sorted(stretches, key=lambda rows: rows[0].starts_at):
+        first = stretch[0]
+        if not first.change:
+            continue
+        change = latest.get(first.change)
+        if change is None or first.starts_at - change.at > width:
+            change = latest[first.change] = Change(first.change, first.starts_at)
+            changes.append(change)
+        change.after += stretch
+        change.before += [
+            row for row in previous.get(id(stretch), ()) if row.chooser == first.chooser
+        ]
+    return changes
+
+
+def _ranked(
+    episodes: Sequence[Episode], changes: Sequence[Change]
+) -> dict[str | None, list[Episode]]:
+    """Group episodes by host: first those with trouble or a change, then the busiest."""
+    by_host: dict[str | None, list[Episode]] = defaultdict(list)
+    for episode in episodes:
+        by_host[episode.rows[0].host].append(episode)
+    changed: dict[str | None, float] = defaultdict(float)
+    for change in changes:
+        size = change.size
+        for host in {row.host for row in change.after if row.has_changed}:
+            changed[host] += size
+
+    def rank(host: str | None) -> tuple[float, float, int, str]:
+        rows = [row for episode in by_host[host] for row in episode.rows]
+        harmed = sum(row.failed + row.waiting for row in rows)
+        return -harmed, -changed[host], -sum(row.messages for row in rows), host or ""
+
+    return {host: by_host[host] for host in sorted(by_host, key=rank)}

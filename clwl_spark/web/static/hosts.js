@@ -1,0 +1,26 @@
+// The chart of a queue's arrivals per host. The server lays it out, as it does for a notebook.
+
+import { use } from "./api.js";
+import { h, svg } from "./dom.js";
+import { SAVED } from "./state.js";
+import { count, counted, percent, time } from "./text.js";
+import { column, disclosure, loaded, numberColumn, objectLink, qmgrColumn, table } from "./widgets.js";
+
+const element = ([tag, attributes, children]) => svg(tag, attributes, children.map((child) => (typeof child === "string" ? child : element(child))));
+
+function sharesTable({ name, shares, share_count: total }) {
+  const choosers = ({ chosen_on: names }) => (names.length > 2 ? counted(names.length, "queue manager") : names.join(", "));
+  return table("Shares and their reasons", [
+    qmgrColumn("Host", "host"), column("From", (row) => time(row.starts_at).slice(0, 16)), column("Until", (row) => time(row.ends_at).slice(0, 16)), column("Chosen on", choosers),
+    numberColumn("Share", "share", percent), numberColumn("Arrived", "arrived"), numberColumn("Waiting", "waiting"), numberColumn("Failed", "failed"), column("Reason", "reason"),
+  ], shares, { name: `Shares of ${name}`, note: total > shares.length && `The first ${count(shares.length)} of ${count(total)}.` });
+}
+
+export const hostChart = (chart) =>
+  h("div.chart", {}, element(chart.drawing), disclosure(`Shares of ${chart.name}`, false, "As a table", sharesTable(chart)));
+
+/** The charts of the period's main queues. */
+export const mainCharts = () => loaded(use("traffic/hosts"), ({ charts, compared }) => charts.length > 0 &&
+  h("section", { "aria-label": "Arrivals per host" }, h("h2", {}, "Arrivals per host"),
+    compared > charts.length && h("p.muted", {}, `The ${count(charts.length)} queues in which most messages moved, waited or failed, among the ${count(compared)} that are busiest or fail most.`),
+    charts.map((chart) => [hostChart(chart), !SAVED && h("p.source", {}, "More on ", objectLink(chart.name))])), "Reading the shares…");
