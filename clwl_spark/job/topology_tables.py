@@ -13,6 +13,8 @@ from clwl_spark.job.ingest import Captures
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, Inputs, refresh
 from clwl_spark.pipeline.maintenance.earlier_puts import drop_outdated_copy
+from clwl_spark.pipeline.snapshots.clocks import find_clocks
+from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.pipeline.snapshots.ingest import IngestSummary
 from clwl_spark.pipeline.snapshots.table_captures import (
     DEFINING,
@@ -24,6 +26,7 @@ from clwl_spark.pipeline.snapshots.table_captures import (
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.from_frames import TableInput, UserTable, open_tables
 from clwl_spark.snapshots.from_tables import find_table_files, read_table_files
+from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.store_copies import local_copies
 from clwl_spark.snapshots.table_columns import AS_OF, Fields
@@ -66,6 +69,8 @@ def ingest_topology(
     """Store the job's configuration, whether it is MQ's own output or tables."""
     delivery = _find_tables(captures, options)
     if delivery.inputs:
+        if captures.retire:
+            raise UsageError("--retire applies only to dumps. Remove its rows from the tables")
         return IngestedCaptures(_TableIngest(context, captures, options).store(delivery), None)
     if options.fields or options.valid_from:
         raise UsageError(
@@ -121,7 +126,7 @@ class _TableIngest:
             for table in CONTENT
         }
         newest = max((time for history in self._given.values() for time in history), default=None)
-        plan = self._stored.plan(histories, self._names(newest))
+        plan = self._stored.plan(histories, self._names(newest), {self._now: self._zones()})
         if not (plan.snapshots and newest):
             raise InputError(
                 f"no rows were supplied in {delivery.source}, or none for {', '.join(DEFINING)}. "
@@ -203,6 +208,13 @@ class _TableIngest:
             return {newest: self._name}
         starting_now = [each[self._now] for each in self._given.values() if self._now in each]
         return {self._now: self._stored.name_without_time([each.digest for each in starting_now])}
+
+    def _zones(self) -> FactTimes:
+        """Treat a snapshot that starts now as a dump, because its changes were made before now."""
+        if not self._context.settings.date_changes:
+            return FactTimes()
+        zones = find_clocks(Sources((), ""), self._zone).zones
+        return FactTimes(str(self._zone) if self._zone else None, zones=zones)
 
     def _new_rows(self, table: str) -> int:
         rows = (capture.rows for capture in self._given.get(table, {}).values())

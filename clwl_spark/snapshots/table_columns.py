@@ -5,11 +5,11 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Final
 
-from clwl_spark.errors import InputError, MissingColumnsError, UsageError, did_you_mean
+from clwl_spark.errors import InputError, MissingColumnsError, UsageError, did_you_mean, first_names
 from clwl_spark.mq.attributes import ATTRIBUTES
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD
 from clwl_spark.snapshots.comparison import CONTENT
-from clwl_spark.tables import TABLES, VIEWS, Table
+from clwl_spark.tables import STATUS_TABLES, TABLES, VIEWS, Table
 from clwl_spark.tables import columns as c
 
 AS_OF: Final = "as_of"
@@ -83,7 +83,12 @@ def match_columns(table: Table, labels: Sequence[str], fields: Fields) -> dict[s
     if labels:
         _require_keys(table, matched)
     missing = [column for column in table.names if column not in matched and column not in stated]
-    _reject_misspellings(table, set(free) - set(matched.values()), missing)
+    unused = set(free) - set(matched.values())
+    _reject_misspellings(table, unused, missing)
+    # If the status were in an ignored column, a channel that is down would count as available.
+    if table.name in STATUS_TABLES and c.STATUS in missing and unused:
+        remedy = f"map one of your fields to {table.name}.{c.STATUS}: {first_names(sorted(unused))}"
+        raise MissingColumnsError(table.name, {c.STATUS: "string"}, {}, remedy)
     return matched
 
 

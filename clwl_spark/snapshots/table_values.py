@@ -40,6 +40,7 @@ _SYNONYMS: Final[Mapping[str, tuple[str, ...]]] = {
 _CONSTANT_PREFIX: Final = re.compile(r"^(MQ[A-Z]+_)?((BIND|PUT|GET|USEQ)[ _-])?")
 """As in MQBND_BIND_NOT_FIXED and MQQA_PUT_INHIBITED."""
 _NUMBER: Final = re.compile(r"[+-]?\d{1,30}(\.\d*)?(E[+-]?\d\d?)?", re.ASCII | re.IGNORECASE)
+_THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}\.000")
 _INT_RANGE: Final = range(-(2**31), 2**31)
 _SHOWN_FOR_A_COLUMN: Final = 25
 
@@ -184,6 +185,8 @@ def _parse_number(allowed: range, text: str | None) -> int | None:
     number = int(Decimal(text))
     if number not in allowed:
         raise ValueError(f"is out of range {allowed[0]}..{allowed[-1]}")
+    if _THOUSANDS.fullmatch(text) and number * 1000 in allowed:
+        raise ValueError(f"can mean {number} or {number}000")
     return number
 
 

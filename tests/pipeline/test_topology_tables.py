@@ -325,3 +325,13 @@ def test_the_job_warns_of_a_table_that_lost_most_of_its_rows(tmp_path, monkeypat
     (warning,) = (line for line in capsys.readouterr().out.splitlines() if "previous.rows" in line)
     assert "2026-09-14T050000Z" in warning
     assert "queues" in warning
+
+
+@pytest.mark.slow
+def test_a_change_at_an_unstated_time_is_a_doubt_until_its_time_is_stated(lake, ingest):
+    ingest(definitions(), valid_from=at(0))
+    changed = definitions() | {"queues": queues().assign(put="DISABLED")}
+    assert lake.daily(changed, puts()).verdict == "unknown"
+    assert [doubt.kind for doubt in lake.view("doubts").collect()] == ["INCOMPLETE_CHANGE"]
+    lake.daily(changed, valid_from=at(30))
+    assert lake.view("doubts").isEmpty()

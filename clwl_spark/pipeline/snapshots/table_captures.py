@@ -7,7 +7,7 @@ records which those are, so the lake keeps the history even if the user's tables
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from functools import lru_cache
 from typing import Final, NamedTuple
@@ -76,6 +76,7 @@ class TableSnapshot(NamedTuple):
     snapshot_id: str
     start: datetime
     captures: Mapping[str, TableCapture]
+    times: FactTimes = FactTimes()
 
     @property
     def content(self) -> dict[str, tuple[datetime, str]]:
@@ -130,8 +131,18 @@ class StoredTables:
                     self.histories[row[c.TABLE]][time] = capture
             self._snapshots[start] = TableSnapshot(name, start, captures)
 
-    def plan(self, histories: Histories, names: Mapping[datetime, str]) -> SnapshotPlan:
-        """Compare the snapshots of some histories with the stored ones, and name the new ones."""
+    def plan(
+        self,
+        histories: Histories,
+        names: Mapping[datetime, str],
+        times: Mapping[datetime, FactTimes],
+    ) -> SnapshotPlan:
+        """Compare the snapshots of some histories with the stored ones, and name the new ones.
+
+        Args:
+            names: by start, those that are not to be named after their start.
+            times: by start, the zones of those whose changes were made at some time before it (S6).
+        """
         # Expired puts cannot be routed again.
         expired_until = horizon(self._lake) if self._snapshots else None
         states = list(_states(histories))
@@ -147,8 +158,9 @@ class StoredTables:
                 continue
             else:
                 name = names.get(start) or snapshot.snapshot_id or _name_of(start)
-                snapshot = snapshot._replace(snapshot_id=_unused_name(name, taken))
-                taken.add(snapshot.snapshot_id)
+                name = _unused_name(name, taken)
+                snapshot = TableSnapshot(name, start, captures, times.get(start, FactTimes()))
+                taken.add(name)
                 plan.new.append(snapshot)
             plan.snapshots.append(snapshot)
         return plan
@@ -278,6 +290,6 @@ def _status_times(snapshot: TableSnapshot, qmgrs: Sequence[str]) -> FactTimes:
     """Date a status that is older than its snapshot, so that it does not undo later events."""
     times = [snapshot.captures[name].time for name in STATUS_TABLES if name in snapshot.captures]
     if not times or max(times) == snapshot.start:
-        return FactTimes()
+        return snapshot.times
     taken_at = {OTHER_CHANNELS: to_epoch_micros(max(times))}
-    return FactTimes(statuses=dict.fromkeys(qmgrs, taken_at))
+    return replace(snapshot.times, statuses=dict.fromkeys(qmgrs, taken_at))
