@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 import pytest
 from cli.readme_commands import README, ROOT, steps_of, words_of
 from support.estates.week import DAYS, LATE, Week, expected
+from support.mq_output.recorded_week import Recording, topology_tables
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -40,6 +41,30 @@ def test_the_week(spark, tmp_path, capsys):
     week = run_week(tmp_path, capsys)
     with cw.lake(tmp_path / "lake", spark=spark) as lake:
         check_each_put(week, lake)
+
+
+def test_the_recorded_week_counts_each_message_once_where_mq_put_it(spark, tmp_path):
+    """Every queue manager is traced, so a message has a record for each of its hops."""
+    week = Week()
+    recording = Recording(week, topology_tables(week, tmp_path / "reference", spark))
+    recording.write(tmp_path, "amqsevt")
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        for day in DAYS:
+            lake.daily(tmp_path / day / "dumps", tmp_path / day / "exports", time_zone="UTC")
+        ends = lake.view("final_dispositions").collect()
+
+    puts = [put.known_at(week.days[DAYS[-1]].date) for put in week.puts]
+    assert Counter(end.disposition for end in ends) == expected(puts)["dispositions"]
+
+    last_calls = {call["number"]: call for call in recording.calls}
+    recorded_hosts = Counter(
+        last_calls[number]["qmgr"]
+        for number, put in enumerate(puts)
+        if put.end.disposition == "delivered" and not put.is_publication
+    )
+    delivered = [end for end in ends if end.disposition == "delivered"]
+    hosts = Counter(end.final_qmgr for end in delivered if end.object_type == "QUEUE")
+    assert hosts == recorded_hosts
 
 
 def test_a_late_file_is_still_put_in_order_after_missing_hops_were_added(spark, tmp_path):

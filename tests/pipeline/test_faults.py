@@ -4,6 +4,7 @@ Each lake is routed by `clwl route --engine embedded`; by a process of its own w
 happens to that.
 """
 
+import os
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -13,8 +14,13 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
-from support.kills.killed_lakes import Killed, can_mount, complains, goes_on, route
+from pyspark.sql import functions as F
+from support.kills.killed_lakes import Killed, can_mount, clwl, complains, goes_on, route
+from support.lakes.templates import lake_with
 from support.random_cases.worlds import World
+
+from clwl_spark.errors import CannotWriteError
+from clwl_spark.pipeline.run import explaining_failures
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -68,6 +74,33 @@ def test_a_full_disk(killed: Killed, tmp_path: Path) -> None:
         assert sum((disk / "lake" / x).stat().st_size for x in left) < SMALL_FILE
         filler.unlink()
         goes_on(killed, world)
+
+
+@pytest.mark.fault(20)
+@pytest.mark.spark
+def test_a_disk_that_spark_fills_is_named_and_loses_no_row(spark, tmp_path: Path) -> None:
+    def append_outcomes(count):
+        rows = spark.range(count, numPartitions=1)
+        rows = rows.select(F.lit("QM").alias("qmgr"), F.xxhash64("id").alias("put_seq"))
+        rows.write.format("delta").mode("append").save(lake.path("outcomes"))
+
+    with small_disk(tmp_path / "disk", mebibytes=1) as disk:
+        lake = lake_with(spark, disk, ["messages", "outcomes"])
+        append_outcomes(1)
+        with (
+            pytest.raises(CannotWriteError, match=f"disk of {disk} is full"),
+            explaining_failures(lake),
+        ):
+            append_outcomes(300_000)
+        assert len(lake.rows("outcomes")) == 1
+
+        for file in disk.glob("outcomes/*.parquet"):
+            os.utime(file, (0, 0))
+        done = clwl("maintain", "--lake", str(disk), "--keep", "1h", "--quiet", alone=True)
+        assert (done.returncode, done.stderr) == (0, "")
+        assert [file.name for file in disk.glob("outcomes/*.parquet")] == _names(disk / "outcomes")
+        append_outcomes(1)
+        assert len(lake.rows("outcomes")) == 2
 
 
 @pytest.mark.fault(19)

@@ -372,7 +372,30 @@ def test_checkpoints_elsewhere_may_be_shared_and_stay(lake, tmp_path):
     assert kept_up(shared)[1].checkpoints == ()
 
 
-@pytest.mark.slow
+@pytest.mark.parametrize("step", ["_unneeded_files", "_rewrite_files", "delete_file"])
+def test_rows_that_a_writer_appends_during_maintenance_are_kept(lake, monkeypatch, step):
+    """The writer commits after the table was listed, after its files were rewritten, or last."""
+    append(lake, "messages", *messages(0, 3))
+    routed(lake)
+    orphan = Path(lake.path("messages"), "orphan.parquet")
+    orphan.touch()
+    os.utime(orphan, (0, 0))
+    run_step = getattr(delta_maintenance, step)
+    late_rows = messages(3, 4)
+
+    def with_a_writer(place, *arguments):
+        result = run_step(place, *arguments)
+        if late_rows and "messages" in Path(place).parts:
+            append(lake, "messages", late_rows.pop())
+        return result
+
+    monkeypatch.setattr(delta_maintenance, step, with_a_writer)
+    kept_up(lake)
+    assert [row["put_seq"] for row in rows_of(lake, "messages")] == [0, 1, 2, 3]
+    assert len(DeltaTable(lake.path("messages")).file_uris()) == 2
+    assert not orphan.exists()
+
+
 def test_others_who_change_the_table_win(lake, monkeypatch):
     append(lake, "outcomes", *outcomes(3))
 
