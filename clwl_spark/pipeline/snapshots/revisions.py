@@ -79,7 +79,7 @@ class Revisions:
 
     def decisions_at(self, start: datetime) -> Decisions:
         """Return what the user decided in other attempts at this capture. The last one counts."""
-        latest = {}
+        latest: dict[str, QmgrCapture] = {}
         for head in self._heads:
             log = read_log(self.lake, head.snapshot_id) if start_of(head) == start else {}
             latest |= {
