@@ -134,7 +134,14 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
         listed.append(ListedCause(finding, standing, flows, snapshot_id))
     used = {key for key, _ in groups}
     listed += (ListedCause(x, Standing(Status.BROKEN)) for x in findings if id(x) not in used)
-    return sorted(listed, key=lambda x: (GROUPS.index(x.group), finding_sort_key(x.finding)))
+    return sorted(listed, key=_rank)
+
+
+def _rank(cause: ListedCause) -> tuple[object, ...]:
+    """Rank by the period's messages, as the job does. A queue's depth includes other periods."""
+    finding = cause.finding
+    urgency = (GROUPS.index(cause.group), finding.accepted, finding.impact)
+    return *urgency, -cause.messages, finding_sort_key(finding)
 
 
 def _grouped(items: Iterable[_Item], key: Callable[[_Item], _Key]) -> dict[_Key, list[_Item]]:

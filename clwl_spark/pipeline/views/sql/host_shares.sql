@@ -112,7 +112,9 @@ tested AS (
       has_weights AND is_route AND (was_out OR all_used_at IS NOT NULL)
         AND balanced - fair_share * all_balanced > leeway AND turns - fair_share * all_turns > leeway,
       false
-    ) AS is_behind
+    ) AS is_behind,
+    -- Other queues can take a host's turns, but then its channel is used.
+    is_route AND balanced = 0 AND fair_share * all_balanced - turns > leeway AS is_left_out
   -- Taking turns leaves a host up to this many messages from its share.
   FROM (SELECT *, channels + fair_share * all_channels AS leeway FROM summed) AS s
 ),
@@ -134,7 +136,7 @@ phases AS (
 received AS (
   SELECT
     p.chooser, p.stretch, p.is_caught_up, p.host, p.rule, p.weight, p.obstacle, p.standing, p.change,
-    p.expected_share, p.is_route, p.turns, p.fair_share, p.all_weight, p.all_balanced, p.all_turns,
+    p.expected_share, p.is_route, p.is_left_out, p.fair_share, p.all_weight, p.all_balanced, p.all_turns,
     p.routes, p.obstacles, p.has_weights, p.changes, p.main_change, p.leeway, p.is_behind,
     p.host_behind, p.caught_up_at,
     CAST(coalesce(sum(n.messages), 0) AS BIGINT) AS messages,
@@ -167,7 +169,7 @@ received AS (
     AND p.is_caught_up = coalesce(n.put_time >= p.caught_up_at, false)
   GROUP BY
     p.chooser, p.stretch, p.is_caught_up, p.host, p.rule, p.weight, p.obstacle, p.standing, p.change,
-    p.expected_share, p.is_route, p.turns, p.fair_share, p.all_weight, p.all_balanced, p.all_turns,
+    p.expected_share, p.is_route, p.is_left_out, p.fair_share, p.all_weight, p.all_balanced, p.all_turns,
     p.routes, p.obstacles, p.has_weights, p.changes, p.main_change, p.leeway, p.is_behind,
     p.host_behind, p.caught_up_at
 ),
@@ -178,7 +180,7 @@ measured AS (
     sum(bound) OVER one_phase AS all_bound,
     sum(rerouted) OVER one_phase AS all_rerouted,
     min(first_put) OVER one_phase AS earliest_put,
-    max(is_route AND turns = 0 AND fair_share * all_turns > leeway) OVER one_phase AS has_unused_route,
+    max(is_left_out) OVER one_phase AS has_unused_route,
     abs(messages - fair_share * sum(CASE WHEN host <> '' THEN messages END) OVER one_phase) AS deviation
   FROM received
   WINDOW one_phase AS (PARTITION BY chooser, stretch, is_caught_up)

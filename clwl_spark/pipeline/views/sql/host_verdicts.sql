@@ -13,17 +13,9 @@
 -- column plan_messages: Messages that used the plan
 -- column messages: How many of them went to dest_qmgr
 -- column whole_paths: As in plan_traffic
-WITH hosts AS (
-  SELECT
-    c.plan_id,
-    c.dest_qmgr,
-    count(*) FILTER (WHERE c.eliminated_by IS NULL) > 0 AS is_route,
-    max(l.place) AS last_place
-  FROM route_candidates AS c
-  LEFT JOIN ladder AS l ON l.rule = c.eliminated_by
-  GROUP BY c.plan_id, c.dest_qmgr
-),
-received AS (
+-- column reason: Why the host is eliminated, or why messages to it wait, in the words of
+--   host_shares; null = nothing is in their way
+WITH received AS (
   SELECT plan_id, dest_qmgr, {count} AS messages
   FROM counted_choices
   WHERE reason = 0
@@ -36,14 +28,16 @@ SELECT
   p.object_type,
   p.object_name,
   p.object_qmgr,
-  h.dest_qmgr,
-  h.is_route,
+  h.host AS dest_qmgr,
+  h.rule IS NULL AS is_route,
   l.rule,
   l.rule_name,
   p.messages AS plan_messages,
   coalesce(r.messages, 0) AS messages,
-  p.whole_paths
-FROM hosts AS h
+  p.whole_paths,
+  h.obstacle AS reason
+FROM plan_hosts AS h
 JOIN plan_traffic AS p ON p.plan_id = h.plan_id
-LEFT JOIN ladder AS l ON l.place = h.last_place AND NOT h.is_route
-LEFT JOIN received AS r ON r.plan_id = h.plan_id AND r.dest_qmgr = h.dest_qmgr
+LEFT JOIN ladder AS l ON l.rule = h.rule
+LEFT JOIN received AS r ON r.plan_id = h.plan_id AND r.dest_qmgr = h.host
+WHERE h.is_candidate

@@ -2,6 +2,7 @@
 -- row: a plan and a host. A blank host stands for the puts that fail
 -- column plan_id: Plan ID
 -- column host: Queue manager with an instance, or the one that a definition names
+-- column is_candidate: False if the plan fails, or needs no cluster choice
 -- column rule: As in host_verdicts
 -- column expected_share: As in host_shares
 -- column channels: Number of routes to the host that have a channel of their own
@@ -87,7 +88,7 @@ hosts AS (
   GROUP BY plan_id, host
 )
 SELECT
-  plan_id, host, rule, expected_share, channels, weight, is_weighted, obstacle,
+  plan_id, host, true AS is_candidate, rule, expected_share, channels, weight, is_weighted, obstacle,
   concat_ws(
     ', and ',
     'CLWLWGHT ' || CAST(weight AS STRING)
@@ -99,7 +100,7 @@ UNION ALL
 SELECT
   plan_id,
   CASE WHEN reason <> 0 THEN '' WHEN kind = 'LOCAL' THEN qmgr ELSE coalesce(resolved_qmgr, '') END,
-  CAST(NULL AS INT), 1e0, CAST(0 AS BIGINT), CAST(NULL AS BIGINT), false, CAST(NULL AS STRING),
+  false, CAST(NULL AS INT), 1e0, CAST(0 AS BIGINT), CAST(NULL AS BIGINT), false, CAST(NULL AS STRING),
   CASE
     WHEN reason <> 0 THEN 'puts fail with ' || CAST(reason AS STRING)
     WHEN kind = 'LOCAL' THEN 'the name resolves to a local queue'

@@ -1,9 +1,10 @@
 -- question: Which rule decides most of the traffic?
--- answers: One row per rule, with the plans and messages it decided. A plan's deciding rule is the
---   last one that eliminated a candidate, ignoring rules 0, 1 and 2, which only filter by cluster.
+-- answers: One row per rule that eliminated candidates, ignoring rules 0, 1 and 2, which only filter
+--   by cluster. A plan is decided by the last such rule, and "none" covers plans without one.
 --   share is the fraction of all messages that had candidates, counting each hop that sends a message
 --   on and each copy of a publication. eliminated_messages is the eliminated candidates multiplied
---   by their messages. "none" covers plans with no deciding rule.
+--   by their messages, also where a later rule decided. example is the host that it kept from the
+--   most messages. `clwl ask host-shares` shows when.
 WITH plans AS (
   SELECT
     plan_id,
@@ -22,19 +23,32 @@ WITH plans AS (
   GROUP BY h.plan_id
   HAVING count(h.channel) > 0
 ),
-decided AS (
-  SELECT place, count(*) AS plans, CAST(sum(messages) AS BIGINT) AS messages
+effects AS (
+  SELECT place, 1 AS plans, messages, 0 AS eliminated, 0 AS eliminated_messages
   FROM plans
-  GROUP BY place
+  UNION ALL
+  SELECT place, 0, 0, eliminated, eliminated_messages
+  FROM rule_funnel
+  WHERE messages > 0 AND rule NOT IN (0, 1, 2)
 ),
-taken AS (
+decided AS (
   SELECT
     place,
+    CAST(sum(plans) AS BIGINT) AS plans,
+    {count} AS messages,
     CAST(sum(eliminated) AS BIGINT) AS eliminated,
     CAST(sum(eliminated_messages) AS BIGINT) AS eliminated_messages
-  FROM rule_funnel
-  WHERE messages > 0
+  FROM effects
   GROUP BY place
+),
+examples AS (
+  SELECT
+    rule,
+    dest_qmgr || ': ' || reason AS example,
+    row_number() OVER (PARTITION BY rule ORDER BY sum(plan_messages) DESC, dest_qmgr, reason) AS position
+  FROM host_verdicts
+  WHERE plan_messages > 0
+  GROUP BY rule, dest_qmgr, reason
 )
 SELECT
   l.rule,
@@ -42,11 +56,12 @@ SELECT
   d.plans AS plans_decided,
   d.messages AS messages_decided,
   d.messages / CAST(nullif(sum(d.messages) OVER (), 0) AS DOUBLE) AS share,
-  coalesce(t.eliminated, 0) AS eliminated,
-  coalesce(t.eliminated_messages, 0) AS eliminated_messages,
-  w.whole_paths
+  d.eliminated,
+  d.eliminated_messages,
+  w.whole_paths,
+  e.example
 FROM decided AS d
 LEFT JOIN ladder AS l ON l.place = d.place
-LEFT JOIN taken AS t ON t.place = d.place
+LEFT JOIN examples AS e ON e.rule = l.rule AND e.position = 1
 CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM plan_traffic) AS w
 ORDER BY messages_decided DESC, coalesce(d.place, 99)

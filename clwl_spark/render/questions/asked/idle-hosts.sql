@@ -2,7 +2,8 @@
 -- answers: One row per object, idle host and the rule that eliminated the host's last candidate,
 --   with the number of messages put. If there is no rule, the host was a valid route: its messages
 --   could not be sent, or it was never chosen, because of low traffic, binding, CLWLMRUC, or another
---   host that was catching up. `clwl ask unused-queues` lists the queues that nothing was put to.
+--   host that was catching up. `clwl ask host-shares` shows which. `clwl ask unused-queues` lists the
+--   queues that nothing was put to.
 WITH received AS (
   SELECT object_type, object_name, object_qmgr, dest_qmgr, {count} AS messages
   FROM (
@@ -22,7 +23,8 @@ SELECT
   coalesce(h.rule_name, 'none: it is a route') AS rule_name,
   CAST(sum(h.plan_messages) AS BIGINT) AS messages_put,
   count(DISTINCT h.qmgr) AS putting_queue_managers,
-  w.whole_paths
+  w.whole_paths,
+  min(h.reason) AS reason
 FROM host_verdicts AS h
 -- A put that names a queue manager chooses among gateways, which do not host its queue.
 JOIN route_plans AS p ON p.plan_id = h.plan_id AND p.kind = 'QUEUE'

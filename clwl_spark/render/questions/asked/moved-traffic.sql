@@ -1,8 +1,8 @@
 -- question: Where did traffic move when the topology changed?
 -- answers: Each destination's share of an object's messages under a valid snapshot, compared with
 --   the previous snapshot in which the object had traffic at that hop. The largest changes come
---   first; changes under 1 percentage point are omitted. Run `clwl diff BEFORE AFTER` to see what
---   changed in the configuration.
+--   first; changes under 1 percentage point are omitted. change is what host_shares gives for that
+--   time; if it is empty, the choice was the same. `clwl diff BEFORE AFTER` lists all changes.
 WITH stepped AS (
   SELECT t.object_type, t.object_name, t.object_qmgr, t.hop, t.dest_qmgr, t.share, t.snapshot_id,
     t.whole_paths, h.valid_from,
@@ -39,6 +39,16 @@ changes AS (
   WHERE before_it IS NOT NULL AND after_it IS NOT NULL
   GROUP BY changed_at, before_it, after_it, object_type, object_name, object_qmgr, hop, dest_qmgr,
     whole_paths
+),
+causes AS (
+  SELECT
+    object_type AS of_type, at_object_name, at_object_qmgr, hop AS of_hop, snapshot_id,
+    min(change) AS change
+  FROM host_shares
+  -- The end of catching up is not a change of snapshot.
+  JOIN (SELECT snapshot_id AS id, valid_from FROM snapshots) AS s ON id = snapshot_id
+  WHERE starts_at <= valid_from
+  GROUP BY object_type, at_object_name, at_object_qmgr, hop, snapshot_id
 )
 SELECT
   changed_at,
@@ -51,8 +61,11 @@ SELECT
   share_after,
   100 * (share_after - share_before) AS points,
   hop,
-  whole_paths
+  whole_paths,
+  change
 FROM changes
+LEFT JOIN causes ON of_type = object_type AND at_object_name = object_name
+  AND at_object_qmgr = object_qmgr AND of_hop = hop AND snapshot_id = after_it
 WHERE round(abs(share_after - share_before), 9) >= 0.01
 ORDER BY round(abs(share_after - share_before), 6) DESC, changed_at, after_it, object_name,
   object_qmgr, object_type, hop, dest_qmgr

@@ -25,7 +25,8 @@ SELECT
   h.dest_qmgr AS other_host,
   h.rule,
   h.rule_name,
-  p.whole_paths
+  p.whole_paths,
+  h.reason
 FROM counted AS c
 JOIN plan_traffic AS p ON p.plan_id = c.plan_id
 LEFT JOIN host_verdicts AS h ON h.plan_id = c.plan_id AND NOT h.is_route

@@ -1,0 +1,343 @@
+"""The view `host_shares` on random histories, and each of its reasons on a day of its own."""
+
+from collections import Counter, defaultdict
+from datetime import timedelta
+from random import Random
+
+import pytest
+from deltalake import DeltaTable
+from render.questions.asking import comparable, duck, rows_of, with_views
+from support.estates.small_worlds import (
+    NOON,
+    alias,
+    at,
+    message,
+    proxy,
+    qmgr,
+    queue,
+    rcvr,
+    sender,
+    snapshot,
+    tables,
+    topic,
+)
+from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.random_cases.seed import CASES, SEED
+
+import clwl_spark as cw
+from clwl_spark.analyses.explain.explain import ExplainRequest, explain_with_paths, planning_request
+from clwl_spark.analyses.host_shares import read_host_shares
+from clwl_spark.mq.algorithm.rules import rule_numbers_in_order
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.links.hops import paths_by_snapshot
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.frames import to_arrow
+from clwl_spark.tables import TABLES
+from clwl_spark.tables.timestamps import HOUR
+from clwl_spark.time_options import TimeSpan
+
+pytestmark = pytest.mark.full
+
+# The snapshots do not start on the ten minutes of the stored counts.
+STEP = timedelta(minutes=63)
+STARTS = {f"S{number}": NOON + number * STEP for number in range(5)}
+ENDS = ("arrived", "waiting", "failed", "unknown")
+FAULTS = {
+    "status": ("RUNNING", "INACTIVE", "RETRYING", "STOPPED", "BINDING"),
+    "put_enabled": (True, False),
+    "suspended": (False, True),
+    "clwlwght": (50, 10, 90),
+    "clwlrank": (0, 3),
+    "clwlprty": (0, 5),
+    "is_shared": (True, False),
+}
+
+
+def estate(name, hosts, *, defbind="NOTFIXED", uplink="RUNNING", **gateway):
+    """APP puts to IN, an alias on GW for Q. `hosts` has the attributes that are not the default."""
+    front, back, app, gate = (f"{name}.{part}" for part in ("F", "B", "APP", "GW"))
+    yield from (qmgr(app), rcvr(app, front), sender(app, gate, uplink))
+    yield qmgr(gate, deadq="DEAD", **gateway)
+    yield from (rcvr(gate, front), rcvr(gate, back), queue(gate, "DEAD"))
+    yield alias(gate, f"{name}.IN", f"{name}.Q", cluster=front, defbind="NOTFIXED")
+    for short_name, values in hosts.items():
+        host = f"{name}.{short_name}"
+        channel = {
+            key: values[key] for key in values.keys() & {"clwlwght", "clwlprty", "suspended"}
+        }
+        instance = {key: values[key] for key in values.keys() & {"put_enabled", "clwlrank"}}
+        yield from (qmgr(host), rcvr(host, back, **channel))
+        yield sender(gate, host, values.get("status", "RUNNING"))
+        cluster = back if values.get("is_shared", True) else ""
+        yield queue(host, f"{name}.Q", cluster, defbind=defbind, **instance)
+
+
+def puts(name, target, minutes=range(0, 315, 3), first_seq=1, **options):
+    for number, minute in enumerate(minutes):
+        time = NOON + timedelta(minutes=minute)
+        yield message(name, target, first_seq + 2 * number, put_time=time, **options)
+
+
+def random_history(name, random):
+    hosts = {f"H{number}": {} for number in range(random.randint(2, 4))}
+    defbind = random.choice(["NOTFIXED", "NOTFIXED", "OPEN"])
+    for snapshot_id in STARTS:
+        for _ in range(random.randint(0, 3)):
+            attribute = random.choice(list(FAULTS))
+            hosts[random.choice(list(hosts))][attribute] = random.choice(FAULTS[attribute])
+        uplink = random.choice(["RUNNING"] * 4 + ["RETRYING"])
+        yield from at(snapshot_id, *estate(name, hosts, defbind=defbind, uplink=uplink))
+
+
+def planned_history(name, *steps, **options):
+    """Each step has the hosts of a snapshot, and the last one stays."""
+    for number, snapshot_id in enumerate(STARTS):
+        hosts = steps[min(number, len(steps) - 1)]
+        yield from at(snapshot_id, *estate(name, hosts, **options))
+
+
+def two(**second):
+    return {"A": {}, "B": second}
+
+
+def weighted(**second):
+    return {"A": {"clwlwght": 25}, "B": {"clwlwght": 25, **second}}
+
+
+def planned_cases():
+    retrying = {"status": "RETRYING"}
+    yield from planned_history("OUT", two(), two(**retrying), two(), two(status="INACTIVE"))
+    yield from planned_history("LAG", weighted(), weighted(put_enabled=False), weighted())
+    yield from planned_history("PIN", two(), two(status="STOPPED"), two())
+    yield from planned_history("MOVE", {"A": retrying, "B": retrying}, two(**retrying))
+    yield from planned_history("MRU", two(), clwlmruc=1)
+    yield from planned_history("MIX", two())
+    for snapshot_id in STARTS:
+        others = [queue(f"MIX.{host}", "MIX.OTHER", "MIX.B") for host in "AB"]
+        news = [topic("MIX.A", "NEWS", "news", "OUT.B")]
+        news += [proxy("MRU.GW", "news", f"MRU.{host}") for host in "AB"]
+        yield from at(snapshot_id, *others, *news, topic("MRU.A", "NEWS", "news", "MRU.B"))
+
+
+def planned_puts():
+    yield from puts("OUT.APP", "OUT.IN")
+    for name in ("LAG", "MOVE", "MRU", "MIX"):
+        yield from puts(f"{name}.GW", f"{name}.Q")
+    yield from puts("MIX.GW", "MIX.OTHER", first_seq=2)
+    yield from puts("PIN.GW", "PIN.Q", [0], bind="NOT_FIXED")
+    yield from puts("PIN.GW", "PIN.Q", range(3, 315, 3), 2, bind="ON_OPEN", open_id=1)
+    yield from puts("MRU.GW", "news", [400, 401], 1000, object_type="TOPIC")
+
+
+RANDOM = [f"R{number}" for number in range(max(CASES // 4, 1))]
+
+
+@pytest.fixture(scope="module")
+def lake(spark, tmp_path_factory):
+    random = Random(SEED)
+    rows = [snapshot(name, (start - NOON) / timedelta(hours=1)) for name, start in STARTS.items()]
+    rows += planned_cases()
+    messages = list(planned_puts())
+    for name in RANDOM:
+        rows += random_history(name, random)
+        for sender_name, target in ((f"{name}.APP", f"{name}.IN"), (f"{name}.GW", f"{name}.Q")):
+            options = random.choice([{}, {}, {"bind": "AS_Q_DEF", "open_id": 1}])
+            messages += puts(sender_name, target, sorted(random.sample(range(315), 40)), **options)
+    lake = routed_lake(spark, tmp_path_factory.mktemp("shares"), tables(*rows), messages)
+    cw.lake(lake.root, spark=spark).route(hops=8)  # This follows the messages that wait.
+    return lake
+
+
+@pytest.fixture(scope="module")
+def opened(lake):
+    return cw.lake(lake.root, spark=lake.spark)
+
+
+@pytest.fixture(scope="module")
+def traffic(opened):
+    return to_arrow(opened.view("traffic")).to_pylist()
+
+
+@pytest.fixture(scope="module")
+def shares(lake, traffic):
+    return read_host_shares(lake, {row["object_name"] for row in traffic}, width=HOUR)
+
+
+def ends_in_traffic(rows):
+    totals = Counter()
+    for row in rows:
+        end = row["progress"].removesuffix("_late").replace("no_subscriber", "unknown")
+        totals[row["object_name"], end] += row["messages"]
+    return totals
+
+
+def ends_in_shares(rows):
+    totals = Counter()
+    for row in rows:
+        for end in ENDS:
+            totals[row.object_name, end] += getattr(row, end)
+    return +totals
+
+
+@pytest.mark.core
+def test_the_ends_add_up_to_traffic(shares, traffic):
+    expected = ends_in_traffic(traffic)
+    assert {"arrived", "waiting", "failed"} <= {end for _, end in expected}
+    assert ends_in_shares(shares.rows) == expected
+    assert ends_in_shares(shares.intervals) == expected
+
+
+def test_each_host_has_the_arrivals_that_traffic_gives_it(shares, traffic):
+    expected = Counter()
+    for row in traffic:
+        expected[row["object_name"], row["final_qmgr"]] += row["messages"] * row["has_arrived"]
+    found = Counter()
+    for row in shares.rows:
+        found[row.object_name, row.host] += row.arrived
+    assert +found == +expected
+
+
+def test_a_period_cuts_stretches_and_still_adds_up(lake, opened):
+    period = TimeSpan(NOON + timedelta(minutes=74), NOON + timedelta(minutes=203))
+    traffic = to_arrow(opened.view("traffic", since=period.since, until=period.until)).to_pylist()
+    rows = read_host_shares(lake.during(period), {row["object_name"] for row in traffic}).rows
+    assert ends_in_shares(rows) == ends_in_traffic(traffic)
+    assert all(period.since <= row.starts_at < row.ends_at <= period.until for row in rows)
+    assert not any(row.change for row in rows if row.starts_at == period.since)
+
+
+def hosts_in_explanation(explanation):
+    """Return each host's last candidate, which is a route if it has any."""
+    order = [*rule_numbers_in_order(SECOND.algorithm), None]
+    candidates = sorted(explanation.candidates, key=lambda row: order.index(row["eliminated_by"]))
+    return {candidate["dest_qmgr"]: candidate for candidate in candidates}
+
+
+def test_the_reasons_agree_with_explain_throughout_each_stretch(lake, shares):
+    by_snapshot = defaultdict(list)
+    for stretch in shares.stretches():
+        first = stretch[0]
+        for name, start in STARTS.items():
+            is_within = first.starts_at < start + STEP and start < (first.ends_at or start + STEP)
+            if is_within and first.qmgr.startswith("R"):
+                put = (first.qmgr, first.at_object_name, first.at_object_qmgr, first.object_type)
+                by_snapshot[name].append((ExplainRequest(*put, name, first.via), stretch))
+
+    paths_of = paths_by_snapshot(lake, RuleSet(SECOND))
+    rules = set()
+    for name, cases in by_snapshot.items():
+        paths = paths_of(name)
+        paths.plans_of([planning_request(request, name) for request, _ in cases])
+        for request, stretch in cases:
+            explanation = explain_with_paths(paths, snapshot_catalog(lake), request)
+            rules |= check_stretch(stretch, explanation)
+    assert len(rules) > 3
+
+
+def check_stretch(stretch, explanation):
+    candidates = hosts_in_explanation(explanation)
+    rows = {row.host: row for row in stretch}
+    assert candidates.keys() <= rows.keys()
+    assert sum(row.share for row in stretch) == pytest.approx(1)
+    for host, candidate in candidates.items():
+        row = rows[host]
+        routes = [route for route in explanation.routes if route["dest_qmgr"] == host]
+        assert row.rule == candidate["eliminated_by"]
+        assert row.expected_share == pytest.approx(sum(route["expected_share"] for route in routes))
+        assert row.reason_kind != "unknown"
+        value = {
+            None: "",
+            4: f"CLWLRANK {candidate['queue_rank']}",
+            5: "PUT(DISABLED)",
+            7: "suspended",
+            13: f"CLWLPRTY {candidate['channel_prty']}",
+        }.get(row.rule, f"channel {candidate['channel']} is {candidate['status']}")
+        assert value in row.reason
+    return {row.rule for row in stretch}
+
+
+def test_the_view_has_the_readers_rows_on_the_engine_and_in_duckdb(lake, opened, shares):
+    datasets = {
+        name: DeltaTable(lake.path(name)).to_pyarrow_dataset()
+        for name in TABLES
+        if lake.exists(name)
+    }
+    in_duckdb = rows_of(with_views(duck(datasets)), "SELECT * FROM host_shares")
+    on_engine = to_arrow(opened.view("host_shares")).to_pylist()
+    read = [{name: getattr(row, name) for name in on_engine[0]} for row in shares.rows]
+    read = [row | {"reason_kind": str(row["reason_kind"])} for row in read]
+    expected, *others = (sorted(comparable(rows), key=str) for rows in (read, on_engine, in_duckdb))
+    assert others == [expected, expected]
+
+
+def stretches_of(shares, name):
+    """Return the gateway's stretches for a name, each as its rows by the host's short name."""
+    return [
+        {row.host.rpartition(".")[2]: row for row in stretch}
+        for stretch in shares.stretches()
+        if stretch[0].object_name == name and stretch[0].qmgr.endswith("GW")
+    ]
+
+
+@pytest.mark.core
+def test_an_outage_behind_a_gateway_is_one_stretch_and_an_idle_channel_is_none(shares):
+    before, during, after = stretches_of(shares, "OUT.IN")
+    assert [stretch["B"].messages for stretch in (before, during, after)] == [10, 0, 32]
+    lost = during["B"]
+    assert (lost.qmgr, lost.queue, lost.hop, lost.rule) == ("OUT.GW", "OUT.Q", 2, 8)
+    assert (lost.starts_at, lost.ends_at, after["B"].ends_at) == (STARTS["S1"], STARTS["S2"], None)
+    assert "channel TO.OUT.B is RETRYING" in lost.change
+    assert (lost.has_changed, during["A"].has_changed, before["B"].change) == (True, False, None)
+
+
+def test_catching_up_is_a_stretch_of_its_own(shares):
+    _, _, behind, level = stretches_of(shares, "LAG.Q")
+    assert (behind["B"].reason_kind, level["B"].reason_kind) == ("catching_up", "weights")
+    assert behind["B"].messages - behind["A"].messages in range(20, 24)  # It missed 21.
+    assert abs(level["B"].messages - level["A"].messages) <= 1
+    assert STARTS["S2"] < behind["B"].ends_at == level["B"].starts_at
+
+
+def test_a_handle_stays_with_an_eliminated_host(shares):
+    before, during, _ = stretches_of(shares, "PIN.Q")
+    assert (before["B"].reason_kind, before["B"].bound) == ("bound", 19)
+    stopped = during["B"]
+    assert (stopped.rule, stopped.bound, stopped.delayed, stopped.arrived) == (8, 21, 21, 21)
+
+
+@pytest.mark.parametrize(
+    ("name", "kind"),
+    [("MOVE.Q", "moved"), ("MRU.Q", "recently_used"), ("MIX.Q", "shared_channels")],
+)
+def test_an_uneven_split_between_equal_routes_has_its_reason(shares, name, kind):
+    first = stretches_of(shares, name)[0]
+    assert sorted(row.share for row in first.values()) == [0, 1]
+    assert {(row.expected_share, row.reason_kind) for row in first.values()} == {(0.5, kind)}
+
+
+def test_a_put_joins_its_plan(opened):
+    rows = opened.sql(
+        "SELECT v.reason, count(*) FROM puts AS p JOIN host_verdicts AS v "
+        "ON v.plan_id = p.first_plan_id WHERE p.object_name = 'LAG.Q' AND v.rule = 5 GROUP BY 1"
+    )
+    assert [messages for _, messages in rows.collect()] == [21]
+
+
+@pytest.mark.parametrize("until", ["S2", pytest.param("S3", marks=pytest.mark.core)])
+def test_incident_finds_an_outage_that_has_ended_and_nothing_after_its_period(opened, until):
+    found = opened.incident("OUT.Q", STARTS["S1"], until=STARTS[until]).to_json()
+    statuses = [(change["snapshot_id"], change["new"]) for change in found["changes"]]
+    assert statuses == [("S1", "RETRYING"), ("S2", "RUNNING")][: len(found["between"])]
+    assert found["between"] == [name for name in STARTS if "S1" <= name < until]
+    assert [row["host"] for row in found["shares"] if row["rule"] == 8] == ["OUT.B"]
+    assert sum(row["arrived"] for row in found["shares"]) == 21 * len(found["between"])
+
+
+def test_deciding_rules_lists_a_rule_that_was_never_the_last(spark, tmp_path):
+    hosts = {"A": {"clwlprty": 5}, "B": {"clwlprty": 5, "status": "RETRYING"}, "STANDBY": {}}
+    rows = tables(*estate("E", hosts))
+    lake = routed_lake(spark, tmp_path, rows, list(puts("E.GW", "E.Q", range(7))))
+    answer = cw.lake(lake.root, spark=spark).ask("deciding-rules").set_index("rule")
+    assert answer["eliminated_messages"].to_dict() == {13: 7, 8: 7}
+    assert answer["messages_decided"].to_dict() == {13: 7, 8: 0}
+    assert "RETRYING" in answer["example"][8]
