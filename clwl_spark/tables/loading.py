@@ -66,6 +66,7 @@ class LoadProblem(StrEnum):
     CHANGED = "CHANGED"
     MOVED = "MOVED"
     GAP = "GAP"
+    SKIPPED = "SKIPPED"
     AMBIGUOUS = "AMBIGUOUS"
 
 
@@ -129,7 +130,8 @@ LOAD_PROBLEMS: Final = Table(
             "its load was interrupted while it replaced that version; AMBIGUOUS = puts have a "
             "local time that occurs twice. For a Delta table: CHANGED "
             "= loaded puts have other values now; MOVED = new puts may be corrected ones; GAP = "
-            "rows may have been deleted before they were loaded",
+            "rows may have been deleted before they were loaded; SKIPPED = rows that were taken "
+            "for loaded puts may be new",
         ),
         text(FILE, "File name, as given"),
         text(CONTENT, "As in loads"),

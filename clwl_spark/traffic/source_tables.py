@@ -45,6 +45,7 @@ from clwl_spark.traffic.record_files import has_microsecond_times
 from clwl_spark.traffic.spool import rows_where
 from clwl_spark.traffic.table_comparison import (
     COMPARED,
+    IS_RECENT,
     VERSION,
     Comparison,
     Tally,
@@ -318,7 +319,8 @@ class TableReader(Generic[Rows]):
             stored = _union(stored, read(REPEATED_PUTS.name))
         if self.lake.exists(SIGHTINGS.name):
             stored = _union(stored, read(SIGHTINGS.name).where(F.isnotnull(t.ORIGIN_QMGR)))
-        return stored.select(*COMPARED)
+        is_recent = F.col(t.LOAD_ID) == self._own_loads[-1][t.LOAD_ID]
+        return stored.select(*COMPARED, is_recent.alias(IS_RECENT))
 
     def _continue_earlier_loads(self, file: LoadFile) -> None:
         """Make the later steps of the load treat a file as the rest of what the table supplied."""
@@ -356,6 +358,8 @@ class TableReader(Generic[Rows]):
         if not self.options.keep_repeated:
             excess = None if COUNT in file.fields else self._excess(comparison.new, history)
             doubts[LoadProblem.MOVED] = excess or comparison.moved
+        if not doubts.get(LoadProblem.MOVED):
+            doubts[LoadProblem.SKIPPED] = comparison.skipped
         if may_have_gap:
             doubts[LoadProblem.GAP] = self._gap(comparison.new)
 

@@ -7,7 +7,7 @@ engines run these queries, and only totals are collected.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame, Window
@@ -24,6 +24,8 @@ from clwl_spark.traffic.overlap import has_message_id
 
 VERSION: Final = "_version"
 """The table version that a put was read from. It is null for a stored put."""
+IS_RECENT: Final = "_is_recent"
+"""Whether a stored put came with the table's last load."""
 _VALUES: Final = (c.OBJECT_NAME, *DETAILS)
 COMPARED: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.PUT_SEQ, KEPT_VALUES, *_VALUES)
 
@@ -56,6 +58,7 @@ class Comparison:
         changed: the stored puts that the table now has with other values.
         relabelled: the stored puts of which only kept values have changed.
         moved: the new puts that may be earlier ones with a corrected value.
+        skipped: the rows that were taken for stored puts, but may be others.
     """
 
     new_puts: DataFrame
@@ -65,6 +68,7 @@ class Comparison:
     changed: Tally | None
     relabelled: Tally | None
     moved: Tally | None
+    skipped: Tally | None = None
 
     @property
     def count(self) -> int:
@@ -84,7 +88,7 @@ def compare_puts(
 
     Args:
         puts: all puts of some period in each version, with the columns COMPARED, VERSION and LINE.
-        stored: the columns COMPARED of the puts that the table supplied for that period.
+        stored: COMPARED and IS_RECENT of the puts that the table supplied for that period.
         inserted: the number of new rows according to the table's log; None = unknown.
     """
     # The windows all partition by these columns first, so the rows are shuffled once.
@@ -93,8 +97,10 @@ def compare_puts(
     rows = with_shared_values(rows, _KEPT, kept_cells(kept_types), place=place, source=VERSION)
     rows = _with_keys(rows)
     as_inserts = _compare(rows, newest_version, has_updates=False)
-    if inserted is None or as_inserts.count <= inserted:
+    if inserted is None or as_inserts.count < inserted:
         return as_inserts
+    if as_inserts.count == inserted:
+        return replace(as_inserts, skipped=None)
     # More rows are unknown than were inserted, so some were updated.
     as_updates = _compare(rows, newest_version, has_updates=True)
     return as_updates if as_updates.count >= inserted else as_inserts
@@ -135,8 +141,10 @@ def _compare(rows: DataFrame, newest_version: int, *, has_updates: bool) -> Comp
     tallies = (Tally(*total) if total[0] else None for total in totals)
     new, old, known, changed, relabelled, similar, newest = tallies
     moved = _find_moved(rows, newest_version, newest.first) if new and newest else None
-    new_puts = rows.where(is_new).drop(_ID, _NUMBER, _KEPT, _MATCH)
-    return Comparison(new_puts, new, old, known, changed, relabelled, _sum(similar, moved))
+    new_puts = rows.where(is_new).drop(_ID, _NUMBER, _KEPT, _MATCH, IS_RECENT)
+    moved = _sum(similar, moved)
+    skipped = _find_skipped(rows) if known and not has_updates else None
+    return Comparison(new_puts, new, old, known, changed, relabelled, moved, skipped)
 
 
 def _sum(tally: Tally | None, other: Tally | None) -> Tally | None:
@@ -209,4 +217,22 @@ def _find_moved(rows: DataFrame, newest_version: int, table_start: int) -> Tally
     )
     exchanged = places.where(F.col("puts") > 0)
     (total,) = exchanged.agg(F.sum("puts"), F.min("first"), F.max("last")).collect()
+    return Tally(*total) if total[0] else None
+
+
+def _find_skipped(rows: DataFrame) -> Tally | None:
+    """Count the rows without a key that equal stored puts, where the table lacks their neighbours.
+
+    That is a rewrite that has removed some rows, or a new batch from a second server. Only the last
+    load's puts count as lacking, so that one removal is not a doubt every night.
+    """
+    time = F.unix_micros(c.PUT_TIME)
+    has_no_key = F.isnull(_ID) & F.isnull(_NUMBER) & F.isnull(KEPT_VALUES)
+    is_skipped = F.isnotnull(VERSION) & has_no_key & (F.col(_MATCH) == _SAME)
+    is_lacking = F.col(IS_RECENT) & F.isnull(_MATCH)
+    streams = rows.groupBy(c.QMGR, c.OBJECT_NAME).agg(
+        _tally(is_skipped).alias("skipped"), F.max(F.when(is_lacking, time)).alias("lacking")
+    )
+    unclear = streams.select("skipped.*", "lacking").where(F.col("lacking") > F.col("first"))
+    (total,) = unclear.agg(F.sum("puts"), F.min("first"), F.max("last")).collect()
     return Tally(*total) if total[0] else None

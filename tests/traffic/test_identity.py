@@ -11,6 +11,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 from deltalake import write_deltalake
+from pyspark.sql import functions as F
 from support.platforms.spark_jobs import temporary_schema
 from support.random_cases.seed import CASES, SEED
 from traffic.random_exports import random_exports, random_stream
@@ -20,7 +21,7 @@ from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import MESSAGES
 from clwl_spark.traffic import catalog_tables
 from clwl_spark.traffic.equal_puts import count_equal_puts
-from clwl_spark.traffic.table_comparison import COMPARED, VERSION, compare_puts
+from clwl_spark.traffic.table_comparison import COMPARED, IS_RECENT, VERSION, compare_puts
 
 pytestmark = pytest.mark.full
 
@@ -67,6 +68,36 @@ def test_rows_are_equal_unless_a_value_that_both_loads_have_differs(spark):
     assert {row[0]: row[2] for row in counts} == expected
 
 
+def compare(spark, stored, versions, inserted=None, *, is_recent=True):
+    rows = [(version, row) for version, part in enumerate(versions) for row in part]
+    table = pa.Table.from_pylist([row for _, row in rows], MESSAGES.arrow(COMPARED))
+    table = table.append_column(VERSION, [[version for version, _ in rows]])
+    table = table.append_column("line", [range(len(rows))])
+    return compare_puts(
+        frame_from_arrow(spark, table),
+        frame(spark, stored).withColumn(IS_RECENT, F.lit(is_recent)),
+        len(versions) - 1,
+        kept_types=KEPT,
+        inserted=inserted,
+    )
+
+
+@pytest.mark.parametrize(
+    ("seconds", "is_recent", "skipped"),
+    [
+        pytest.param([0, 2], True, 2, id="a second server"),
+        pytest.param([0, 2], False, 0, id="removed long ago"),
+        pytest.param([1, 2, 3], True, 0, id="a window"),
+    ],
+)
+def test_equal_rows_are_a_doubt_if_the_table_lacks_the_puts_between_them(
+    spark, seconds, is_recent, skipped
+):
+    stored = [put(second) for second in range(3)]
+    comparison = compare(spark, stored, [[put(second) for second in seconds]], is_recent=is_recent)
+    assert (comparison.skipped.puts if comparison.skipped else 0) == skipped
+
+
 FIRST = put(order_id="1")
 SECOND = put(order_id="2")
 WITH_ID = {"message_id": b"a"}
@@ -89,17 +120,7 @@ WITH_ID = {"message_id": b"a"}
 def test_a_tables_row_with_other_values_is_new_unless_it_was_updated(
     spark, stored, versions, inserted, new, relabelled
 ):
-    rows = [(version, row) for version, part in enumerate(versions) for row in part]
-    table = pa.Table.from_pylist([row for _, row in rows], MESSAGES.arrow(COMPARED))
-    table = table.append_column(VERSION, [[version for version, _ in rows]])
-    table = table.append_column("line", [range(len(rows))])
-    comparison = compare_puts(
-        frame_from_arrow(spark, table),
-        frame(spark, stored),
-        len(versions) - 1,
-        kept_types=KEPT,
-        inserted=inserted,
-    )
+    comparison = compare(spark, stored, versions, inserted)
     changed = comparison.relabelled.puts if comparison.relabelled else 0
     assert (comparison.count, comparison.new_puts.count(), changed) == (new, new, relabelled)
 

@@ -184,6 +184,12 @@ def time_corrected_by_overwrite(table):
     yield
 
 
+@scenario(puts_of(1, 2), ["SKIPPED"])
+def late_rows_of_a_second_server(table):
+    table.overwrite([(1, 0, "SALES"), (2, 0, "SALES"), (2, 60, "SALES")])
+    yield
+
+
 @scenario(puts_of(1, 2, 3))
 def restored(table):
     table.delete("batch = 1")

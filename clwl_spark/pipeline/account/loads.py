@@ -29,7 +29,7 @@ from clwl_spark.tables.loading import (
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
-_OF_TABLES: Final = (LoadProblem.CHANGED, LoadProblem.MOVED, LoadProblem.GAP)
+_OF_TABLES: Final = (LoadProblem.CHANGED, LoadProblem.MOVED, LoadProblem.GAP, LoadProblem.SKIPPED)
 _DATAFRAME: Final = "DataFrame"
 
 
@@ -165,6 +165,17 @@ def describe_table_problem(kind: LoadProblem, table: str, count: int) -> tuple[s
         return (
             f"{table} now has other values for {puts}, and the lake has kept the first ones",
             f"To use the new values, update those rows of the table messages, {restate}",
+        )
+    if kind == LoadProblem.SKIPPED:
+        return (
+            (
+                f"{table} lacks some loaded puts, so its equal rows ({count:,}) may be other puts, "
+                "which were not loaded"
+            ),
+            (
+                "If they are, load them from a file with --keep-repeated. To tell such rows apart, "
+                "name their key with --keep-columns"
+            ),
         )
     if kind == LoadProblem.MOVED:
         return (
