@@ -130,7 +130,9 @@ def test_each_link_of_tuesday_leads_to_the_counts_of_traffic(spark, tutorial, qu
         for href in links.evaluate_all("links => links.map(link => link.getAttribute('href'))"):
             view = dict(parse_qsl(urlsplit(href).query))
             assert view.items() >= TUESDAY.items()
-            linked = tuple((name, view[name]) for name in SELECTORS if name in view)
+            # A tab keeps the selection in its URL, but does not use it.
+            names = ("view", "messages_of") if "view" in view else SELECTORS
+            linked = tuple((name, view[name]) for name in names if name in view)
             # The other views are about definitions, and one message has no counts.
             is_counted = view.get("view", "traffic") == "traffic" and "message" not in view
             if is_counted and linked not in visited:

@@ -24,7 +24,7 @@ def results_of(rows: Iterable[Chosen]) -> dict[str, float]:
     """Sum the messages by `RESULTS`, so that each counts once."""
     sums = dict.fromkeys(RESULTS, 0.0)
     for row in rows:
-        delayed = min(getattr(row, "delayed", 0), row.arrived)
+        delayed = min(row.delayed, row.arrived)
         parts = (
             row.arrived - delayed,
             delayed,
@@ -169,7 +169,7 @@ class QueueHistory:
     @property
     def size(self) -> float:
         """Ranks the queues: the messages that moved, failed or had to wait."""
-        troubled = sum(row.waiting + row.failed for row in self.intervals)
+        troubled = sum(row.delayed + row.waiting + row.failed for row in self.intervals)
         return troubled + sum(change.size for change in self.changes)
 
 

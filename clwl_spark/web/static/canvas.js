@@ -42,7 +42,7 @@ export function drawCanvas(now, snapshot, selection) {
   const isObject = Boolean(selection.name);
   const isEstimate = isObject ? selection.canBeRouted && !isRouted : isRouted && !cause && Boolean(now.estimate || chosen === "estimate");
   // A queue's page opens with its chart. One that nobody chooses, such as a transmission queue, has none.
-  const hosts = isRouted && selection.kind === "queue" && use("traffic/hosts", { name: selection.name });
+  const hosts = selection.kind === "queue" && isRouted === true && use("traffic/hosts", { name: selection.name });
   const hasChart = Boolean(hosts) && hosts.data?.charts.length !== 0;
   const mode = now.table ? "table" : chosen === "estate" ? "estate" : hasChart && !now.map ? "hosts" : "flows";
   const useWhole = () => use("traffic/flows", { cause, estimate: isEstimate && "true", unfold: now.unfold && "true" });
