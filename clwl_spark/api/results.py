@@ -23,11 +23,13 @@ from clwl_spark.analyses.what_if.result import OUTAGE_HINT, WhatIf
 from clwl_spark.api.conversions import rows_to_pandas
 from clwl_spark.api.document import LakeAnswer
 from clwl_spark.api.validation import ValidationResult as ValidationResult  # noqa: PLC0414
+from clwl_spark.commands.conform import ConformOptions
 from clwl_spark.paths.findings import PUT_CAUSE_KEYS
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.paths.subscriptions import Subscription
 from clwl_spark.render import incident as incident_text
 from clwl_spark.render import trace as trace_text
+from clwl_spark.render.conform import render_conformity
 from clwl_spark.render.explain import (
     explanation_cause_lines,
     explanation_headline,
@@ -601,6 +603,12 @@ class ConformityResult(Conformity, LakeAnswer):
     def to_json(self) -> Any:  # noqa: ANN401
         """Return the document of `clwl conform --json`."""
         return self._json(super().to_json())
+
+    def __repr__(self) -> str:
+        return self._plain_text(*render_conformity(self, ConformOptions().limit))
+
+    def _repr_html_(self) -> str:
+        return preformatted(repr(self))
 
 
 class RunningExplorer:

@@ -147,6 +147,8 @@ def main(common: Common, options: ConformOptions) -> int:
 
     Load MQ's records into observed_routes with `clwl load` first. They are matched with outcomes by
     queue manager and put_seq, or by message_id. Only the fields that a record has are compared.
+    Or load your own puts with --keep-columns real_destination=FIELD, where FIELD has the queue
+    manager on which each message ended.
 
     The command checks that every message took a valid route, that no bound handle moved, and that
     each share is as close to the prediction as unseen messages allow. It does not expect a single

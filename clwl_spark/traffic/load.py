@@ -152,7 +152,6 @@ def load(
         IngestError: a path does not exist, or there are no files.
         NothingLoadedError: nothing is usable, or `strict` found a reject; the lake is unchanged.
         UsageError: a mapped or kept field does not exist.
-        InputError: the type of a kept column has changed; the lake is unchanged.
         LimitError: a file exceeds a limit; the lake is unchanged.
     """
     options = replace(options, kept=with_stored_types(lake, options.kept))

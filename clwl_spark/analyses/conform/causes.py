@@ -105,6 +105,15 @@ def gateway_difference(
     return Difference(kind, put.qmgr, put.object_name, count, text, causes, advice, first)
 
 
+def end_difference(put: Put, end: str, count: int, first: int) -> Difference:
+    """Describe forwarded messages whose real destination no valid path reaches."""
+    causes = ("WEIGHT", "STATUS_KNOWN_LATE", "PARTIAL_VIEW")
+    names = (put.qmgr, put.object_name)
+    text = f"they ended on {end}, where no valid path leads"
+    advice = _advice("each gateway", "*", causes)
+    return Difference("unknown route", *names, count, text, causes, advice, first)
+
+
 def share_difference(split: Split, ruled_out: Collection[str] = ()) -> Difference:
     """Describe a split that differs, with the causes that are not ruled out."""
     routed, total = as_shares(split.routed), split.recorded.total()

@@ -148,6 +148,8 @@ class Plan:
         """Return whether some balancing history leads to the result that MQ recorded."""
         if record[HAS_MOVED] or record[AGREES]:
             return not record[HAS_MOVED]
+        if not any(record[name] for name in SEEN.values()):
+            return True  # Only its end is known, and that is checked by itself.
         if reason := record[SEEN[c.REASON]]:
             left = (x for x in self.candidates if x[c.ELIMINATED_BY] is None)
             return reason in (record[STORED_REASON], *(x[c.PUT_REASON] for x in left))

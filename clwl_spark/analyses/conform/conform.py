@@ -36,6 +36,11 @@ from clwl_spark.analyses.conform.match import (
 from clwl_spark.analyses.conform.model import Conformity, Difference, Disagreement
 from clwl_spark.analyses.conform.names import collect_tally
 from clwl_spark.analyses.conform.prediction import predict
+from clwl_spark.analyses.conform.real_destinations import (
+    REAL_DESTINATION,
+    RealDestinations,
+    has_real_destinations,
+)
 from clwl_spark.analyses.conform.share_causes import ruled_out_causes
 from clwl_spark.analyses.conform.start import first_choices, with_start
 from clwl_spark.analyses.shares.comparison import ShareVerdict, Split, compare_splits
@@ -70,12 +75,13 @@ def conform(
     Raises:
         InputError: the lake has no records, or has not been routed.
     """
-    has_routes = lake.exists(OBSERVED_ROUTES.name)
+    has_routes = lake.exists(OBSERVED_ROUTES.name) or has_real_destinations(lake)
     if not has_routes and not lake.exists(OBSERVED_COUNTS.name):
         raise InputError(
             f"lake {lake.root} has no record of where MQ really sent the messages (neither "
             f"{OBSERVED_ROUTES.name} nor {OBSERVED_COUNTS.name}). Load MQ's activity trace or "
-            "channel statistics with `clwl load` first"
+            "channel statistics with `clwl load` first, or load your puts with --keep-columns "
+            f"{REAL_DESTINATION}=FIELD"
         )
     if not lake.exists(OUTCOMES.name):
         raise InputError(
@@ -96,17 +102,23 @@ def _compare_routes(
     # The other objects and senders are needed too, because they take turns on the same channels.
     period = replace(selection, object_name=None, qmgr=None)
     predicted = predict(lake, period, rule_set)
-    pairs = with_choices(lake, predicted, match_records(lake, predicted.outcomes, period))
-    pairs = checkpoint(pairs, on_disk=True)
+    pairs = match_records(lake, predicted.outcomes, period)
+    real = RealDestinations(lake, rule_set)
+    pairs = real.add_records(pairs, predicted, period, selection.object_name)
+    pairs = checkpoint(with_choices(lake, predicted, pairs), on_disk=True)
     everything = collect_tally(lake, pairs, selection.object_name)
     matched = [x for x in everything if x[WHY_NOT] is None]
     plans, gateways = read_plans(lake, matched), Gateways(lake, rule_set)
-    gateways.count(predicted, period, plans)
+    gateways.count(real.with_routes(predicted), period, plans)
     first_hops = first_hop_splits(matched, plans)
     compare_splits(first_hops + gateways.splits)
+    real_ends = real.ends(first_hops + gateways.splits)
+    # If no record shows the gateway, the split at the end takes the place of the first hop's.
+    by_end = {split.put for split in real_ends}
+    shown = [split for split in first_hops if split.recorded or split.put not in by_end]
     splits = [
         x
-        for x in (*first_hops, *gateways.ends(first_hops))
+        for x in (*shown, *gateways.ends(first_hops), *real_ends)
         if len(x.weights) > 1 or (x.is_end and x.verdict == ShareVerdict.DIFFERS)
         if selection.selects(x.put.qmgr, x.put.object_name)
     ]
@@ -116,9 +128,10 @@ def _compare_routes(
     tally = [x for x in everything if selection.selects(x[c.QMGR], x[c.OBJECT_NAME])]
     compared = [x for x in tally if x[WHY_NOT] is None]
     invalid = [x for x in compared if not plans[x[c.PLAN_ID]].allows(x)]
+    later = [*gateways.differences(), *real.differences()]
     differences = [
         *route_differences(invalid, plans, rule_set.algorithm),
-        *(x for x in gateways.differences() if selection.selects(x.qmgr, x.object_name)),
+        *(found for found in later if selection.selects(found.qmgr, found.object_name)),
         *(
             share_difference(x, ruled_out_causes(lake, pairs, x) if at < most else ())
             for at, x in enumerate(splits)

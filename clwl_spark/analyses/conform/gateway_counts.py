@@ -63,7 +63,8 @@ def forwarded_messages(
 def _routes_by_id(lake: Lake) -> DataFrame:
     """Build a record for the messages that loading has not linked, from `observed_routes`."""
     is_sent = (F.coalesce(c.REASON, F.lit(0)) == 0) & (F.col(c.DEST_QMGR) != "")
-    sent = lake.read(OBSERVED_ROUTES.name).where(is_sent & (F.length(F.hex(c.MESSAGE_ID)) > 0))
+    records = lake.read_or_empty(OBSERVED_ROUTES.name)
+    sent = records.where(is_sent & (F.length(F.hex(c.MESSAGE_ID)) > 0))
     puts = F.sort_array(F.collect_set(F.concat_ws(">", c.QMGR, c.DEST_QMGR)))
     return sent.groupBy(c.MESSAGE_ID).agg(F.array_join(puts, " ").alias("by_id"))
 

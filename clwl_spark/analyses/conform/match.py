@@ -73,6 +73,10 @@ class SkipReason(StrEnum):
     NO_OUTCOME = "the message has no outcome: run clwl route, or see rejected_messages"
     NO_MESSAGE = "the message is not in the messages table"
     FORWARDED = "the record is of a later hop, and counts only at the end of the path"
+    PUBLICATION = "the message is a publication, which has no single destination"
+    WAITED = "the message is predicted to wait for a channel, and can be reallocated"
+    NO_HOPS = "the message passes a gateway: run clwl route --hops"
+    OPEN_END = "the message's path leaves the queue managers that were ingested"
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,7 +181,7 @@ def count_without_message(lake: TableSource, pairs: DataFrame) -> dict[str, int]
 
 def _read_records(lake: TableSource, selection: RecordFilter) -> DataFrame:
     """Read the selected `observed_routes`, with blank names as null."""
-    rows = lake.read(OBSERVED_ROUTES.name).where(selection.condition())
+    rows = lake.read_or_empty(OBSERVED_ROUTES.name).where(selection.condition())
     blank = {x: F.nullif(F.col(x), F.lit("")) for x in (c.DEST_QMGR, c.CHANNEL, c.XMITQ)}
     seen_columns = {SEEN[x]: blank.get(x, F.col(x)) for x in ROUTE_FIELDS}
     return rows.select(

@@ -18,7 +18,8 @@ from clwl_spark.tables import columns as c
 OTHER_NAMES: Final = "<other names>"
 MAX_COUNTS: Final = 5_000
 """Names are merged if there would otherwise be more counts than this."""
-_SHARED_PLAN, _ROUTES = "shared_plan", "routes"
+SHARED_PLAN: Final = "shared_plan"
+_ROUTES: Final = "routes"
 _NAME_COLUMNS: Final = (
     c.PLAN_ID, c.OBJECT_NAME, c.RESOLVED_OBJECT, c.RESOLUTION_PATH, c.FAILED_OBJECT, c.DEST_OBJECT,
 )  # fmt: skip
@@ -28,16 +29,16 @@ def collect_tally(lake: Lake, pairs: DataFrame, selected: str | None) -> list[Ro
     """Count matched records by put and route. Defined queues and `selected` keep their names."""
     tally = to_arrow(tally_matches(pairs).limit(MAX_COUNTS + 1))
     if tally.num_rows > MAX_COUNTS:
-        shared = F.col(_SHARED_PLAN)
+        shared = F.col(SHARED_PLAN)
         is_skipped = F.col(WHY_NOT).isNotNull() & (F.col(c.OBJECT_NAME) != (selected or ""))
         name = F.when(shared.isNotNull() | is_skipped, OTHER_NAMES).otherwise(F.col(c.OBJECT_NAME))
         merged = {c.OBJECT_NAME: name, c.PLAN_ID: F.coalesce(shared, c.PLAN_ID)}
-        pairs = pairs.join(_shared_plans(lake, selected), c.PLAN_ID, "left").withColumns(merged)
+        pairs = pairs.join(shared_plans(lake, selected), c.PLAN_ID, "left").withColumns(merged)
         tally = to_arrow(tally_matches(pairs))
     return [*tally.to_pylist()]
 
 
-def _shared_plans(lake: Lake, selected: str | None) -> DataFrame:
+def shared_plans(lake: Lake, selected: str | None) -> DataFrame:
     """Map the plans of undefined names to one plan for all that differ only in the name."""
     head, route = (
         F.xxhash64(F.to_json(F.struct(*(x for x in table.names if x not in _NAME_COLUMNS))))
@@ -54,4 +55,4 @@ def _shared_plans(lake: Lake, selected: str | None) -> DataFrame:
         .join(routes, c.PLAN_ID, "left")
     )
     alike = Window.partitionBy("head", _ROUTES)
-    return plans.select(c.PLAN_ID, F.min(c.PLAN_ID).over(alike).alias(_SHARED_PLAN))
+    return plans.select(c.PLAN_ID, F.min(c.PLAN_ID).over(alike).alias(SHARED_PLAN))
