@@ -20,7 +20,7 @@ from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import PATH_COUNTS
 from clwl_spark.tables.timestamps import HOUR
 
-_BUSIEST = "SELECT object_name FROM traffic GROUP BY 1 ORDER BY sum(messages) DESC, 1 LIMIT 1"
+_BUSIEST = "SELECT object_name, sum(messages) FROM traffic GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 1"
 
 
 def build(folder: Path, messages: int, options: argparse.Namespace) -> None:
@@ -39,7 +39,7 @@ def build(folder: Path, messages: int, options: argparse.Namespace) -> None:
 def measure(folder: Path, rounds: int) -> dict[str, float]:
     """Return the fastest seconds for the whole view, and for the reader on the busiest queue."""
     with cw.lake(folder, engine="embedded") as lake:
-        ((busiest,),) = lake.sql(_BUSIEST).collect()
+        ((busiest, _),) = lake.sql(_BUSIEST).collect()
         readers = {
             "view": lambda: to_arrow(lake.view("host_shares")),
             "reader": lambda: read_host_shares(lake.tables, [busiest], width=HOUR),
