@@ -95,3 +95,16 @@ def test_a_healthy_period_does_not_hide_what_is_broken_now(broken, capsys):
     document, statuses = report(broken, capsys, "--until", "2026-01-05T11:00:00Z")
     assert statuses == dict.fromkeys(OBJECTS, "broken")
     assert (document["history"]["not_arrived"], document["now"]["verdict"]) == (0, "harm")
+
+
+def test_causes_are_ranked_by_the_periods_messages_and_not_by_queue_depth(tmp_path, capsys):
+    lake = tmp_path / "lake"
+    ingest(lake, 10, target="FRA", depth=5)
+    names = ["SMALL", "ALIAS", "ALIAS", "ALIAS"]
+    rows = (f"QM1,{seq},2026-01-05T10:30:00Z,{name}\n" for seq, name in enumerate(names, 1))
+    puts = tmp_path / "puts.csv"
+    puts.write_text("qmgr,put_seq,put_time,object_name\n" + "".join(rows))
+    run(lake, "load", puts)
+    run(lake, "route", "--hops", 3)
+    _, statuses = report(lake, capsys)
+    assert list(statuses) == ["ALIAS", "SMALL"]
