@@ -12,6 +12,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.routing import KEPT_VALUES
+from clwl_spark.traffic.kept.columns import INTEGERS
 
 DETAILS: Final = (c.APPLICATION, c.OBJECT_QMGR, c.BIND, c.GROUP_ID, c.PERSISTENT, c.MSG_LENGTH)
 _SPELLED_TYPES: Final = ("timestamp", "float", "double", "decimal")
@@ -26,6 +27,8 @@ def kept_cells(types: Mapping[str, str]) -> list[Column]:
         text = F.get_json_object(KEPT_VALUES, f"$.{name.lower()}")
         if type_.startswith(_SPELLED_TYPES):
             text = F.coalesce(text.try_cast(type_).cast("string"), text)
+        elif type_ in INTEGERS:  # The load that widens the column to double has 7.0 for 7.
+            text = F.regexp_replace(text, r"\.0$", "")
         cells.append(text)
     return cells
 

@@ -181,7 +181,10 @@ def check_widening(spark, lake, tmp_path, source):
     load(0)
     load(1)
     rows = lake.view("puts").where("order_id IS NULL").orderBy("put_time").select(*CHANGING)
-    assert rows.toArrow().to_pydict() == {name: values[2] for name, values in CHANGING.items()}
+    found = rows.toArrow().to_pydict()
+    # Spark writes a whole double with its point, and Arrow does not.
+    found["long_first"] = [text.removesuffix(".0") for text in found["long_first"]]
+    assert found == {name: values[2] for name, values in CHANGING.items()}
 
 
 @pytest.mark.parametrize(
@@ -199,6 +202,18 @@ def test_a_changed_type_widens_with_a_note_and_loses_no_value(
     check_widening(spark, lake, tmp_path, source)
     notes = capsys.readouterr().err
     assert all(name in notes for name in CHANGING)
+
+
+@pytest.mark.full
+def test_a_widening_hides_neither_repeated_rows_nor_a_retry(spark, tmp_path):
+    before = puts(1, quantity=[5, 6]).to_pandas()
+    widening = puts(1, 3, quantity=[5, 6, 7.5]).to_pandas()
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.load_frame(before, keep_columns="quantity")
+        overlapping = lake.load_frame(widening, keep_columns="quantity")
+        assert overlapping.messages == 1 or overlapping.warnings
+        for frame in (before, widening):
+            assert lake.load_frame(frame, keep_columns="quantity").already_loaded
 
 
 @pytest.mark.full

@@ -23,7 +23,6 @@ from clwl_spark.traffic.kept.columns import (
     INTEGERS,
     LONG_BIGINT,
     NO_VALUES,
-    STRING,
     KeptColumn,
     kept_type,
 )
@@ -72,7 +71,7 @@ def accept_with_kept_values(
         copy = _COPY.format(column.key)
         if copy in copies:
             types[column.name] = _type_of(rows, copy, column)
-            value = _as_json_value(F.col(copy), given_types[copy], column)
+            value = _as_json_value(F.col(copy), given_types[copy])
             members.append(value.alias(column.key))
     if members:
         values = F.nullif(F.to_json(F.struct(*members), JSON_OPTIONS), F.lit("{}"))
@@ -95,9 +94,6 @@ def _cells(messages: Frame, position: int, column: KeptColumn) -> Any:  # noqa: 
     if column.stored_type in INTEGERS and pd.api.types.is_float_dtype(cells):
         with suppress(TypeError, OverflowError):  # There are fractions, so the type has changed.
             cells = cells.astype("Int64")
-    elif column.stored_type in FLOATS and pd.api.types.is_integer_dtype(cells):
-        is_exact = cells.abs().max() < _FIRST_LONG_NUMBER
-        cells = cells.astype("Float64") if is_exact else cells
     return cells.array
 
 
@@ -127,13 +123,10 @@ def _type_of(rows: DataFrame, name: str, column: KeptColumn) -> str:
     return type_
 
 
-def _as_json_value(cells: Column, type_: str, column: KeptColumn) -> Column:
+def _as_json_value(cells: Column, type_: str) -> Column:
     """Return cells that `to_json` writes as text, whatever the session's time zone is."""
     if type_.startswith("timestamp"):
         return to_timestamps(cells, type_)
     if type_.startswith(("array", "map", "struct")):
         return F.to_json(cells, JSON_OPTIONS)
-    if type_ in FLOATS and column.stored_type in (*INTEGERS, STRING):
-        # A row that comes again as 7.0 must still equal the stored one with 7.
-        return F.regexp_replace(cells.cast("string"), r"\.0$", "")
     return F.hex(cells) if type_ == "binary" else cells.cast("string")
