@@ -12,6 +12,7 @@ from clwl_spark.job.archive import IngestedCaptures, ingest_captures
 from clwl_spark.job.ingest import Captures
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, Inputs, refresh
+from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.maintenance.earlier_puts import drop_outdated_copy
 from clwl_spark.pipeline.snapshots.clocks import find_clocks
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
@@ -126,7 +127,9 @@ class _TableIngest:
             for table in CONTENT
         }
         newest = max((time for history in self._given.values() for time in history), default=None)
-        plan = self._stored.plan(histories, self._names(newest), {self._now: self._zones()})
+        expired_until = horizon(self._context.lake) if self._stored.histories else None
+        times = {self._now: self._zones()}
+        plan = self._stored.plan(histories, self._names(newest), times, expired_until)
         if not (plan.snapshots and newest):
             raise InputError(
                 f"no rows were supplied in {delivery.source}, or none for {', '.join(DEFINING)}. "

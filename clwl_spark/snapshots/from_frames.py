@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from typing import Final, TypeAlias
 
 import pandas as pd
 import pyarrow as pa
@@ -37,7 +37,7 @@ from clwl_spark.tables import Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 
-TableInput = Frame | pa.Table | str
+TableInput: TypeAlias = Frame | pa.Table | str
 """A table's rows, or its name in a catalog."""
 
 _INVALID: Final = pa.schema([(name, pa.string()) for name in InvalidRow._fields])

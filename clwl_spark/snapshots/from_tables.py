@@ -12,6 +12,7 @@ import pyarrow.csv
 import pyarrow.parquet
 
 from clwl_spark.errors import IngestError, did_you_mean
+from clwl_spark.filesystem.locations import source_name
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.records import FileState
 from clwl_spark.snapshots.comparison import CONTENT
@@ -62,8 +63,8 @@ def find_table_files(
             with_status.append(file)
     if with_status:
         raise IngestError(
-            f"{with_status[0]} has MQ's own output, which cannot be combined with tables. Convert "
-            "it to a table such as channel_status.csv, or move it"
+            f"{source_name(with_status[0])} has MQ's own output, which cannot be combined with "
+            "tables. Convert it to a table such as channel_status.csv, or move it"
         )
 
     for name, files in files_by_table.items():
@@ -106,13 +107,13 @@ def _require_whole_table(name: str, file: Path) -> None:
     # If a misspelled table were skipped, its objects would silently be missing.
     if name not in CONTENT:
         raise IngestError(
-            f"{file} is not named after a cluster configuration table. Rename or move it; "
-            f"{did_you_mean(name, CONTENT)}"
+            f"{source_name(file)} is not named after a cluster configuration table. Rename or "
+            f"move it; {did_you_mean(name, CONTENT)}"
         )
     if any((folder / _DELTA_LOG).is_dir() for folder in file.parents):
         raise IngestError(
-            f"{file} is part of a Delta table, whose files can include deleted rows. Specify the "
-            "folder of the whole table"
+            f"{source_name(file)} is part of a Delta table, whose files can include deleted rows. "
+            "Specify the folder of the whole table"
         )
 
 
@@ -125,8 +126,8 @@ def _reject_unread_tables(others: Sequence[Path], paths: Sequence[Path], sources
         below = [path for path in file.parents if any(root in path.parents for root in paths)]
         if any(_stem(path) in CONTENT for path in (file, *below)):
             raise IngestError(
-                f"{file} is named after a cluster configuration table, but it is {why}. Save it "
-                "as a .csv or .parquet file, or move it"
+                f"{source_name(file)} is named after a cluster configuration table, but it is "
+                f"{why}. Save it as a .csv or .parquet file, or move it"
             )
 
 
@@ -147,7 +148,9 @@ def read_table_files(files: Sequence[Path], encoding: str | None) -> pa.Table:
             advice += "every other line"
             if file.suffix.lower() == _PARQUET:
                 advice = "Export it again"
-            raise IngestError(f"{file} cannot be read as a table ({error}). {advice}") from error
+            raise IngestError(
+                f"{source_name(file)} cannot be read as a table ({error}). {advice}"
+            ) from error
     return _concatenated(parts)
 
 
@@ -188,8 +191,8 @@ def _read_delta(folder: Path) -> pa.Table:
     except (DeltaError, pa.ArrowException, OSError) as error:
         cause = str(error).strip().splitlines()[0]
         raise IngestError(
-            f"{folder} cannot be read as a Delta table ({cause}). Read it with Spark, and pass "
-            "the DataFrames by table name"
+            f"{source_name(folder)} cannot be read as a Delta table ({cause}). Read it with "
+            "Spark, and pass the DataFrames by table name"
         ) from error
 
 
@@ -210,7 +213,9 @@ def _read_csv(file: Path, encoding: str | None) -> pa.Table:
     with file.open("rb") as stream:
         contents = [each.stream.read() for each in read_members(stream, str(file)) if each.stream]
     if len(contents) != 1:
-        raise IngestError(f"{file} has {len(contents)} files instead of one; unpack it")
+        raise IngestError(
+            f"{source_name(file)} has {len(contents)} files instead of one; unpack it"
+        )
     text = decode(contents[0], encoding).lstrip("\r\n")
     if not text.strip():  # Spark writes no header for a part without rows.
         return pa.table({})
@@ -230,7 +235,7 @@ def _read_csv(file: Path, encoding: str | None) -> pa.Table:
 
 def _columns_by_name(rows: pa.Table, file: Path) -> dict[str, pa.ChunkedArray]:
     """Return the columns by lower-case name, with those of folders such as `qmgr=QM1`."""
-    labels = labels_by_name(str(file), rows.column_names)
+    labels = labels_by_name(source_name(file), rows.column_names)
     columns = {name: rows[label] for name, label in labels.items()}
 
     # A folder such as `day=2026-09-14` can be inside a table, or have a part of each table.

@@ -42,6 +42,7 @@ _CONSTANT_PREFIX: Final = re.compile(r"^(MQ[A-Z]+_)?((BIND|PUT|GET|USEQ)[ _-])?"
 _NUMBER: Final = re.compile(r"[+-]?\d{1,30}(\.\d*)?(E[+-]?\d\d?)?", re.ASCII | re.IGNORECASE)
 _THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}\.000")
 _INT_RANGE: Final = range(-(2**31), 2**31)
+_REPEATED: Final = "is part of a key that occurs more than once"
 _SHOWN_FOR_A_COLUMN: Final = 25
 
 
@@ -67,17 +68,18 @@ class InvalidRowsError(TopologyError):
         self.rows = rows
 
     def __str__(self) -> str:
-        if len(self.rows) == 1:
-            return super().__str__()
-        lines = [f"the tables have {len(self.rows):,} invalid values:"]
+        # The command line joins these lines, so they also read as sentences.
+        lines = [f"the tables have {len(self.rows):,} invalid value(s)."]
         for (table, column), group in groupby(self.rows, lambda row: (row.table, row.column)):
             rows = list(group)
-            lines.append(f"table '{table}', column '{column}':")
+            lines.append(f"In table '{table}', column '{column}':")
             shown = rows[:_SHOWN_FOR_A_COLUMN]
-            lines += [f"  {row.value!r} {row.reason} (in the row {row.row})" for row in shown]
-            if len(rows) > _SHOWN_FOR_A_COLUMN:
-                lines.append(f"  and {len(rows) - _SHOWN_FOR_A_COLUMN:,} more")
-        return "\n".join([*lines, "Nothing was written: correct the rows and write again"])
+            lines += [f"  {row.value!r} {row.reason} ({row.row})." for row in shown]
+            if len(rows) > len(shown):
+                lines.append(f"  It has {len(rows) - len(shown):,} more.")
+        if any(row.reason == _REPEATED and f"{AS_OF}=" not in row.row for row in self.rows):
+            lines.append("If a table is a history, name its time column with --as-of.")
+        return "\n".join([*lines, "Nothing was written. Correct the rows and try again"])
 
 
 class CleanRows(NamedTuple):
@@ -210,12 +212,9 @@ def _repeated_keys(table: Table, keys: pa.Table) -> Iterator[InvalidRow]:
     """Yield each key that several rows have. An invalid key is null, and is reported already."""
     counts = keys.drop_null().group_by(keys.column_names, use_threads=False)
     repeated = counts.aggregate([([], "count_all")]).filter(pc.field("count_all") > 1)
-    reason = "is part of a key that occurs more than once"
-    if AS_OF not in keys.column_names:
-        reason += ", as in a history whose time column is not named with --as-of"
     last = table.keys[-1]
     for row in repeated.select(keys.column_names).to_pylist():
-        yield InvalidRow(table.name, last, row[last], _key_text(row), reason)
+        yield InvalidRow(table.name, last, row[last], _key_text(row), _REPEATED)
 
 
 def _key_text(key: Mapping[str, str | None]) -> str:

@@ -13,6 +13,11 @@ from clwl_spark.errors import InputError, TopologyError, UsageError
 from clwl_spark.job.topology_tables import ingest_topology
 from clwl_spark.pipeline.snapshots import table_captures
 from clwl_spark.snapshots import table_history
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.reading import as_table
+from clwl_spark.tables import CONFIG_EVENTS, STATUS_EVENTS
+from clwl_spark.tables.loading import AT
+from clwl_spark.tables.timestamps import from_epoch_micros
 
 pytestmark = pytest.mark.full
 
@@ -114,16 +119,16 @@ def results(lake):
 
 def states(lake):
     """Return PUT on WEST and the status of its channel, by the hour at which a snapshot starts."""
-    by_snapshot = {}
-    for table, column in (("queues", "put_enabled"), ("channel_status", "status")):
-        for row in lake.tables.in_memory(table).to_pylist():
-            if "WEST" in (row["qmgr"], row.get("remote_qmgr")):
-                by_snapshot.setdefault(row["snapshot_id"], []).append(row[column])
-    periods = lake.topology().snapshots().toArrow().to_pylist()
-    return {
-        (row["valid_from"] - at(0)) / timedelta(hours=1): tuple(by_snapshot[row["snapshot_id"]])
-        for row in periods
-    }
+    by_hour = {}
+    for ref in snapshot_catalog(lake.tables).refs:
+        values = []
+        for table, column in (("queues", "put_enabled"), ("channel_status", "status")):
+            rows = lake.tables.in_memory(table, "snapshot_id", [ref.snapshot_id]).to_pylist()
+            values += [
+                row[column] for row in rows if "WEST" in (row["qmgr"], row.get("remote_qmgr"))
+            ]
+        by_hour[(from_epoch_micros(ref.valid_from) - at(0)) / timedelta(hours=1)] = tuple(values)
+    return by_hour
 
 
 def commits(lake):
@@ -335,3 +340,33 @@ def test_a_change_at_an_unstated_time_is_a_doubt_until_its_time_is_stated(lake, 
     assert [doubt.kind for doubt in lake.view("doubts").collect()] == ["INCOMPLETE_CHANGE"]
     lake.daily(changed, valid_from=at(30))
     assert lake.view("doubts").isEmpty()
+
+
+@pytest.mark.core
+def test_a_snapshot_does_not_undo_the_events_since_each_table_was_captured(lake, ingest):
+    ingest(tables({0: "ENABLED"}, {0: "RUNNING"}), as_of="taken")
+    disabled = {"object_type": "QUEUE", "object_name": "ORDERS.IN", "change": "CHANGED"}
+    disabled |= {"qmgr": "WEST", AT: at(5), "attributes": '{"put_enabled": false}', "source": "e:1"}
+    stopped = {
+        "qmgr": "HUB",
+        AT: at(11),
+        "channel": "BACK.WEST",
+        "status": "STOPPED",
+        "source": "e:2",
+    }
+    for table, event in ((CONFIG_EVENTS, disabled), (STATUS_EVENTS, stopped)):
+        lake.tables.create([table])
+        lake.tables.append(table.name, as_table(table.name, [event]))
+
+    ingest(
+        tables({0: "ENABLED", 12: "ENABLED"}, {0: "RUNNING", 8: "RUNNING", 13: "RUNNING"}),
+        as_of="taken",
+    )
+    assert states(lake) == {
+        0: (True, "RUNNING"),
+        5: (False, "RUNNING"),
+        8: (False, "RUNNING"),
+        11: (False, "STOPPED"),
+        12: (True, "STOPPED"),
+        13: (True, "RUNNING"),
+    }

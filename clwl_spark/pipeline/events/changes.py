@@ -63,7 +63,7 @@ def lacks_clusters(event: Row) -> bool:
     return json.loads(event.get(ATTRIBUTES, "{}")).get(c.CLUSTER, "") is None
 
 
-def _changed_table(event: Row) -> str:
+def changed_table(event: Row) -> str:
     """Return the topology table that a row of `config_events` changes."""
     object_type = event[c.OBJECT_TYPE]
     attributes = json.loads(event[ATTRIBUTES])
@@ -73,7 +73,7 @@ def _changed_table(event: Row) -> str:
 
 
 def _object_of(event: Row) -> Object:
-    table = event.get(c.TABLE) or _changed_table(event)
+    table = event.get(c.TABLE) or changed_table(event)
     return table, event[c.QMGR], event[c.OBJECT_NAME]
 
 

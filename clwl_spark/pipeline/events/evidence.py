@@ -6,7 +6,7 @@ from typing import Any
 from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.paths.network import Network
 from clwl_spark.pipeline.events.alterations import Alterations
-from clwl_spark.pipeline.events.changes import Estate, lacks_clusters
+from clwl_spark.pipeline.events.changes import Estate, changed_table, lacks_clusters
 from clwl_spark.pipeline.events.differences import CapturePair
 from clwl_spark.pipeline.events.gaps import Gap, GapKind, joined
 from clwl_spark.pipeline.events.outages import CAPTURE, OutageReader, is_down
@@ -30,6 +30,7 @@ class Evidence:
         self._gaps: list[Gap] = []
         self._facts = [
             *_inherited_events(lake, period, events),
+            *_events_since_definitions(period, events),
             *_events_since_status(lake, period, events),
             *events.between(period.start, period.end),
         ]
@@ -71,6 +72,17 @@ class Evidence:
             gaps.append(Gap(GapKind.UNKNOWN_CLUSTERS, since, None, qmgr, name))
         end = None if self._period.end == LAST else from_epoch_micros(self._period.end)
         return [gap._replace(until=gap.until or end) for gap in joined(gaps)]
+
+
+def _events_since_definitions(period: Period, events: Events) -> Iterator[Row]:
+    """Repeat the changes between a table's capture and a later snapshot that still has it (S10)."""
+    since = min(period.defined_at.values(), default=period.start)
+    for event in events.between(since, period.start) if since < period.start else ():
+        if c.STATUS in event:
+            continue
+        captured_at = period.defined_at.get(changed_table(event), since)
+        if captured_at <= to_epoch_micros(event[AT]):
+            yield event | {AT: from_epoch_micros(period.start)}
 
 
 def _events_since_status(lake: Lake, period: Period, events: Events) -> Sequence[Row]:

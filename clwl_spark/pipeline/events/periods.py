@@ -1,6 +1,8 @@
 """The period of each ingested snapshot, and a digest of the evidence that falls into it."""
 
+from collections import defaultdict
 from collections.abc import Mapping
+from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 from zlib import crc32
 
@@ -22,6 +24,8 @@ from clwl_spark.tables import (
     CONFIG_EVENTS,
     SNAPSHOTS,
     STATUS_EVENTS,
+    STATUS_TABLES,
+    TABLE_CAPTURES,
     TABLES,
 )
 from clwl_spark.tables import columns as c
@@ -123,6 +127,7 @@ class Period(NamedTuple):
         inherited_from: the start of the capture that its `--base` goes back to, or its own.
         loaded_at: identifies its content.
         first_status: when its earliest channel status was taken.
+        defined_at: if it is from a user's tables, when each table of definitions was captured.
     """
 
     head: SnapshotHead
@@ -132,9 +137,10 @@ class Period(NamedTuple):
     loaded_at: Any
     first_status: int = 0
     next: NextCapture | None = None
+    defined_at: Mapping[str, int] = MappingProxyType({})
 
     def digest(self, events: Events) -> str:
-        since = min(self.inherited_from, self.first_status)
+        since = min(self.inherited_from, self.first_status, *self.defined_at.values())
         value = events.digest(since, self.end)
         own = f"{value:x} {self.loaded_at and self.loaded_at.timestamp()}"
         if self.next and (self.next.has_times or events.await_capture(since, self.end)):
@@ -157,6 +163,7 @@ def snapshot_periods(lake: Lake) -> dict[str, Period]:
     dated = lake.in_memory(CAPTURE_TIMES.name, names=columns).to_pylist()
     zones = {row[c.SNAPSHOT_ID]: row[ZONES] for row in dated}
     first_statuses = {row[c.SNAPSHOT_ID]: row[FIRST_STATUS] for row in dated}
+    defined_at = _definition_times(lake)
     periods = {}
     end = LAST
     following = None
@@ -166,10 +173,28 @@ def snapshot_periods(lake: Lake) -> dict[str, Period]:
             taken_at = first_statuses.get(name)
             first_status = to_epoch_micros(taken_at) if taken_at else start
             periods[name] = Period(
-                head, start, end, origins[name], loaded.get(name), first_status, following
+                head,
+                start,
+                end,
+                origins[name],
+                loaded.get(name),
+                first_status,
+                following,
+                defined_at[name],
             )
             end = start
             following = NextCapture(name, loaded.get(name), name in first_statuses, zones.get(name))
         elif head.changed_tables is None:
             periods[name] = Period(head, 0, 0, 0, loaded.get(name))
     return dict(reversed(periods.items()))
+
+
+def _definition_times(lake: Lake) -> dict[str, dict[str, int]]:
+    """Return when a user's tables were captured, by snapshot. Only events make that matter."""
+    times: dict[str, dict[str, int]] = defaultdict(dict)
+    if lake.exists(CONFIG_EVENTS.name):
+        columns = (c.SNAPSHOT_ID, c.TABLE, "captured_at")
+        for row in lake.in_memory(TABLE_CAPTURES.name, names=columns).to_pylist():
+            if row[c.TABLE] not in STATUS_TABLES:
+                times[row[c.SNAPSHOT_ID]][row[c.TABLE]] = to_epoch_micros(row["captured_at"])
+    return times

@@ -17,7 +17,6 @@ import xxhash
 
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.pipeline.snapshots.fact_times import OTHER_CHANNELS, FactTimes
 from clwl_spark.pipeline.snapshots.revisions import start_of
@@ -136,15 +135,15 @@ class StoredTables:
         histories: Histories,
         names: Mapping[datetime, str],
         times: Mapping[datetime, FactTimes],
+        expired_until: datetime | None,
     ) -> SnapshotPlan:
         """Compare the snapshots of some histories with the stored ones, and name the new ones.
 
         Args:
             names: by start, those that are not to be named after their start.
             times: by start, the zones of those whose changes were made at some time before it (S6).
+            expired_until: the puts before it cannot be routed again, so they need no new snapshot.
         """
-        # Expired puts cannot be routed again.
-        expired_until = horizon(self._lake) if self._snapshots else None
         states = list(_states(histories))
         plan = SnapshotPlan([], [], [])
         taken = set(self._names)
@@ -182,8 +181,7 @@ class StoredTables:
 
         batch = []
         size = 0
-        for done, snapshot in enumerate(plan.new):
-            on_progress("writing", done, len(plan.new))
+        for done, snapshot in enumerate(plan.new, 1):
             tables = {table: as_table(table, ()) for table in CONTENT}
             for table, capture in snapshot.captures.items():
                 rows = (
@@ -198,6 +196,7 @@ class StoredTables:
             if size >= _ROWS_AT_ONCE or snapshot is plan.new[-1]:
                 self._record([each for each, _ in batch], starts)
                 self._commit(batch, source)
+                on_progress("writing", done, len(plan.new))
                 batch = []
                 size = 0
 
@@ -261,7 +260,7 @@ def _states(histories: Histories) -> Iterator[tuple[datetime, dict[str, TableCap
     first_times = [min(histories[table]) for table in DEFINING if histories.get(table)]
     if not first_times:
         return
-    latest = {}
+    latest: dict[str, TableCapture] = {}
     for time in sorted({time for history in histories.values() for time in history}):
         latest |= {table: history[time] for table, history in histories.items() if time in history}
         if time >= max(first_times):

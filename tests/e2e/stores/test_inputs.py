@@ -110,6 +110,16 @@ def test_the_daily_job_fetches_only_new_captures_and_reports_what_is_missing(lan
     assert page.attributes["Content-Type"].startswith("text/html")
 
 
+def test_the_daily_job_reads_topology_tables_in_the_store(lake, landing):
+    write_deltalake(
+        "queues", pa.table({"qmgr": ["QM1"], "queue": ["A"], "cluster": [""], "qtype": ["QLOCAL"]})
+    )
+    landing.upload(*(file for file in Path("queues").rglob("*") if file.is_file()))
+    landing.put("queue_managers.csv", b"qmgr\nQM1\n")
+    rows = lake.daily(landing.uri, valid_from=at(0, 6)).ingest["rows"]
+    assert rows == {"queues": 1, "queue_managers": 1}
+
+
 def test_a_project_file_in_the_store_applies(lake, landing):
     script = landing.put("queues.mqsc", b"DEFINE QLOCAL(${NAME})\n")
     landing.put(".env", b"NAME=ORDERS\n")
