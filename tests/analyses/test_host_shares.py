@@ -114,9 +114,8 @@ def planned_cases():
     yield from planned_history("MIX", two())
     for snapshot_id in STARTS:
         others = [queue(f"MIX.{host}", "MIX.OTHER", "MIX.B") for host in "AB"]
-        news = [topic("MIX.A", "NEWS", "news", "OUT.B")]
-        news += [proxy("MRU.GW", "news", f"MRU.{host}") for host in "AB"]
-        yield from at(snapshot_id, *others, *news, topic("MRU.A", "NEWS", "news", "MRU.B"))
+        subscribers = [proxy("MRU.GW", "news", f"MRU.{host}") for host in "AB"]
+        yield from at(snapshot_id, *others, *subscribers, topic("MRU.A", "NEWS", "news", "MRU.B"))
 
 
 def planned_puts():
@@ -313,6 +312,11 @@ def test_an_uneven_split_between_equal_routes_has_its_reason(shares, name, kind)
     first = stretches_of(shares, name)[0]
     assert sorted(row.share for row in first.values()) == [0, 1]
     assert {(row.expected_share, row.reason_kind) for row in first.values()} == {(0.5, kind)}
+
+
+def test_the_copies_of_a_publication_are_not_balanced(shares):
+    (copies,) = stretches_of(shares, "news")
+    assert [(row.messages, row.reason_kind) for row in copies.values()] == [(2, "only_route")] * 2
 
 
 def test_a_put_joins_its_plan(opened):

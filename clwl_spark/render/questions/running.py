@@ -19,7 +19,7 @@ from clwl_spark.render.questions.sql import Question
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import MAX_LIMIT, NamedFrames, to_arrow
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import HOPS
+from clwl_spark.tables import HOPS, PATH_COUNTS
 from clwl_spark.tables.timestamps import HOUR, format_timestamp
 
 UNREAD_QUEUES: Final = "unread-queues"
@@ -112,8 +112,8 @@ def run_question(sources: NamedFrames, question: Question, limit: int) -> QueryR
 
 
 def reads_hops(sql: str) -> bool:
-    """Return whether a SQL query reads the `hops` table, directly or through views."""
-    return HOPS.name in required_tables(sql)
+    """Return whether a SQL query reads `hops` or their counts, directly or through views."""
+    return not {HOPS.name, PATH_COUNTS.name}.isdisjoint(required_tables(sql))
 
 
 def hops_note(sources: NamedFrames) -> str:

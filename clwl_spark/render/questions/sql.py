@@ -26,6 +26,7 @@ from clwl_spark.pipeline.views.definitions import (
     read_sql_files,
     required_tables,
     required_views,
+    sources_of,
     with_sources,
 )
 from clwl_spark.pipeline.views.kept_columns import DUCKDB, KeptTypes, views_with
@@ -111,9 +112,10 @@ def with_parameters(question: Question, object_name: str | None, span: TimeSpan)
             f"the query {question.name} does not accept --object. Remove the option, or use a "
             f"query that does: {others}"
         )
-    return replace(
-        question, sql=_OBJECT.sub(_name_condition(object_name), sql), has_literal_name=True
-    )
+    # That view has only the stored counts, so single messages would add nothing.
+    is_literal = "host_shares" not in sources_of(sql)
+    sql = _OBJECT.sub(_name_condition(object_name), sql)
+    return replace(question, sql=sql, has_literal_name=is_literal)
 
 
 def with_kept_columns(question: Question, get_kept: Callable[[], KeptTypes]) -> Question:

@@ -28,7 +28,8 @@
 -- column delayed: Messages that waited before they reached it
 -- column rerouted: Messages whose route was chosen after a wait, or corrected by MQ's records
 -- column share: messages, as a fraction of the stretch's
--- column expected_share: Long-run share by the rules and CLWLWGHT; ignores CLWLMRUC
+-- column expected_share: Long-run share by the rules and CLWLWGHT, ignoring CLWLMRUC; 0 without
+--   a plan
 -- column rule: Number of the rule that eliminated the host; null = none did
 -- column reason_kind: eliminated, refused, only_route, weights, bound, catching_up, moved,
 --   shared_channels, recently_used or unknown
@@ -198,7 +199,7 @@ judged AS (
       WHEN NOT m.is_route THEN 'refused'
       WHEN m.host_behind IS NOT NULL AND NOT m.is_caught_up THEN 'catching_up'
       WHEN m.deviation <= greatest(m.leeway, 0.01 * m.all_messages)
-        THEN CASE WHEN m.routes = 1 THEN 'only_route' ELSE 'weights' END
+        THEN CASE WHEN m.routes = 1 OR m.weight IS NULL THEN 'only_route' ELSE 'weights' END
       WHEN 2 * abs(m.bound - m.fair_share * m.all_bound) >= m.deviation THEN 'bound'
       WHEN m.all_rerouted > 0 THEN 'moved'
       WHEN m.has_unused_route THEN 'recently_used'
@@ -233,7 +234,7 @@ SELECT
       WHEN j.obstacles > 0 THEN 'the only route left'
       ELSE 'the only route'
     END,
-    CASE WHEN j.is_route THEN j.obstacle END,
+    CASE WHEN j.is_route AND j.weight IS NOT NULL THEN j.obstacle END,
     CASE
       WHEN j.reason_kind = 'bound' THEN 'handles or groups had bound ' || CAST(j.all_bound AS STRING)
         || ' of ' || CAST(j.all_messages AS STRING) || ' messages, ' || CAST(j.bound AS STRING) || ' to it'

@@ -6,7 +6,7 @@
 -- column rule: As in host_verdicts
 -- column expected_share: As in host_shares
 -- column channels: Number of routes to the host that have a channel of their own
--- column weight: Sum of their CLWLWGHT
+-- column weight: Sum of their CLWLWGHT; null = weights play no part
 -- column is_weighted: True if one of them has a CLWLWGHT other than 50
 -- column obstacle: Why the host is eliminated, or why messages to it wait or fail; null = nothing
 -- column standing: The obstacle and the weight. Plans choose alike if all hosts stand alike
@@ -43,6 +43,7 @@ compared AS (
 worded AS (
   SELECT
     plan_id, host, channel, rule, place, is_route, weight, put_reason,
+    max(choice) OVER (PARTITION BY plan_id) > 0 AS is_copy,
     rate / nullif(sum(rate) OVER (PARTITION BY plan_id, choice), 0e0)
       / (max(choice) OVER (PARTITION BY plan_id) + 1) AS share,
     CASE
@@ -81,8 +82,9 @@ hosts AS (
     min(rule) AS rule,
     coalesce(sum(CASE WHEN put_reason <> 0 THEN 0e0 ELSE share END), 0e0) AS expected_share,
     count(*) FILTER (WHERE is_route) AS channels,
-    CAST(sum(CASE WHEN is_route THEN weight END) AS BIGINT) AS weight,
-    bool_or(is_route AND weight <> 50) AS is_weighted,
+    bool_or(is_route AND is_copy) AS gets_copy,
+    CAST(sum(CASE WHEN is_route AND NOT is_copy THEN weight END) AS BIGINT) AS weight,
+    bool_or(is_route AND NOT is_copy AND weight <> 50) AS is_weighted,
     min(obstacle) AS obstacle
   FROM last_candidates
   GROUP BY plan_id, host
@@ -91,6 +93,7 @@ SELECT
   plan_id, host, true AS is_candidate, rule, expected_share, channels, weight, is_weighted, obstacle,
   concat_ws(
     ', and ',
+    CASE WHEN gets_copy THEN 'gets its own copy of each publication' END,
     'CLWLWGHT ' || CAST(weight AS STRING)
       || CASE WHEN channels > 1 THEN ' on ' || CAST(channels AS STRING) || ' channels' ELSE '' END,
     obstacle
