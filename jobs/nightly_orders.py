@@ -1,6 +1,6 @@
 """Follow one day's orders to their end, from tables in a catalog. Run any day again at any time.
 
-spark-submit jobs/nightly_orders.py SOURCE_SCHEMA LAKE_SCHEMA DAY
+spark-submit jobs/nightly_orders.py SOURCE_SCHEMA LAKE_SCHEMA CHECKPOINT_FOLDER DAY
 """
 
 import argparse
@@ -38,12 +38,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("source", help="schema with the table orders, and the topology's histories")
     parser.add_argument("lake", help="CATALOG.SCHEMA for clwl's tables")
+    parser.add_argument("checkpoints", help="folder or URI for Spark's checkpoints of this lake")
     parser.add_argument("day", type=date.fromisoformat, help="a day in UTC, such as 2026-09-14")
     arguments = parser.parse_args()
 
     builder = SparkSession.builder.appName("nightly orders")
     spark = builder.config("spark.sql.session.timeZone", "UTC").getOrCreate()
-    with cw.lake(catalog=arguments.lake, spark=spark, create=True) as lake:
+    settings = {"checkpoints": arguments.checkpoints}
+    with cw.lake(catalog=arguments.lake, spark=spark, settings=settings) as lake:
         run_night(spark, lake, arguments.source, arguments.day)
 
 

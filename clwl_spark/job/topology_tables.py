@@ -98,8 +98,9 @@ def _find_tables(captures: Captures, options: TableOptions) -> _Delivery:
             f"--topology-table cannot be combined with {sources.named}, which has no tables. "
             "Specify either MQ's own output or tables"
         )
-    for table in sorted(inputs.keys() & options.inputs.keys()):
-        raise UsageError(f"both --topology and --topology-table have '{table}'; specify it once")
+    repeated = first_names(sorted(inputs.keys() & options.inputs.keys()))
+    if repeated:
+        raise UsageError(f"both --topology and --topology-table have {repeated}; specify it once")
     count = sum(map(len, files.values()))
     return _Delivery({**inputs, **options.inputs}, "; ".join([sources.named, *names]), count)
 
