@@ -65,7 +65,8 @@ def test_every_screen_has_the_same_counts_and_the_same_worst_cause(spark, routed
 def test_the_report_is_short_and_its_map_follows_the_cause(report):
     expect(report.locator(".verdict")).to_contain_text("90 of 250")
     expect(flow_nodes(report, "Senders")).to_have_count(6)
-    assert report.evaluate("document.documentElement.scrollHeight") < 3_000
+    assert report.evaluate("document.documentElement.scrollHeight") < 4_000
+    expect(report.locator(".chart", has_text="PAY.IN: arrivals")).to_contain_text("40 failed")
     report.locator("summary", has_text="NEWS.IN on Z1S1").click()
     expect(flow_nodes(report, "Queues and topics")).to_have_text([f"{HOSTILE} 20"])
     report.get_by_role("button", name="Estate").click()

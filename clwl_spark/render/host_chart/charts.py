@@ -60,7 +60,8 @@ def read_charts(lake: Lake, names: Sequence[str]) -> HostCharts:
     shares = read_host_shares(lake, names, width=width)
     histories = (summarize_queue(name, shares, timedelta(microseconds=width)) for name in names)
     ranked = sorted(filter(None, histories), key=lambda history: -history.size)
-    return HostCharts(ranked[:_SHOWN_QUEUES], len(names))
+    eventful = [history for history in ranked if history.size] or ranked[:1]
+    return HostCharts(eventful[:_SHOWN_QUEUES], len(names))
 
 
 def main_queues(flows: Iterable[RoutedFlow]) -> list[str]:

@@ -22,5 +22,5 @@ export const hostChart = (chart) =>
 /** The charts of the period's main queues. */
 export const mainCharts = () => loaded(use("traffic/hosts"), ({ charts, compared }) => charts.length > 0 &&
   h("section", { "aria-label": "Arrivals per host" }, h("h2", {}, "Arrivals per host"),
-    compared > charts.length && h("p.muted", {}, `The ${count(charts.length)} queues in which most messages moved, waited or failed, among the ${count(compared)} that are busiest or fail most.`),
+    compared > charts.length && h("p.muted", {}, `${count(charts.length)} of the ${count(compared)} queues that are busiest or fail most, ranked by the messages that moved, waited or failed.`),
     charts.map((chart) => [hostChart(chart), !SAVED && h("p.source", {}, "More on ", objectLink(chart.name))])), "Reading the shares…");
