@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from datetime import datetime
 
 import pyarrow.compute as pc
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.intake.pending import count_backlog
@@ -17,6 +17,7 @@ from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import RESTATES, ChangeKind
 from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import TimeSpan
 
 
 def horizon(lake: Lake, states: Mapping[str, Chain] | None = None) -> datetime | None:
@@ -44,12 +45,10 @@ def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> in
     if not has_unknown and (not first_puts or _are_intact(lake)):
         return FIRST
     messages = lake.read_or_empty(MESSAGES.name)
-    in_order = lake.read_or_empty(OUTCOMES.name).where(~F.col(c.OUT_OF_ORDER))
     unloaded = [to_epoch_micros(x.put_time) for x in recorded_changes(lake, ChangeKind.STALE)]
-    first_message, first_outcome = (
-        min([first_put_time(messages), *unloaded]),
-        first_put_time(in_order),
-    )
+    expected = min(first_puts, default=LAST)
+    first_message = min([_first_time(lake, MESSAGES.name, F.lit(True), expected), *unloaded])
+    first_outcome = _first_time(lake, OUTCOMES.name, ~F.col(c.OUT_OF_ORDER), expected)
     # A message that arrives late does not bring back the deleted ones around it.
     kept = max(first_message, first_outcome)
     is_deleted = first_outcome < first_message
@@ -61,6 +60,16 @@ def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> in
     if not is_deleted:
         return FIRST
     return kept if kept < LAST else max(x.newest for x in spans) + 1
+
+
+def _first_time(lake: Lake, table: str, condition: Column, expected: int) -> int:
+    """Return the `first_put_time` of some rows, and try the files up to an expected time first.
+
+    Once a rerun or an unload has removed a put, every restatement asks for it.
+    """
+    early = lake.during(TimeSpan.including(None, from_epoch_micros(expected)))
+    first = first_put_time(early.read_or_empty(table).where(condition))
+    return first if first < LAST else first_put_time(lake.read_or_empty(table).where(condition))
 
 
 def first_put_time(rows: DataFrame) -> int:

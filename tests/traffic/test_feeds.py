@@ -9,6 +9,7 @@ import pandas as pd
 import pyarrow as pa
 import pytest
 from deltalake import write_deltalake
+from support.estates.outage_estate import event_text
 from support.kills.writes import watching_writes
 
 import clwl_spark as cw
@@ -236,3 +237,37 @@ def test_unload_removes_a_period_whichever_delivery_added_its_puts(opened, deliv
     with pytest.raises(UsageError, match="matches no load"):
         opened.unload(f"order@{MONDAY}")
     assert deliver(puts[:1]) == (1, 0)
+
+
+def test_a_rerun_may_shift_its_own_numbers_without_a_restart(opened, deliver):
+    def numbered(hours):
+        start = pd.Timestamp(f"{MONDAY}T00:00Z")
+        return [
+            put(f"O{hour}", 0, put_seq=number) | {"put_time": start + pd.Timedelta(hours=hour)}
+            for number, hour in enumerate(hours, start=1)
+        ]
+
+    deliver(numbered([1, 5, 9]))
+    assert deliver(numbered([1, 3, 5, 9])) == (3, 2)
+    stored = sorted(table(opened, "messages"), key=lambda row: row["put_time"])
+    assert [row["put_seq"] for row in stored] == [1, 2, 3, 4]
+
+
+def test_a_put_that_another_source_has_more_precisely_is_no_change(opened, deliver, tmp_path):
+    coarse = put("O1", 1, message_id="01" * 24)
+    precise = coarse | {"put_time": coarse["put_time"] + pd.Timedelta(milliseconds=250)}
+    opened.load(write_csv(tmp_path / "other.csv", [precise]))
+    deliver([coarse])
+    assert deliver([coarse]) == (0, 0)
+    assert len(table(opened, "messages")) == 1
+
+
+def test_mq_records_next_to_a_feed_are_loaded_as_usual(opened, tmp_path):
+    events = tmp_path / "events.json"
+    events.write_text(event_text(datetime(2026, 9, 6, tzinfo=UTC), "A", "TO.B", "RETRYING"))
+    puts = write_csv(tmp_path / "puts.csv", [put("O1", 1)])
+    loaded = opened.load(puts, events, feed="orders", period=MONDAY)
+    assert (loaded.feed.added, loaded.rows["status_events"]) == (1, 1)
+    assert opened.load(puts, events, feed="orders", period=MONDAY).known == 1
+    with pytest.raises(InputError, match="no table of puts"):
+        opened.load(events, feed="orders", period=MONDAY)

@@ -85,12 +85,12 @@ def parse_feed_period(
             "--feed and --period belong together. Specify both, such as --feed orders "
             "--period 2026-09-22"
         )
-    if not (isinstance(feed, str) and _NAME.fullmatch(feed)):
+    if not _NAME.fullmatch(str(feed)):
         raise UsageError(
             f"invalid --feed {feed!r}: use up to 64 letters, digits, dots, hyphens and "
             "underscores, starting with a letter or a digit"
         )
-    return FeedPeriod(feed, *_parse_period(period, zone or UTC))
+    return FeedPeriod(str(feed), *_parse_period(period, zone or UTC))
 
 
 def _parse_period(period: PeriodOption, zone: tzinfo) -> tuple[datetime, datetime]:
