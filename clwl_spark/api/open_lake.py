@@ -167,8 +167,8 @@ from clwl_spark.tables import LOADS, MESSAGES, REPEATED_PUTS, TABLES
 from clwl_spark.time_options import TimeOption, TimeSpan, parse_time_option
 from clwl_spark.traffic import dataframes
 from clwl_spark.traffic.dataframes import FrameIngestResult, FrameLoadResult
+from clwl_spark.traffic.feed_period import FeedPeriod, PeriodOption, parse_feed_period
 from clwl_spark.traffic.feeds.frames import as_frame_result, load_feed_frame
-from clwl_spark.traffic.feeds.period import FeedPeriod, PeriodOption, parse_feed_period
 from clwl_spark.traffic.feeds.stored import StoredPeriod
 from clwl_spark.traffic.kept.columns import KeptColumn, kept_columns, parse_keep_columns
 from clwl_spark.traffic.model import FileOptions

@@ -9,8 +9,9 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, Inputs, refresh
 from clwl_spark.spark.user_frames import Frame
 from clwl_spark.traffic.daily_frame import load_daily_frame
+from clwl_spark.traffic.feed_period import FeedPeriod
 from clwl_spark.traffic.feeds.files import load_feed_files
-from clwl_spark.traffic.feeds.period import FeedPeriod
+from clwl_spark.traffic.feeds.frames import load_feed_frame
 from clwl_spark.traffic.load import load
 from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.record_sources import NoRecordFilesError, NothingLoadedError
@@ -57,9 +58,11 @@ def load_records(
         return None, None
     reading = replace(records.reading, is_daily=True)
     try:
-        if records.frame is not None:
-            loaded = load_daily_frame(context.lake, records.frame, reading, records.feed)
+        if records.frame is not None and records.feed:
+            loaded = load_feed_frame(context.lake, records.frame, records.feed, reading)
             return LoadResult(loaded), None
+        if records.frame is not None:
+            return LoadResult(load_daily_frame(context.lake, records.frame, reading)), None
         return LoadResult(load_files(context, records.paths, reading, feed=records.feed)), None
     except NothingLoadedError as error:
         if reading.tables and not records.feed and isinstance(error, NoRecordFilesError):

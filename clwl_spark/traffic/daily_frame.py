@@ -11,8 +11,6 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.dataframes import load_frame
-from clwl_spark.traffic.feeds.frames import load_feed_frame
-from clwl_spark.traffic.feeds.period import FeedPeriod
 from clwl_spark.traffic.fingerprint import SOURCE
 from clwl_spark.traffic.model import FileOptions, LoadWarning
 from clwl_spark.traffic.record_files import TraceNotes
@@ -22,20 +20,14 @@ from clwl_spark.traffic.summary import LoadSummary
 _OFFSET: Final = r":\d\d(?:\.\d+)? ?(?:Z|[+-]\d\d(?::?\d\d)?)$"
 
 
-def load_daily_frame(
-    lake: Lake, messages: Frame, options: FileOptions, feed: FeedPeriod | None = None
-) -> LoadSummary:
+def load_daily_frame(lake: Lake, messages: Frame, options: FileOptions) -> LoadSummary:
     """Do what `load_frame` does.
 
     Raises:
         NothingLoadedError: the DataFrame has no puts.
         UsageError: its times may lack the zone that the job states.
     """
-    zone = options.reading.zone
-    if zone is not None and zone.key not in ("UTC", "Etc/UTC", "GMT"):
-        _require_zoned_times(messages, options, zone.key)
-    if feed:
-        return load_feed_frame(lake, messages, feed, options)
+    require_zoned_times(messages, options)
     loaded = load_frame(
         lake,
         messages,
@@ -71,8 +63,11 @@ def load_daily_frame(
     )
 
 
-def _require_zoned_times(messages: Frame, options: FileOptions, zone: str) -> None:
+def require_zoned_times(messages: Frame, options: FileOptions) -> None:
     """Raise unless put_time has a zone. In a DataFrame, a time without one is taken as UTC."""
+    zone = options.reading.zone
+    if zone is None or zone.key in ("UTC", "Etc/UTC", "GMT"):
+        return
     names = [str(label) for label in messages.columns]
     sources = {name.lower(): x for name, x in map_columns(names, options.fields).items()}
     if c.PUT_TIME not in sources:
@@ -80,7 +75,7 @@ def _require_zoned_times(messages: Frame, options: FileOptions, zone: str) -> No
     position = names.index(sources[c.PUT_TIME])
     if not _has_zone(messages, position):
         raise UsageError(
-            f"the time zone {zone} does not apply to a DataFrame. Convert its column "
+            f"the time zone {zone.key} does not apply to a DataFrame. Convert its column "
             f"{names[position]!r} to timestamps with a time zone"
         )
 

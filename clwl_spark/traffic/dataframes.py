@@ -51,7 +51,7 @@ from clwl_spark.traffic.changed_values import note_changed_values
 from clwl_spark.traffic.closed_handles import last_marked_closes, mark_closes, with_separate_opens
 from clwl_spark.traffic.earlier_closes import store_added_closes, store_closes, with_earlier_closes
 from clwl_spark.traffic.equal_puts import note_equal_puts
-from clwl_spark.traffic.feeds.model import FeedChange
+from clwl_spark.traffic.feed_period import FeedChange
 from clwl_spark.traffic.fingerprint import (
     HASHES,
     SOURCE,

@@ -28,7 +28,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
-from clwl_spark.traffic.feeds.period import FeedPeriod
+from clwl_spark.traffic.feed_period import FeedPeriod
 from clwl_spark.traffic.records.counters import FROM, TO
 from clwl_spark.traffic.tabular.file_table import replace_surrogates
 

@@ -14,7 +14,7 @@ from support.kills.writes import watching_writes
 
 import clwl_spark as cw
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.traffic.feeds.period import FeedPeriod, parse_feed_period
+from clwl_spark.traffic.feed_period import FeedPeriod, parse_feed_period
 
 pytestmark = pytest.mark.core
 

@@ -24,8 +24,8 @@ from clwl_spark.tables.loading import LINE
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.traffic.earlier_closes import apply_earlier_closes, with_earlier_closes
 from clwl_spark.traffic.executor_files import puts_of
+from clwl_spark.traffic.feed_period import FeedPeriod
 from clwl_spark.traffic.feeds.model import Delivery
-from clwl_spark.traffic.feeds.period import FeedPeriod
 from clwl_spark.traffic.feeds.replace import replace_period
 from clwl_spark.traffic.fetched_files import FetchedFiles
 from clwl_spark.traffic.kept.columns import with_stored_types

@@ -8,10 +8,11 @@ from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.user_frames import Frame
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
+from clwl_spark.traffic.daily_frame import require_zoned_times
 from clwl_spark.traffic.dataframes import FrameLoadResult, read_frame
 from clwl_spark.traffic.earlier_closes import with_earlier_closes
+from clwl_spark.traffic.feed_period import FeedPeriod
 from clwl_spark.traffic.feeds.model import Delivery
-from clwl_spark.traffic.feeds.period import FeedPeriod
 from clwl_spark.traffic.feeds.replace import replace_period
 from clwl_spark.traffic.fingerprint import SOURCE
 from clwl_spark.traffic.kept.columns import changed_types, with_stored_types
@@ -24,6 +25,7 @@ def load_feed_frame(
     lake: Lake, messages: Frame, period: FeedPeriod, options: FileOptions
 ) -> LoadSummary:
     """Replace a feed's period with the rows of a DataFrame, which are read as by `load_frame`."""
+    require_zoned_times(messages, options)
     kept = with_stored_types(lake, options.kept)
     batch, kept_types, unused = read_frame(lake, messages, options.fields, kept)
     delivery = Delivery(

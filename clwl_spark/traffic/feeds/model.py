@@ -1,14 +1,12 @@
-"""What a feed delivers for a period, and what that changes."""
+"""What a feed delivers for a period."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 import pyarrow as pa
 from pyspark.sql import DataFrame
 
-from clwl_spark.tables.timestamps import format_timestamp
-from clwl_spark.traffic.feeds.period import FeedPeriod
+from clwl_spark.traffic.feed_period import FeedPeriod
 from clwl_spark.traffic.kept.columns import KeptColumn
 from clwl_spark.traffic.tabular.file_table import LoadReject
 
@@ -35,28 +33,3 @@ class Delivery:
     kept_types: Mapping[str, str] = field(default_factory=dict)
     rejects: Sequence[LoadReject] = ()
     empty_folders: Sequence[str] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class FeedChange:
-    """How a delivery differs from what the lake had. A corrected put is removed and added.
-
-    Attributes:
-        puts: the number of puts that the feed now has in the period.
-    """
-
-    period: FeedPeriod
-    puts: int
-    added: int
-    removed: int
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the member `feed` of a load's JSON object."""
-        return {
-            "name": self.period.feed,
-            "since": format_timestamp(self.period.start),
-            "until": format_timestamp(self.period.end),
-            "puts": self.puts,
-            "added": self.added,
-            "removed": self.removed,
-        }

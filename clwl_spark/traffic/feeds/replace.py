@@ -35,7 +35,8 @@ from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.traffic.earlier_closes import store_closes
-from clwl_spark.traffic.feeds.model import Delivery, FeedChange
+from clwl_spark.traffic.feed_period import FeedChange
+from clwl_spark.traffic.feeds.model import Delivery
 from clwl_spark.traffic.feeds.problems import (
     compare_with_other_loads,
     interruption,

@@ -13,7 +13,7 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLOSED_HANDLES, LOADS, MESSAGES, RUNS
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.loading import LoadProblem
-from clwl_spark.traffic.feeds.period import FeedPeriod
+from clwl_spark.traffic.feed_period import FeedPeriod
 from clwl_spark.traffic.feeds.problems import store_problems
 from clwl_spark.traffic.feeds.replace import remove_puts
 from clwl_spark.traffic.feeds.stored import StoredPeriod, compare

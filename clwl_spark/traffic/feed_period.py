@@ -1,4 +1,4 @@
-"""Parse --feed and --period, which together name a load.
+"""A feed's period, which names a load, and what a delivery changes in it. `feeds` does the work.
 
 Source: CONTRACT, "Feeds".
 """
@@ -6,7 +6,7 @@ Source: CONTRACT, "Feeds".
 import re
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
-from typing import Final, Self
+from typing import Any, Final, Self
 
 from clwl_spark.errors import UsageError
 from clwl_spark.store.time_ranges import TimeRanges
@@ -68,6 +68,31 @@ class FeedPeriod:
     @property
     def times(self) -> TimeRanges:
         return TimeRanges.during(self.span)
+
+
+@dataclass(frozen=True, slots=True)
+class FeedChange:
+    """How a delivery differs from what the lake had. A corrected put is removed and added.
+
+    Attributes:
+        puts: the number of puts that the feed now has in the period.
+    """
+
+    period: FeedPeriod
+    puts: int
+    added: int
+    removed: int
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the member `feed` of a load's JSON object."""
+        return {
+            "name": self.period.feed,
+            "since": format_timestamp(self.period.start),
+            "until": format_timestamp(self.period.end),
+            "puts": self.puts,
+            "added": self.added,
+            "removed": self.removed,
+        }
 
 
 def parse_feed_period(
