@@ -257,3 +257,19 @@ def test_puts_get_their_mqopen_from_another_load(lake, load, tmp_path, order):
     messages = lake.rows("messages")
     assert [row["bind"] for row in messages] == ["NOT_FIXED"] * 20
     assert len({row["open_id"] for row in messages}) == 1
+
+
+@pytest.mark.full
+def test_a_put_that_leaves_its_feed_still_counts_if_a_gateway_recorded_it(lake, load, tmp_path):
+    load(write_files(tmp_path, "amqsevt")["G0"])
+    header = "qmgr,put_time,object_name,message_id\n"
+    puts = [
+        f"A,{(START + timedelta(seconds=number)).isoformat()},Q,{1 + number:048x}\n"
+        for number in range(3)
+    ]
+    feed = (tmp_path / "feed.csv", "--feed=orders", "--period=2026-09-14")
+    for delivered in (3, 1):
+        feed[0].write_text(header + "".join(puts[:delivered]))
+        load(*feed)
+        senders = Counter(row["qmgr"] for row in lake.rows("messages"))
+        assert senders == {"A": delivered, "G": 10 - delivered}
