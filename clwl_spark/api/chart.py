@@ -5,9 +5,9 @@ from dataclasses import dataclass
 import pandas as pd
 
 from clwl_spark.errors import UsageError
-from clwl_spark.render.host_chart.charts import read_charts
 from clwl_spark.render.host_chart.drawing import draw_history
 from clwl_spark.render.host_chart.summary import QueueHistory
+from clwl_spark.render.report.charts import read_charts
 from clwl_spark.store.lake import Lake
 
 

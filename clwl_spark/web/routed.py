@@ -24,13 +24,13 @@ from clwl_spark.pipeline.views.kept_columns import read_kept_types
 from clwl_spark.render.diagrams import ending_state
 from clwl_spark.render.estate import Document
 from clwl_spark.render.flow_map import FlowMap
-from clwl_spark.render.host_chart.charts import HostCharts, main_queues, read_charts
+from clwl_spark.render.report.charts import HostCharts, main_queues, read_charts
 from clwl_spark.render.report.endings import RootCause, RoutedFlow
 from clwl_spark.render.report.history import History
 from clwl_spark.render.report.traffic import period_history
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.links.legs import CUT_OFF_CAUSES
-from clwl_spark.routing.plans.class_counts import by_class
+from clwl_spark.routing.plans.class_counts import Collect, by_class
 from clwl_spark.routing.plans.classes import COUNT
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
@@ -162,7 +162,7 @@ def _sum_ends(context: Context, history: History, subject: Subject) -> list[Row]
     ends = _ends_of_subject(_completed_hops(context, read_counts(context.lake)), subject)
     groups = ends.groupBy(c.QMGR, *_NAMES, *_END, F.isnotnull(DELAYED_UNTIL).alias(_IS_LATE))
     sums = groups.agg(F.sum(F.col(WEIGHT) * F.col(COPIES)).alias(COUNT))
-    collect = to_arrow
+    collect: Collect = to_arrow
     if history.present:
         collect = by_class(history.present.paths.network.snapshot, context.rule_set())
     rows: list[Row] = collect(sums).to_pylist()

@@ -359,7 +359,9 @@ class _Chart:
             choosers = {row.qmgr for row in change.after}
             where = "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
             heading = _wrapped(f"{_time(change.at)} · {change.text}{where}", _WIDTH - 80, 2)
-            for line in (*map(_bold, heading), *_wrapped(_effect(change), _WIDTH - indent, 3)):
+            lines: list[Element | str] = [*map(_bold, heading)]
+            lines += _wrapped(_effect(change), _WIDTH - indent, 3)
+            for line in lines:
                 self.top += _LINE
                 yield _text(indent, self.top, line)
             self.top += 5

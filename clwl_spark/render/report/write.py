@@ -13,8 +13,8 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.pipeline.skipped import skipped_text, watching_skipped
 from clwl_spark.render.estate import Inventory, map_estate
-from clwl_spark.render.host_chart.charts import main_queues, read_charts
 from clwl_spark.render.output_files import write_page
+from clwl_spark.render.report.charts import main_queues, read_charts
 from clwl_spark.render.report.data import ReportData
 from clwl_spark.render.report.history import History, read_history
 from clwl_spark.render.report.page import (

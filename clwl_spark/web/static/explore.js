@@ -73,7 +73,7 @@ function equivalentCommand(now, snapshot) {
   const at = ["--snapshot", snapshot];
   if (showsPeriod(now, snapshot)) return command("report", ...periodOptions(), "--out", "report");
   if (now.change.length) return whatIfCommand(now, snapshot);
-  if (now.object && !now.type && hasPeriod(now) && hasRouted(now, snapshot) && !now.estimate) return command("ask", "host-shares", "--object", now.object, ...periodOptions());
+  if (now.object && !now.type && (hasPeriod(now) || !now.from) && hasRouted(now, snapshot) && !now.estimate) return command("ask", "host-shares", "--object", now.object, ...periodOptions());
   if (now.from && now.object) {
     const more = ["object_qmgr", "via", "bind", "length", "reply_to", "reply_to_qmgr"].flatMap((x) => option(`--${x.replaceAll("_", "-")}`, now[x]));
     return command("trace", ...at, "--from", now.from, "--object", now.object, ...option("--object-type", now.type), ...more);

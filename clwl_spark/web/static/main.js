@@ -47,7 +47,7 @@ function drawAge() {
 
 function drawHeader(now, snapshot) {
   fill(byId("tabs"), snapshot && Object.entries(VIEWS).map(([view, label]) => {
-    const tab = link(view ? { view } : NO_SELECTION, label);
+    const tab = link(view ? { view, messages_of: "" } : NO_SELECTION, label);
     if (view === now.view) tab.setAttribute("aria-current", "page");
     return tab;
   }));
