@@ -21,16 +21,19 @@ from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import FILE, LOAD_ID, NUMBERED, LoadProblem
 from clwl_spark.tables.routing import KEPT_VALUES
-from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.tables.timestamps import SECOND, to_epoch_micros
 from clwl_spark.traffic.distinctions import DETAILS, kept_cells, with_shared_values
 from clwl_spark.traffic.executor_files import puts_of
 from clwl_spark.traffic.ledger import RecordTimes, current_loads
 from clwl_spark.traffic.model import LoadFile, Overlap
 from clwl_spark.traffic.numbering import given_put_seq
-from clwl_spark.traffic.overlap import has_message_id, lacks_message_id
+from clwl_spark.traffic.overlap import IDENTITY, has_message_id, lacks_message_id
 
-_PLACE: Final = (c.QMGR, c.PUT_TIME, c.OBJECT_NAME)
-_COLUMNS: Final = (*_PLACE, c.MESSAGE_ID, c.PUT_SEQ, *DETAILS, KEPT_VALUES, LOAD_ID)
+_TICK: Final = "tick"
+_PLACE: Final = (c.QMGR, _TICK, c.OBJECT_NAME)
+_PRECISIONS: Final = (SECOND, SECOND // 100, SECOND // 1000)
+"""In microseconds: those of most logs, of MQMD's PutTime, and of JMS."""
+_COLUMNS: Final = (*IDENTITY, c.PUT_SEQ, *DETAILS, KEPT_VALUES, LOAD_ID)
 _IS_NEW: Final = "is_new"
 _DISTINCTION: Final = "distinction"
 
@@ -46,6 +49,8 @@ def note_equal_puts(
     The inputs need their `times` and `load_id`. `loads` are those to compare with; None = all.
     """
     files = [file for file in inputs if file.times and file.counts.get(MESSAGES.name)]
+    # MQ's own records without IDs are compared as calls, when they are read.
+    files = [file for file in files if file.fields or file.frames or not _may_lack_ids(file)]
     own = {file.load_id: file for file in files}
     if loads is None:
         loads = current_loads(lake) if files else []
@@ -90,7 +95,7 @@ def count_equal_puts(rows: DataFrame, kept_types: Mapping[str, str]) -> DataFram
     details = [
         F.hex(name) if name == c.GROUP_ID else F.col(name).cast("string") for name in DETAILS
     ]
-    rows = _with_lasting_numbers(rows)
+    rows = _with_lasting_numbers(_with_ticks(rows))
     for name, cells in (
         ("details", details),
         ("kept", kept_cells(kept_types)),
@@ -100,10 +105,16 @@ def count_equal_puts(rows: DataFrame, kept_types: Mapping[str, str]) -> DataFram
     # Rows with one number and time are suspect, even if a kept value has changed.
     own_key = F.when(F.col("number") == "", F.col("kept")).otherwise(F.col("number"))
     same = [*_PLACE, _DISTINCTION]
+    time = F.unix_micros(c.PUT_TIME)
     copies = (
         rows.withColumn(_DISTINCTION, F.concat("details", F.lit("/"), own_key))
         .groupBy(*same, LOAD_ID, _IS_NEW)
-        .agg(F.count(F.lit(1)).alias("puts"), F.count_if(~_has_id()).alias("without_id"))
+        .agg(
+            F.count(F.lit(1)).alias("puts"),
+            F.count_if(~_has_id()).alias("without_id"),
+            F.min(time).alias("first"),
+            F.max(time).alias("last"),
+        )
     )
     others = copies.select(
         *same, *(F.col(name).alias(f"other_{name}") for name in (LOAD_ID, "puts", "without_id"))
@@ -111,21 +122,31 @@ def count_equal_puts(rows: DataFrame, kept_types: Mapping[str, str]) -> DataFram
     # `skip_repeats` settles the puts that have an ID on both sides.
     without_id = F.col("without_id") + F.col("other_without_id")
     shared = F.least("puts", "other_puts", without_id)
-    time = F.unix_micros(c.PUT_TIME)
     return (
         copies.where(_IS_NEW)
         .join(others, same)
         .where((F.col(LOAD_ID) != F.col(f"other_{LOAD_ID}")) & (shared > 0))
         .groupBy(LOAD_ID, f"other_{LOAD_ID}")
-        .agg(F.sum(shared), F.min(time), F.max(time))
+        .agg(F.sum(shared), F.min("first"), F.max("last"))
     )
+
+
+def _with_ticks(rows: DataFrame) -> DataFrame:
+    """Add each put's time, cut to the precision of the coarsest load with a put in its second."""
+    time = F.unix_micros(c.PUT_TIME)
+    units = [F.when(time % unit == 0, unit) for unit in _PRECISIONS]
+    # One put can fall on a whole second by chance, so the precision is that of its whole load.
+    precisions = rows.groupBy(LOAD_ID).agg(F.min(F.coalesce(*units, F.lit(1))).alias("precision"))
+    of_second = Window.partitionBy(c.QMGR, c.OBJECT_NAME, time - F.pmod(time, F.lit(SECOND)))
+    rows = rows.join(precisions, LOAD_ID).withColumn("unit", F.max("precision").over(of_second))
+    return rows.withColumn(_TICK, time - F.pmod(time, F.col("unit")))
 
 
 def _with_lasting_numbers(rows: DataFrame) -> DataFrame:
     """Add each put's given put_seq, unless its sender's exports only number their own lines."""
     rows = rows.withColumn("given", given_put_seq())
     of_number = Window.partitionBy(c.QMGR, "given")
-    has_two_times = F.min(c.PUT_TIME).over(of_number) != F.max(c.PUT_TIME).over(of_number)
+    has_two_times = F.min(_TICK).over(of_number) != F.max(_TICK).over(of_number)
     rows = rows.withColumn("is_reused", F.isnotnull("given") & has_two_times)
     reuses_numbers = F.max("is_reused").over(Window.partitionBy(c.QMGR))
     return rows.withColumn("lasting_number", F.when(~reuses_numbers, F.col("given")))
@@ -143,11 +164,15 @@ def _may_lack_ids(file: LoadFile) -> bool:
     return bool(lacks_message_id(file.rows[MESSAGES.name]).any())
 
 
+def _share_a_second(times: RecordTimes, other: RecordTimes) -> bool:
+    return max(times.first, other.first).replace(microsecond=0) <= min(times.last, other.last)
+
+
 def _loads_of_period(file: LoadFile, loads: Sequence[Row]) -> Iterator[Row]:
     related = file.related_loads
     for load in loads:
         times = RecordTimes.of(load)  # Earlier releases stored none.
-        may_overlap = not (times and file.times) or times.overlaps(file.times)
+        may_overlap = not (times and file.times) or _share_a_second(times, file.times)
         # A load without a file has puts that were generated from counts.
         if may_overlap and load[FILE] and load[LOAD_ID] not in related:
             yield load
@@ -162,7 +187,7 @@ def _overlapping_each_other(files: Sequence[LoadFile]) -> Iterator[LoadFile]:
     for times, file in sorted(dated, key=lambda pair: pair[0]):
         for sender in file.senders if has_all_senders else [""]:
             other_times, other = longest.setdefault(sender, (times, file))
-            if other is not file and other_times.overlaps(times):
+            if other is not file and _share_a_second(other_times, times):
                 yield from (other, file)
             if times.last > other_times.last:
                 longest[sender] = (times, file)
@@ -171,7 +196,7 @@ def _overlapping_each_other(files: Sequence[LoadFile]) -> Iterator[LoadFile]:
 def _read_stored(lake: Lake, files: Sequence[LoadFile], loads: Sequence[Row]) -> DataFrame:
     """Return the puts of some loads in the files' periods, with put_seq only if it was given."""
     periods = (map(to_epoch_micros, file.times) for file in files if file.times and loads)
-    times = TimeRanges.of((first, last + 1) for first, last in periods).rounded(1)
+    times = TimeRanges.of((first, last + 1) for first, last in periods).rounded(SECOND)
     rows = lake.read_times(MESSAGES.name, times)
     rows = rows.where(F.col(LOAD_ID).isin(["", *(load[LOAD_ID] for load in loads)]))
     with_numbers = [load[LOAD_ID] for load in loads if load[NUMBERED] is False]

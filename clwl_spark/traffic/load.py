@@ -77,6 +77,7 @@ from clwl_spark.traffic.record_files import (
     add_earlier_opens,
     add_traced_puts,
     link_routes,
+    note_repeated_hours,
     read_record_files,
     skip_repeated_spans,
 )
@@ -231,7 +232,7 @@ def _read_and_check(  # noqa: PLR0913
     for table in inputs.large:
         table.find_times()
     if not options.keep_repeated:
-        note_equal_puts(lake, [file for file in inputs.files if file.fields], options.kept_types)
+        note_equal_puts(lake, inputs.files, options.kept_types)
     if timeline is not None:
         timeline.reject_unusable_events(inputs.in_memory)
     if options.redact:
@@ -543,6 +544,7 @@ def _parse_records(
     for file in files:
         completion.address_replies(file)
     notes, opens = add_traced_puts(lake, files, operations)
+    note_repeated_hours(files, operations, options.reading.zone)
     for file in inputs.in_memory:
         if OBSERVED_COUNTS.name in file.rows:
             file.rows[OBSERVED_COUNTS.name] = sum_accounting_counts(file.rows[OBSERVED_COUNTS.name])

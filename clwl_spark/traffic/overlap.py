@@ -1,7 +1,8 @@
 """Find the puts that an earlier load already supplied.
 
-A put is identified by its queue manager, time, object and message ID. If one source has only whole
-seconds, its put takes the other's time. `rewrites` and `equal_puts` compare the rows without an ID.
+A put is identified by its queue manager, object, message ID and time. Sources round that time or
+take it at different points, so within a second a put takes the time that the earlier source has.
+`rewrites` and `equal_puts` compare the rows without an ID.
 
 Equal rows within one load are separate puts, because an application can reuse an ID, so
 copies are counted: if the lake has two and a load has three, one is new. A traced put that was
@@ -11,7 +12,7 @@ The lake's files from before the load's period are not read. Files are checked w
 process, and a DataFrame is checked on its cluster.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from functools import reduce
 from typing import Final
@@ -94,58 +95,71 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
 
 
 def _aligned_times(sources: Sequence[pa.Table]) -> dict[int, pa.Array]:
-    """Give each put the time that an earlier source has for it, if one of them is a whole second.
+    """Return the put times of the sources that `_find_counterparts` changes, by their position."""
+    keys = pa.concat_tables(sources)
+    ends = np.cumsum([source.num_rows for source in sources])
+    micros = None
+    changed: set[int] = set()
+    for puts in _find_counterparts(sources):
+        moved = puts[puts["time"] != puts["first"]]
+        if moved.empty:
+            continue
+        if micros is None:
+            micros = keys[c.PUT_TIME].cast(pa.int64()).fill_null(0).to_numpy().copy()
+        micros[moved.index] = moved["first"]
+        changed.update(moved["source"].unique().tolist())
+    if micros is None:
+        return {}
+    times = np.split(micros, ends[:-1])
+    return {at: pa.array(times[at], keys[c.PUT_TIME].type) for at in sorted(changed)}
 
-    An ID that occurs twice in one source is reused, and its time must match exactly.
 
-    Returns:
-        The put times of the sources that change, by their position.
+def _find_counterparts(sources: Sequence[pa.Table]) -> Iterator[pd.DataFrame]:
+    """Yield, in parts, the puts that an earlier source has with the same ID within a second.
+
+    An ID that occurs twice in one source is reused, and is left out. A part has the columns
+    `source`, `time`, and `first` for the earlier time. Its index counts the rows of all sources.
     """
     keys = pa.concat_tables(sources)
-    micros = keys[c.PUT_TIME].cast(pa.int64()).fill_null(0).to_numpy()
-    is_whole = micros % SECOND == 0
-    if is_whole.all() or not is_whole.any():
-        return {}
-    coarse_ids = keys[c.MESSAGE_ID].filter(is_whole).drop_null().unique()
-    rows = np.flatnonzero(pc.is_in(keys[c.MESSAGE_ID], coarse_ids).to_numpy())
-    part = keys.take(rows)
     ends = np.cumsum([source.num_rows for source in sources])
-    codes = {name: pc.index_in(part[name], part[name].unique()).to_numpy() for name in MESSAGE}
-    puts = pd.DataFrame({**codes, "time": micros[rows]})
-    puts["source"] = np.searchsorted(ends, rows, "right")
-    puts["is_reused"] = puts.duplicated([*MESSAGE, "source"]) | lacks_message_id(part)
+    hashes = _hash_all(keys, _hash_ids)
+    suspects = indices_of_duplicates(hashes)
+    gatherer = Gatherer(keys)
+    buckets = hashes[suspects] % max(count_slices(len(suspects)), 1)
+    for bucket in np.unique(buckets):
+        rows = suspects[buckets == bucket]
+        part = gatherer.take(rows)
+        codes = {name: pc.index_in(part[name], part[name].unique()).to_numpy() for name in MESSAGE}
+        puts = pd.DataFrame(codes, index=rows)
+        puts["time"] = part[c.PUT_TIME].cast(pa.int64()).fill_null(0).to_numpy()
+        puts["source"] = np.searchsorted(ends, rows, "right")
+        puts["is_reused"] = puts.duplicated([*MESSAGE, "source"]) | lacks_message_id(part)
 
-    same = puts.groupby([*MESSAGE], sort=False)
-    first = same["time"].transform("first")
-    is_near = (puts["time"] - first).abs() < SECOND
-    differs_in_precision = (puts["time"] % SECOND == 0) != (first % SECOND == 0)
-    is_moved = (is_near & differs_in_precision & ~same["is_reused"].transform("any")).to_numpy()
-    micros = micros.copy()
-    micros[rows[is_moved]] = first[is_moved]
-    times = np.split(micros, ends[:-1])
-    kind = keys[c.PUT_TIME].type
-    return {int(at): pa.array(times[at], kind) for at in puts["source"][is_moved].unique()}
+        same = puts.groupby([*MESSAGE], sort=False)
+        puts["first"] = same["time"].transform("first")
+        is_near = (puts["time"] - puts["first"]).abs() < SECOND
+        yield puts[is_near & (same.cumcount() > 0) & ~same["is_reused"].transform("any")]
 
 
-def is_listed_by_second(lake: Lake, keys: pa.Table) -> Mask:
-    """Mark the recorded puts that a loaded table of puts has with a time in whole seconds."""
-    is_listed = np.zeros(keys.num_rows, dtype=np.bool_)
+def is_listed(lake: Lake, keys: pa.Table, without: Sequence[str]) -> Mask:
+    """Mark the recorded puts that a loaded table of puts has too, perhaps with another time."""
+    is_found = np.zeros(keys.num_rows, dtype=np.bool_)
     times = keys[c.PUT_TIME]
     if times.null_count == keys.num_rows:
-        return is_listed
+        return is_found
     names = (*IDENTITY, c.RECORDED_QMGR, LOAD_ID)
-    is_whole = pc.floor_temporal(pc.field(c.PUT_TIME), unit="second") == pc.field(c.PUT_TIME)
     is_of_table = pc.field(c.RECORDED_QMGR).is_null() & pc.field(LOAD_ID).is_valid()
-    batches = read_rows_in_period(lake, MESSAGES.name, names, _period_around(times))
-    wanted = (batch.filter(is_whole & is_of_table).select(IDENTITY) for batch in batches)
+    has_id = pc.field(c.MESSAGE_ID).is_valid()
+    batches = read_rows_in_period(lake, MESSAGES.name, names, _period_around(times), without)
+    wanted = (batch.filter(is_of_table & has_id).select(IDENTITY) for batch in batches)
     listed = spool_tables(keys.schema, (batch.cast(keys.schema) for batch in wanted))
-    for aligned in _aligned_times([listed, keys]).values() if listed.num_rows else ():
-        is_listed = pc.not_equal(times, aligned).fill_null(False).to_numpy()
-    return is_listed
+    for puts in _find_counterparts([listed, keys]) if listed.num_rows else ():
+        is_found[puts.index - listed.num_rows] = True
+    return is_found
 
 
 def _period_around(times: pa.ChunkedArray) -> tuple[datetime, datetime]:
-    """Return the period in which a whole second can stand for one of some put times."""
+    """Return the period in which another source can have the puts of some times."""
     period = pc.min_max(times.cast(pa.int64())).as_py()
     first = max(period["min"] - SECOND + 1, FIRST)
     last = min(period["max"] + SECOND - 1, LAST)
@@ -161,10 +175,8 @@ def with_aligned_times(puts: DataFrame, stored: DataFrame) -> DataFrame:
     time = F.unix_micros(c.PUT_TIME)
     stored_time = F.unix_micros("stored_time")
     is_near = F.abs(time - stored_time) < SECOND
-    differs_in_precision = (time % SECOND == 0) != (stored_time % SECOND == 0)
     is_single = F.count(F.lit(1)).over(Window.partitionBy(*MESSAGE)) == 1
-    is_moved = is_near & differs_in_precision & is_single
-    aligned = F.when(is_moved, F.col("stored_time")).otherwise(F.col(c.PUT_TIME))
+    aligned = F.when(is_near & is_single, F.col("stored_time")).otherwise(F.col(c.PUT_TIME))
     return rows.withColumn(c.PUT_TIME, aligned).select(*puts.columns)
 
 
@@ -277,7 +289,7 @@ def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
     """
     keys = pa.concat_tables(sources)
     ends = np.cumsum([x.num_rows for x in sources])
-    hashes, copies = _hash_all(keys), scratch_array(keys.num_rows)
+    hashes, copies = _hash_all(keys, _hash_puts), scratch_array(keys.num_rows)
     suspects, gatherer = indices_of_duplicates(hashes), Gatherer(keys)
     buckets = hashes[suspects] % max(count_slices(len(suspects)), 1)
     for bucket in np.unique(buckets):
@@ -294,21 +306,31 @@ def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
 
 def suspected_repeats(keys: pa.Table) -> Longs:
     """Return the indices of the puts that may have the same IDENTITY as another."""
-    return indices_of_duplicates(_hash_all(keys))
+    return indices_of_duplicates(_hash_all(keys, _hash_puts))
 
 
-def _hash_all(keys: pa.Table) -> Longs:
+def _hash_all(keys: pa.Table, hash_part: Callable[[pa.Table], Longs]) -> Longs:
     hashes: Longs = scratch_array(keys.num_rows)
     for start, part in table_slices(keys):
-        hashes[start : start + part.num_rows] = _hash_puts(part)
+        hashes[start : start + part.num_rows] = hash_part(part)
+    return hashes
+
+
+def _tails(keys: pa.Table) -> Longs:
+    """Return the last 8 bytes of each message ID, which MQ counts up."""
+    ids = keys[c.MESSAGE_ID].combine_chunks().fill_null(b"")
+    tails = pc.binary_slice(pc.binary_join_element_wise(bytes(_TAIL), ids, b""), -_TAIL)
+    return np.frombuffer(tails.buffers()[2], np.int64, len(ids))
+
+
+def _hash_ids(keys: pa.Table) -> Longs:
+    # Rows without an ID would otherwise all fall into one bucket.
+    numbers = np.where(lacks_message_id(keys), _hash_puts(keys), _tails(keys))
+    hashes: Longs = pd.util.hash_array(numbers).view(np.int64)
     return hashes
 
 
 def _hash_puts(keys: pa.Table) -> Longs:
-    """Hash each put's time and the last 8 bytes of its message ID, which MQ counts up."""
-    ids = keys[c.MESSAGE_ID].combine_chunks().fill_null(b"")
-    tails = pc.binary_slice(pc.binary_join_element_wise(bytes(_TAIL), ids, b""), -_TAIL)
-    numbers = np.frombuffer(tails.buffers()[2], np.int64, len(ids))
     times = keys[c.PUT_TIME].cast(pa.int64()).to_numpy()
-    hashes: Longs = pd.util.hash_array(times * _STRIDE + numbers).view(np.int64)
+    hashes: Longs = pd.util.hash_array(times * _STRIDE + _tails(keys)).view(np.int64)
     return hashes

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
+from zoneinfo import ZoneInfo
 
 import numpy as np
 import pyarrow as pa
@@ -21,12 +22,13 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import IS_BACKED_OUT
+from clwl_spark.tables.timestamps import DAY
 from clwl_spark.traffic.ledger import TimeBounds
 from clwl_spark.traffic.linking.handles import stored_opens, with_opens
 from clwl_spark.traffic.model import LoadFile, interrupted_loads
 from clwl_spark.traffic.overlap import (
     IDENTITY,
-    is_listed_by_second,
+    is_listed,
     read_rows_in_period,
     suspected_repeats,
 )
@@ -118,7 +120,7 @@ def _find_repeats(
     rows = rows[is_comparable[rows]]
     is_repeat = is_in_lake(lake, name, keys, np.flatnonzero(is_comparable), without)
     if name == MESSAGES.name:
-        is_repeat |= is_comparable & is_listed_by_second(lake, keys)
+        is_repeat |= is_comparable & is_listed(lake, keys, without)
     is_repeat[rows] |= Gatherer(keys).take(rows).to_pandas().duplicated().to_numpy()
     return is_repeat
 
@@ -282,6 +284,24 @@ def add_traced_puts(
     return TraceNotes(repeated, trace.unopened, trace.set_back), trace.opens
 
 
+def note_repeated_hours(
+    files: Sequence[LoadFile], operations: pa.Table, zone: ZoneInfo | None
+) -> None:
+    """Record the traced puts whose local time occurs twice, because the clocks went back."""
+    if zone is None or not operations.num_rows:
+        return
+    for _, part in table_slices(operations):
+        puts = part.select([FILE, o.TIME]).filter(o.has_local_time(part))
+        local = pc.local_timestamp(puts[o.TIME].cast(pa.timestamp("us", zone.key)))
+        later = pc.assume_timezone(local, zone.key, ambiguous="latest", nonexistent="latest")
+        times = {"first": puts[o.TIME].cast(pa.int64()), "last": later.cast(pa.int64())}
+        readings = pa.table({FILE: puts[FILE], **times})
+        repeated = readings.filter(pc.field("last") > pc.field("first")).to_pandas()
+        for (number, _), of_day in repeated.groupby([FILE, repeated["first"] // DAY]):
+            first = int(of_day["first"].min())
+            files[number].note_repeated_hour(len(of_day), first, int(of_day["last"].max()))
+
+
 def _add_units(files: Sequence[LoadFile], trace: ActivityRows) -> None:
     for name, rows in trace.units.items():
         numbers = rows[FILE].to_numpy()
@@ -308,7 +328,7 @@ class _LakeRows:
     Attributes:
         messages: for each message, the lake has the put.
         failures: for each route, the lake has the failed put or MQOPEN.
-        routes: for each route, the lake has it, or it cannot be identified with certainty.
+        routes: for each route, the lake has it.
     """
 
     messages: Mask
@@ -372,11 +392,11 @@ def _puts_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> Ma
     keys = trace.messages.select(IDENTITY)
     is_sure = trace.is_exact & keys[c.MESSAGE_ID].is_valid().to_numpy()
     is_stored = is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_sure), without)
-    return is_stored | is_listed_by_second(lake, keys)
+    return is_stored | is_listed(lake, keys, without)
 
 
 def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
-    """Return a mask of activity trace's destinations that are already stored, or unidentifiable.
+    """Return a mask of activity trace's destinations that are already stored.
 
     If none of the `puts` is stored, nothing is looked up and the mask is all true.
     """
@@ -384,9 +404,7 @@ def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
         return np.ones(trace.routes.num_rows, dtype=np.bool_)
     keys = trace.routes.select(IDENTITY)
     is_sure = trace.is_exact_route & keys[c.MESSAGE_ID].is_valid().to_numpy()
-    is_stored = is_in_lake(lake, OBSERVED_ROUTES.name, keys, np.flatnonzero(is_sure))
-    is_stored[~is_sure] = True
-    return is_stored
+    return is_in_lake(lake, OBSERVED_ROUTES.name, keys, np.flatnonzero(is_sure))
 
 
 def _failures_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> Mask:

@@ -36,11 +36,12 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.runs import ChangeKind
-from clwl_spark.tables.timestamps import DAY, to_epoch_micros
+from clwl_spark.tables.timestamps import DAY, SECOND, to_epoch_micros
 from clwl_spark.traffic.changed_values import changed_values_warning
 from clwl_spark.traffic.kept.columns import NO_VALUES, common_type
 from clwl_spark.traffic.ledger import LoadedContents, absolute_name, is_same_file
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile, LoadWarning, Overlap
+from clwl_spark.traffic.overlap import IDENTITY, has_message_id, with_aligned_times
 from clwl_spark.traffic.record_files import has_microsecond_times
 from clwl_spark.traffic.spool import rows_where
 from clwl_spark.traffic.table_comparison import (
@@ -269,7 +270,7 @@ class TableReader(Generic[Rows]):
             for version, part in parts.items()
         )
         puts = reduce(_union, frames).where(times.condition)
-        stored = self._stored(times)
+        stored = self._stored(times, puts if c.MESSAGE_ID in file.fields else None)
         if COUNT in file.fields:
             # The IDs of a series depend on where its row is.
             without_ids = dict.fromkeys((c.MESSAGE_ID, c.GROUP_ID), F.lit(None).cast("binary"))
@@ -304,8 +305,11 @@ class TableReader(Generic[Rows]):
         lines = pa.array(np.arange(rows.num_rows))
         return frame_from_arrow(self.lake.spark, rows.append_column(t.LINE, lines))
 
-    def _stored(self, times: TimeRanges) -> DataFrame:
-        """Return the puts of some times that the table has supplied, wherever they are now."""
+    def _stored(self, times: TimeRanges, puts: DataFrame | None = None) -> DataFrame:
+        """Return the puts of some times that the table has supplied, wherever they are now.
+
+        A put that has taken another source's time gets back the one that it has in `puts`.
+        """
         load_ids = sorted({load[t.LOAD_ID] for load in self._own_loads})
         is_own = F.col(t.LOAD_ID).isin(load_ids)
         if any(load[t.TRANSACTION_ID] is None for load in self._own_loads):
@@ -316,7 +320,12 @@ class TableReader(Generic[Rows]):
 
         stored = read(MESSAGES.name)
         if self.lake.exists(REPEATED_PUTS.name):
-            stored = _union(stored, read(REPEATED_PUTS.name))
+            around = TimeRanges.of((start - SECOND, end + SECOND) for start, end in times.ranges)
+            repeats = self.lake.read_times(REPEATED_PUTS.name, around).where(is_own)
+            if puts is not None:
+                identities = puts.where(has_message_id()).select(*IDENTITY).distinct()
+                repeats = with_aligned_times(repeats, identities)
+            stored = _union(stored, repeats.where(times.condition))
         if self.lake.exists(SIGHTINGS.name):
             stored = _union(stored, read(SIGHTINGS.name).where(F.isnotnull(t.ORIGIN_QMGR)))
         is_recent = F.col(t.LOAD_ID) == self._own_loads[-1][t.LOAD_ID]
@@ -359,7 +368,7 @@ class TableReader(Generic[Rows]):
             excess = None if COUNT in file.fields else self._excess(comparison.new, history)
             doubts[LoadProblem.MOVED] = excess or comparison.moved
         if not doubts.get(LoadProblem.MOVED):
-            doubts[LoadProblem.SKIPPED] = comparison.skipped
+            doubts[LoadProblem.SKIPPED] = comparison.skipped or self._at_the_cut(comparison)
         if may_have_gap:
             doubts[LoadProblem.GAP] = self._gap(comparison.new)
 
@@ -369,6 +378,17 @@ class TableReader(Generic[Rows]):
                 file.doubts.append(Overlap(kind, [last_load], file.name, *tally))
                 problem, remedy = describe_table_problem(kind, "the table", tally.puts)
                 file.warnings.append(LoadWarning(file.name, 0, f"{problem}. {remedy}"))
+
+    def _at_the_cut(self, comparison: Comparison) -> Tally | None:
+        """Return the skipped rows, if they only touch the last load, in one put time.
+
+        The table's batches overlap by that time, or were cut in the middle of it.
+        """
+        keyless = comparison.keyless
+        start = self._own_loads[-1][t.FIRST_RECORD]
+        if not (keyless and start and keyless.first == keyless.last):
+            return None
+        return keyless if to_epoch_micros(start) < keyless.first else None
 
     def _excess(self, new: Tally | None, history: History | None) -> Tally | None:
         """Count the new puts beyond the inserted rows. An UPDATE has changed their identity."""

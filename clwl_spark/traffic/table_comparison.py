@@ -18,7 +18,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LINE
 from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tables.timestamps import HOUR
-from clwl_spark.traffic.distinctions import DETAILS, kept_cells, with_shared_values
+from clwl_spark.traffic.distinctions import DETAILS, LATE_SHARE, kept_cells, with_shared_values
 from clwl_spark.traffic.numbering import given_put_seq
 from clwl_spark.traffic.overlap import has_message_id
 
@@ -58,7 +58,8 @@ class Comparison:
         changed: the stored puts that the table now has with other values.
         relabelled: the stored puts of which only kept values have changed.
         moved: the new puts that may be earlier ones with a corrected value.
-        skipped: the rows that were taken for stored puts, but may be others.
+        keyless: the rows without an ID, number or kept value that were taken for stored puts.
+        skipped: those of them that may be other puts.
     """
 
     new_puts: DataFrame
@@ -68,6 +69,7 @@ class Comparison:
     changed: Tally | None
     relabelled: Tally | None
     moved: Tally | None
+    keyless: Tally | None = None
     skipped: Tally | None = None
 
     @property
@@ -100,7 +102,7 @@ def compare_puts(
     if inserted is None or as_inserts.count < inserted:
         return as_inserts
     if as_inserts.count == inserted:
-        return replace(as_inserts, skipped=None)
+        return replace(as_inserts, keyless=None, skipped=None)
     # More rows are unknown than were inserted, so some were updated.
     as_updates = _compare(rows, newest_version, has_updates=True)
     return as_updates if as_updates.count >= inserted else as_inserts
@@ -137,14 +139,15 @@ def _compare(rows: DataFrame, newest_version: int, *, has_updates: bool) -> Comp
         _tally(is_stored & is_known & (F.col(_MATCH) == _RELABELLED)),
         _tally(is_new & F.isnotnull(_MATCH)),
         _tally(is_newest),
+        _tally(_is_keyless_copy() & F.lit(not has_updates)),
     ).collect()
     tallies = (Tally(*total) if total[0] else None for total in totals)
-    new, old, known, changed, relabelled, similar, newest = tallies
+    new, old, known, changed, relabelled, similar, newest, keyless = tallies
     moved = _find_moved(rows, newest_version, newest.first) if new and newest else None
     new_puts = rows.where(is_new).drop(_ID, _NUMBER, _KEPT, _MATCH, IS_RECENT)
     moved = _sum(similar, moved)
-    skipped = _find_skipped(rows) if known and not has_updates else None
-    return Comparison(new_puts, new, old, known, changed, relabelled, moved, skipped)
+    skipped = _find_skipped(rows) if keyless else None
+    return Comparison(new_puts, new, old, known, changed, relabelled, moved, keyless, skipped)
 
 
 def _sum(tally: Tally | None, other: Tally | None) -> Tally | None:
@@ -220,19 +223,33 @@ def _find_moved(rows: DataFrame, newest_version: int, table_start: int) -> Tally
     return Tally(*total) if total[0] else None
 
 
-def _find_skipped(rows: DataFrame) -> Tally | None:
-    """Count the rows without a key that equal stored puts, where the table lacks their neighbours.
+def _is_keyless_copy() -> Column:
+    has_no_key = F.isnull(_ID) & F.isnull(_NUMBER) & F.isnull(KEPT_VALUES)
+    return F.isnotnull(VERSION) & has_no_key & (F.col(_MATCH) == _SAME)
 
-    That is a rewrite that has removed some rows, or a new batch from a second server. Only the last
-    load's puts count as lacking, so that one removal is not a doubt every night.
+
+def _find_skipped(rows: DataFrame) -> Tally | None:
+    """Count the rows without a key that equal stored puts, although their neighbours differ.
+
+    The table lacks puts between them, or has more late rows than a file's new version can have.
+    That is a rewrite, or a new batch from a second server. Only the last load's puts count as
+    lacking, so that one removal is not a doubt every night.
     """
     time = F.unix_micros(c.PUT_TIME)
-    has_no_key = F.isnull(_ID) & F.isnull(_NUMBER) & F.isnull(KEPT_VALUES)
-    is_skipped = F.isnotnull(VERSION) & has_no_key & (F.col(_MATCH) == _SAME)
-    is_lacking = F.col(IS_RECENT) & F.isnull(_MATCH)
-    streams = rows.groupBy(c.QMGR, c.OBJECT_NAME).agg(
-        _tally(is_skipped).alias("skipped"), F.max(F.when(is_lacking, time)).alias("lacking")
+    of_stream = Window.partitionBy(c.QMGR, c.OBJECT_NAME)
+    copied = F.when(_is_keyless_copy(), time)
+    rows = rows.withColumns(
+        {"_first": F.min(copied).over(of_stream), "_last": F.max(copied).over(of_stream)}
     )
-    unclear = streams.select("skipped.*", "lacking").where(F.col("lacking") > F.col("first"))
+    is_open = F.isnull(_MATCH)
+    is_lacking = is_open & F.col(IS_RECENT) & (time > F.col("_first"))
+    is_late = is_open & F.isnotnull(VERSION) & (time >= F.col("_first")) & (time < F.col("_last"))
+    streams = rows.groupBy(c.QMGR, c.OBJECT_NAME).agg(
+        _tally(_is_keyless_copy()).alias("skipped"),
+        F.count_if(is_lacking).alias("lacking"),
+        F.count_if(is_late).alias("late"),
+    )
+    has_many_late = F.col("late") > 1 + LATE_SHARE * F.col("skipped.puts")
+    unclear = streams.where((F.col("lacking") > 0) | has_many_late).select("skipped.*")
     (total,) = unclear.agg(F.sum("puts"), F.min("first"), F.max("last")).collect()
     return Tally(*total) if total[0] else None

@@ -20,7 +20,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tables.timestamps import FIRST
-from clwl_spark.traffic.distinctions import DETAILS
+from clwl_spark.traffic.distinctions import DETAILS, LATE_SHARE
 from clwl_spark.traffic.model import Overlap
 from clwl_spark.traffic.overlap import IDENTITY, lacks_message_id
 from clwl_spark.traffic.spool import Mask
@@ -258,7 +258,7 @@ class _Match:
         if len(late) <= rejected:
             return True
         has_equal_seconds = (~distinct.isin(late[_ROW])).mean() >= _SOME
-        has_some_late = len(late) <= rejected + 1 + _SOME * len(self.shared)
+        has_some_late = len(late) <= rejected + 1 + LATE_SHARE * len(self.shared)
         # A small load of another application must not pass because a large one agrees.
         is_outnumbered = any(
             len(during(late, load.puts)) > len(load.puts) + rejected + 1 for load in self.loads

@@ -53,6 +53,9 @@ EQUAL = {
     "one ID": ([put(message_id=b"a")], [put()], 1),
     "other numbers": ([put(put_seq=1)], [put(put_seq=2)], 0),
     "one number": ([put(put_seq=1, order_id="1")], [put(put_seq=1, order_id="2")], 1),
+    "whole seconds": ([put(0.25), put(1.25)], [put(0), put(1), put(2)], 2),
+    "milliseconds": ([put(0.123456), put(1.123456)], [put(0.123), put(1.124)], 1),
+    "a whole second by chance": ([put(0.251), put(1.251)], [put(0), put(1.731)], 0),
     "line numbers": ([put(1, put_seq=2)], [put(1, put_seq=1), put(2, put_seq=2)], 1),
 }
 
@@ -60,10 +63,10 @@ EQUAL = {
 def test_rows_are_equal_unless_a_value_that_both_loads_have_differs(spark):
     rows = []
     for case, (stored, new, _) in EQUAL.items():
-        rows += [row | {"qmgr": case, "load_id": "stored"} for row in stored]
+        rows += [row | {"qmgr": case, "load_id": f"stored {case}"} for row in stored]
         rows += [row | {"qmgr": case, "load_id": case} for row in new]
     puts = frame(spark, rows, "load_id")
-    counts = count_equal_puts(puts.withColumn("is_new", puts.load_id != "stored"), KEPT).collect()
+    counts = count_equal_puts(puts.withColumn("is_new", puts.load_id == puts.qmgr), KEPT).collect()
     expected = {case: count for case, (_, _, count) in EQUAL.items() if count}
     assert {row[0]: row[2] for row in counts} == expected
 
@@ -88,11 +91,11 @@ def compare(spark, stored, versions, inserted=None, *, is_recent=True):
         pytest.param([0, 2], True, 2, id="a second server"),
         pytest.param([0, 2], False, 0, id="removed long ago"),
         pytest.param([1, 2, 3], True, 0, id="a window"),
+        pytest.param([0, 0.5, 1, 2], True, 0, id="a late row"),
+        pytest.param([0, 0.5, 1, 1.5, 2], True, 3, id="a busier server"),
     ],
 )
-def test_equal_rows_are_a_doubt_if_the_table_lacks_the_puts_between_them(
-    spark, seconds, is_recent, skipped
-):
+def test_equal_rows_are_a_doubt_if_the_puts_between_them_differ(spark, seconds, is_recent, skipped):
     stored = [put(second) for second in range(3)]
     comparison = compare(spark, stored, [[put(second) for second in seconds]], is_recent=is_recent)
     assert (comparison.skipped.puts if comparison.skipped else 0) == skipped
@@ -180,17 +183,35 @@ def test_files_of_one_load_are_compared_with_all_the_others(lake):
 
 
 @pytest.mark.parametrize("kind", ["file", "frame"])
-def test_a_put_with_an_id_counts_once_despite_whole_seconds_and_a_changed_value(lake, kind):
+def test_a_put_with_an_id_counts_once_despite_a_rounded_time_and_a_changed_value(lake, kind):
     def rows(*puts):
         return [orders(number, second=second, message_id=id_)[0] for id_, second, number in puts]
 
     first = rows((b"a", 0.25, 1), (b"b", 1, 2), (b"reused", 2, 3), (b"later", 3.5, 4))
+    first += rows((b"jms", 4.123456, 8))
     supply(lake, "file", first, "first", keep_columns="order_id")
     reused = [(b"reused", 2.25, 5), (b"reused", 2.5, 6), (b"later", 5, 7)]
-    again = rows((b"a", 0, 1), (b"b", 1.75, 9), *reused)
+    again = rows((b"a", 0, 1), (b"b", 1.75, 9), (b"jms", 4.121, 8), *reused)
     (note,) = supply(lake, kind, again, keep_columns="order_id")
     assert note.startswith("1 ")
-    assert (stored_orders(lake), doubted(lake)) == ([1, 2, 3, 4, 5, 6, 7], 0)
+    assert (stored_orders(lake), doubted(lake)) == ([1, 2, 3, 4, 5, 6, 7, 8], 0)
+
+
+def test_a_refreshed_table_knows_its_puts_that_took_another_sources_time(lake):
+    def rows(*seconds):
+        return [put(second, message_id=f"order-{int(second)}") for second in seconds]
+
+    supply(lake, "file", rows(0.25, 1.25), "log")
+    supply(lake, "table", rows(0.5, 1))
+    assert supply(lake, "table", rows(0.5, 1, 2)) == []
+    assert (lake.tables.in_memory("messages").num_rows, doubted(lake)) == (3, 0)
+
+
+def test_a_staging_table_that_is_cut_within_a_second_is_a_doubt(lake):
+    supply(lake, "table", [put(0), put(1)])
+    supply(lake, "table", [put(1), put(2)])
+    (problem,) = lake.tables.rows("load_problems")
+    assert (problem["kind"], problem["rows"]) == ("SKIPPED", 1)
 
 
 def test_another_order_of_the_same_second_does_not_stand_in_for_an_unloaded_one(lake):

@@ -169,12 +169,12 @@ def describe_table_problem(kind: LoadProblem, table: str, count: int) -> tuple[s
     if kind == LoadProblem.SKIPPED:
         return (
             (
-                f"{table} lacks some loaded puts, so its equal rows ({count:,}) may be other puts, "
-                "which were not loaded"
+                f"the load skipped {puts} of {table} as already loaded, but the rows around them "
+                "differ, so they may be other puts"
             ),
             (
-                "If they are, load them from a file with --keep-repeated. To tell such rows apart, "
-                "name their key with --keep-columns"
+                "If they are, load them from a file with --keep-repeated. To avoid this doubt, "
+                "name the rows' key with --keep-columns, or load with --feed and --period"
             ),
         )
     if kind == LoadProblem.MOVED:

@@ -56,9 +56,9 @@ def prefer_records(lake: Lake, repeats: pa.Table) -> None:
 
 
 def _refine_times(lake: Lake, records: DataFrame, since: int) -> None:
-    """Give the stored puts that have only whole seconds the times of their records."""
+    """Give the stored puts the times of their records."""
     time = F.col(c.PUT_TIME)
-    listed = rows_since(lake, MESSAGES, since).where(F.unix_micros(time) % SECOND == 0)
+    listed = rows_since(lake, MESSAGES, since)
     listed = listed.where(F.isnull(c.RECORDED_QMGR) & F.isnotnull(LOAD_ID))
     listed = listed.select(*_SAME, time.alias(_LISTED_TIME))
     if listed.isEmpty():

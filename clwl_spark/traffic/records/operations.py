@@ -213,6 +213,15 @@ def _reject_undated_failures(columns: Mapping[str, pa.Array], errors: RowErrors)
         errors.setdefault(row, why)
 
 
+def has_local_time(operations: pa.Table) -> Mask:
+    """Mark the puts that `_parse_put_time` has dated by the call's local time."""
+    is_put = operations[KIND].to_numpy() >= OperationKind.PUT
+    is_set_by_putter = int_column(operations, "putoptions") & _SET_BY_PUTTER != 0
+    lacks_put_time = operations[CONTEXT].is_null().to_numpy() | is_set_by_putter
+    mask: Mask = is_put & ~operations[IS_EXACT].to_numpy() & lacks_put_time
+    return mask
+
+
 def failed_opens(operations: pa.Table) -> Mask:
     """Return a mask of the MQOPENs for output that failed."""
     is_failure: Mask = int_column(operations, KIND) == OperationKind.OPEN

@@ -147,6 +147,47 @@ def test_a_table_with_whole_seconds_repeats_the_traced_puts(lake, trace, tmp_pat
     assert stored(lake) == [1, 3]
 
 
+def local_put(number, **fields):
+    return {name: value for name, value in put(number).items() if name != "highresTime"} | fields
+
+
+@pytest.mark.full
+def test_a_trace_with_whole_seconds_repeats_a_tables_puts(lake, trace, tmp_path):
+    table = tmp_path / "puts.csv"
+    lines = [f"GATE,{at(10):%FT%T}.{fraction}Z,LOANS,{fraction + 1:048X}\n" for fraction in (0, 1)]
+    table.write_text("qmgr,put_time,object_name,message_id\n" + "".join(lines))
+    lake.load(table)
+    lake.load(trace(0, local_put(1), local_put(2), local_put(3)), time_zone="UTC")
+    assert stored(lake) == stored(lake, "observed_routes") == [1, 2, 3]
+    assert {row["recorded_qmgr"] for row in lake.tables.rows("messages")} == {"WEST"}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("loads", [[[0], [1]], [[0, 1]]], ids=["trace later", "one load"])
+def test_a_traced_put_that_a_table_has_without_its_id_is_a_doubt(lake, trace, tmp_path, loads):
+    table = tmp_path / "puts.csv"
+    table.write_text(f"qmgr,put_time,object_name\nGATE,{at(10).isoformat()},LOANS\n")
+    files = [table, trace(0, put(1), put(2))]
+    for numbers in loads:
+        lake.load([files[number] for number in numbers])
+    (problem,) = lake.tables.rows("load_problems")
+    assert (problem["kind"], problem["rows"]) == ("REPEATED", 1)
+
+
+@pytest.mark.full
+def test_a_traced_local_time_in_the_repeated_hour_is_recorded(lake, trace):
+    night = {"operationDate": "2026-10-25", "operationTime": "02:30:00"}
+    calls = [
+        local_put(1, **night),
+        local_put(2, **night, putDate="20261025", putTime="00300000"),
+        local_put(3, **night | {"operationTime": "03:30:00"}),
+    ]
+    lake.load(trace(0, *calls), time_zone="Europe/Paris")
+    (problem,) = lake.tables.rows("load_problems")
+    assert (problem["kind"], problem["rows"]) == ("AMBIGUOUS", 1)
+    assert (problem["since"].hour, problem["until"].hour) == (0, 1)
+
+
 @pytest.mark.soak
 def test_a_listed_put_leaves_and_returns_despite_a_kill(
     spark, lake, trace, application_log, tmp_path
