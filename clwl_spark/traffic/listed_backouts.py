@@ -19,6 +19,7 @@ from clwl_spark.tables import MESSAGES, PENDING_PUTS, REPEATED_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, LOAD_ID
 from clwl_spark.traffic.linking.link import link_loads
+from clwl_spark.traffic.linking.precedence import adopt_recorded_times
 from clwl_spark.traffic.linking.stored import add_messages, rows_since, update_rows
 from clwl_spark.traffic.overlap import IDENTITY, backed_out_puts
 from clwl_spark.traffic.spool import with_columns
@@ -34,6 +35,7 @@ def remove_listed_puts(lake: Lake, backed_out: DataFrame) -> None:
     ((since,),) = backed_out.agg(F.min(F.unix_micros(c.PUT_TIME))).collect()
     if since is None:
         return
+    adopt_recorded_times(lake, backed_out, since)
     listed = _listed(lake, rows_since(lake, MESSAGES, since), backed_out)
     leaving = to_arrow(listed.select(*_SAME, c.PUT_SEQ))
     if not leaving.num_rows:

@@ -39,7 +39,7 @@ def prefer_records(lake: Lake, repeats: pa.Table) -> None:
     repeats = with_columns(repeats, {c.RECORDED_ROUTE: own_hops(repeats)})
     records = frame_from_arrow(lake.spark, repeats.drop_columns([c.PUT_SEQ, COPIES]))
     records = records.where(F.isnotnull(c.RECORDED_QMGR) & F.isnull(c.INBOUND_CHANNEL))
-    _refine_times(lake, records, to_epoch_micros(first) - SECOND)
+    adopt_recorded_times(lake, records, to_epoch_micros(first))
     stored = rows_since(lake, MESSAGES, to_epoch_micros(first))
     stored = stored.where(F.isnull(c.RECORDED_QMGR) & F.isnotnull(LOAD_ID))
     if (stored := stored.join(records.select(*_SAME), _SAME, "left_semi")).isEmpty():
@@ -55,10 +55,10 @@ def prefer_records(lake: Lake, repeats: pa.Table) -> None:
     link_loads(lake, repeats[LOAD_ID].unique().to_pylist())
 
 
-def _refine_times(lake: Lake, records: DataFrame, since: int) -> None:
-    """Give the stored puts the times of their records."""
+def adopt_recorded_times(lake: Lake, records: DataFrame, since: int) -> None:
+    """Give the tables' stored puts the times of their records, which begin at `since`."""
     time = F.col(c.PUT_TIME)
-    listed = rows_since(lake, MESSAGES, since)
+    listed = rows_since(lake, MESSAGES, since - SECOND)
     listed = listed.where(F.isnull(c.RECORDED_QMGR) & F.isnotnull(LOAD_ID))
     listed = listed.select(*_SAME, time.alias(_LISTED_TIME))
     if listed.isEmpty():
@@ -69,6 +69,7 @@ def _refine_times(lake: Lake, records: DataFrame, since: int) -> None:
         return
     same = {name: name for name in MESSAGE} | {c.PUT_TIME: _LISTED_TIME}
     # A retry finds the puts in `messages`, so that table comes last.
-    lake.update(REPEATED_PUTS.name, refined, same)
+    if lake.exists(REPEATED_PUTS.name):
+        lake.update(REPEATED_PUTS.name, refined, same)
     with changing_messages(lake, from_epoch_micros(first), _REASON):
         lake.update(MESSAGES.name, refined, same)

@@ -147,6 +147,19 @@ def test_a_table_with_whole_seconds_repeats_the_traced_puts(lake, trace, tmp_pat
     assert stored(lake) == [1, 3]
 
 
+@pytest.mark.full
+def test_a_backout_removes_a_tables_put_with_whole_seconds(lake, trace, tmp_path):
+    table = tmp_path / "puts.csv"
+    lines = [f"GATE,{at(10).isoformat()},LOANS,{number:048X}\n" for number in (1, 3)]
+    table.write_text("qmgr,put_time,object_name,message_id\n" + "".join(lines))
+    lake.load(table)
+    traced = trace(0, put(1), call("Back"))
+    lake.load(traced)
+    assert stored(lake) == [3]
+    lake.unload(traced)
+    assert stored(lake) == [1, 3]
+
+
 def local_put(number, **fields):
     return {name: value for name, value in put(number).items() if name != "highresTime"} | fields
 
