@@ -194,6 +194,7 @@ class Settings(BaseModel):
     time_zone: Annotated[str, AfterValidator(_zone_setting)]
     max_dump_lag: _Duration
     max_dump_age: _Duration
+    rarely_dumped: _Names
     unchecked_snapshots: Literal["warn", "reject"]
     max_rejected_share: Annotated[float, Field(ge=0, lt=1)]
     volume_min_share: Annotated[float, Field(ge=0, le=1)]

@@ -476,8 +476,8 @@ class OpenLake:
         with self._use("ingest", TableAccess(writes=SNAPSHOT_TABLES, is_much=True)) as context:
             policy = None
             if keep_missing:
-                policy = GapPolicy(
-                    context.settings.max_dump_lag,
+                policy = GapPolicy.of(
+                    context.settings,
                     as_names("accept", accept),
                     as_names("retire", retire),
                 )

@@ -86,8 +86,8 @@ class IngestOptions(Options):
     accept: Sequence[str] = flag(
         "--accept QM",
         "Take this queue manager's files as they are, although its dump seems missing, cut short "
-        "or old. Without a dump, it keeps its last definitions if it is still in use. Later runs "
-        "remember this. May be repeated.",
+        "or old. Without a dump, it keeps its last definitions, with a doubt unless it is still "
+        "in use. Later runs remember this. May be repeated.",
         default=(),
         kind=list[str],
     )
@@ -152,7 +152,7 @@ def run(context: Context, options: IngestOptions) -> IngestSummary:
     options = replace(options, time_zone=context.settings.stated_zone(options.time_zone))
     policy = None
     if options.keep_missing:
-        policy = GapPolicy(context.settings.max_dump_lag, options.accept, options.retire)
+        policy = GapPolicy.of(context.settings, options.accept, options.retire)
     return ingest_files(context, options.paths, options.snapshot, options.reading(), policy=policy)
 
 

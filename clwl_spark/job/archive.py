@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from functools import cached_property
 
 from clwl_spark.errors import IngestError
@@ -78,7 +78,7 @@ def ingest_captures(context: Context, captures: Captures) -> IngestedCaptures:
     index = ArchiveIndex(context.lake, settings)
     with local_copies(captures.paths, index.knows) as copies:
         sources = settings.find_sources(copies.paths)
-        entries = archive_entries(sources, index.describe(sources, copies.versions))
+        entries = archive_entries(sources, index.describe(sources, copies.versions), settings.zone)
         sources = replace(sources, doubts=merged_dumps(entries))
         archive = _Archive(context, captures, copies, sources, index)
         history = group_captures(entries, context.settings.max_dump_lag)
@@ -110,16 +110,14 @@ def _is_history(captures: Sequence[Capture]) -> bool:
     return len(archived) > len(newest.subjects) / 2
 
 
-def _policies(
-    history: Sequence[Capture], request: Captures, max_lag: timedelta
-) -> Iterator[GapPolicy]:
+def _policies(history: Sequence[Capture], stated: GapPolicy) -> Iterator[GapPolicy]:
     """Apply the options since a queue manager's last dump, and --accept between its dumps too.
 
     Retiring it today must not delete it from an earlier night on which its dump was missing.
     """
-    lapsed = [_qmgrs_of(capture.lapsed_dumps(max_lag)) for capture in history]
+    lapsed = [_qmgrs_of(capture.lapsed_dumps(stated.max_lag)) for capture in history]
     last_dumped = {}
-    named = {*request.accept, *request.retire}
+    named = {*stated.accepted, *stated.retired}
     for position, capture in enumerate(history):
         # A dump without a header may name its queue manager only in its path.
         unnamed = [dump for dump in capture.dumps if not dump.document.qmgrs]
@@ -133,10 +131,10 @@ def _policies(
         if capture is not history[-1]:
             # Tonight's options say nothing about a whole dump of the past.
             settled |= _qmgrs_of(dump for dump in capture.dumps if dump.document.has_footer)
-        yield GapPolicy(
-            max_lag,
-            accepted=set(request.accept) - (settled - lapsed[position]),
-            retired=set(request.retire) - settled,
+        yield replace(
+            stated,
+            accepted=set(stated.accepted) - (settled - lapsed[position]),
+            retired=set(stated.retired) - settled,
             lapsed=lapsed[position],
             returning=dumped_later | came_back,
         )
@@ -161,11 +159,14 @@ class _Archive:
     sources: Sources
     index: ArchiveIndex
 
+    @property
+    def _policy(self) -> GapPolicy:
+        return GapPolicy.of(self.context.settings, self.request.accept, self.request.retire)
+
     def ingest_single_capture(self, entries: Sequence[Entry]) -> IngestSummary:
         sources = newest_among(self.sources, entries, skips_cut_dumps=False)
         request = self.request
-        policy = GapPolicy(self.context.settings.max_dump_lag, request.accept, request.retire)
-        return self._ingest(sources, request.snapshot, request.settings, policy)
+        return self._ingest(sources, request.snapshot, request.settings, self._policy)
 
     def skip_compressed_days(self, entries: Sequence[Entry]) -> None:
         """Put the days in doubt that exist only in a format which cannot be unpacked."""
@@ -177,7 +178,7 @@ class _Archive:
         """Ingest the captures that are new or have changed, in order, as nightly jobs would."""
         lake = self.context.lake
         stored = _heads(lake)
-        policies = list(_policies(history, self.request, self.context.settings.max_dump_lag))
+        policies = list(_policies(history, self._policy))
         summaries = []
         notes = []
         new_log: Mapping[str, QmgrCapture] = {}
@@ -296,12 +297,16 @@ class _Archive:
         lake = self.context.lake
         if snapshot_id in self._disputed and self.index.has_lost_files(snapshot_id):
             return True
-        if not (policy.accepted or policy.retired or new_log):
+        named = {*policy.accepted, *policy.retired, *policy.rarely_dumped}
+        if not (named or new_log):
             return False
         log = read_log(lake, snapshot_id)
         gaps = {qmgr for qmgr, each in log.items() if each.is_gap}
         complete = {qmgr for qmgr, each in log.items() if each.state == CaptureState.COMPLETE}
-        return bool(gaps & {*policy.accepted, *policy.retired} or new_log.keys() - complete)
+        defined = {qmgr for qmgr, each in log.items() if each.captured_at}
+        # Release 1.6 took some of these for retired.
+        deleted = set(policy.rarely_dumped).intersection(policy.lapsed) - defined
+        return bool(gaps & named or deleted or new_log.keys() - complete)
 
     @cached_property
     def _disputed(self) -> set[str]:
@@ -313,11 +318,12 @@ class _Archive:
         An accepted one is read, in case the lake lacks it. So is a dump of only some objects,
         whose absence that search could not notice.
         """
+        holding = {*policy.accepted, *policy.rarely_dumped}
         dropped = [
             dump
             for dump in capture.lapsed_dumps(policy.max_lag)
             if dump.document.kind != Kind.FILTERED_DUMP
-            and not (dump.document.stamp and any(map(dump.is_about, policy.accepted)))
+            and not (dump.document.stamp and any(map(dump.is_about, holding)))
         ]
         qmgrs = _qmgrs_of(dropped)
         carried = [

@@ -282,6 +282,23 @@ def test_an_accepted_dump_holds_until_its_queue_manager_is_retired(lake):
 
 
 @pytest.mark.full
+def test_stating_that_a_host_is_rarely_dumped_restores_its_earlier_days(lake, spark):
+    Path("archive").mkdir()
+    archive_night(0)
+    for day in (1, 2):
+        archive_night(day, hosts=["EAST"])
+        write_puts(day)
+    lake.daily("archive", "records", retire="WEST")
+    settings = {"rarely_dumped": "WEST"}
+    with cw.lake(Path("lake").absolute(), spark=spark, settings=settings) as stated:
+        with pytest.raises(cw.UsageError, match="rarely_dumped"):
+            stated.daily("archive", retire="WEST")
+        assert stated.daily("archive", "records").verdict == "ok"
+        hosts = Counter(put.final_qmgr for put in stated.view("puts").collect())
+    assert hosts == {"EAST": 20, "WEST": 20}
+
+
+@pytest.mark.full
 def test_captures_with_two_readings_are_doubted_until_their_files_are_corrected(lake):
     Path("archive").mkdir()
     nights = [archive_night(day) for day in range(4)]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from support.estates.nightly import write_puts
-from support.estates.nightly_dumps import DUMP_FAULTS, cut, write_capture
+from support.estates.nightly_dumps import DUMP_FAULTS, cut, list_members, write_capture
 from support.random_cases.seed import SEED
 
 import clwl_spark as cw
@@ -34,7 +34,8 @@ def write_night(day):
     hosts = ["EAST", "WEST", "NORTH"] if day % 2 else ["EAST", "WEST"]
     # Earlier queues stay, because a deletion has no time, and so puts their day in doubt.
     queues = [f"ORDERS{earlier}" for earlier in range(day + 1)]
-    return write_capture(day, hosts, queues), write_puts(day, count=21 + day, queue=queues[-1])
+    dumps = list_members(write_capture(day, hosts, queues))
+    return dumps, write_puts(day, count=21 + day, queue=queues[-1])
 
 
 def run_bad_nights(lake, days, chance):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from support.estates.nightly import at
-from support.estates.nightly_dumps import DUMP_FAULTS, HOSTS, cut, write_capture
+from support.estates.nightly_dumps import DUMP_FAULTS, HOSTS, cut, list_members, write_capture
 from support.random_cases.seed import SEED
 
 from clwl_spark.logs import ignore_progress
@@ -49,7 +49,7 @@ def test_planted_gaps_are_found_while_members_and_queues_come_and_go():
         if hosts[1:] and chance.random() < 0.2:
             hosts.remove(chance.choice(hosts))
         queues = chance.sample(["ORDERS", "BILLS", "STOCK"], chance.randint(0, 3))
-        folder = write_capture(day, hosts, queues)
+        folder = list_members(write_capture(day, hosts, queues))
         healthy = compare(folder, day, previous)
         assert not gaps(healthy), day
 
@@ -77,27 +77,63 @@ def fate_of_west(night):
 
 
 ACCEPT = {"accepted": ["WEST"]}
+RARE = {"rarely_dumped": ["WEST"]}
 
 
 @pytest.mark.parametrize(
     ("monday", "status", "tuesday", "fate"),
     [
         ({}, "RUNNING", ACCEPT, "kept"),
-        ({}, "RETRYING", ACCEPT, "kept"),
+        ({}, "RETRYING", ACCEPT, "doubted"),
         (ACCEPT, "", ACCEPT, "kept"),
         ({}, "", ACCEPT | {"returning": ["WEST"]}, "kept"),
         ({}, "", ACCEPT | {"still_putting": True}, "kept"),
-        ({}, "", ACCEPT, "retired"),
+        ({}, "", ACCEPT, "doubted"),
+        ({}, "", {}, "doubted"),
+        ({}, "", RARE, "kept"),
+        ({}, "RETRYING", ACCEPT | RARE, "kept"),
         ({}, "RUNNING", {"retired": ["WEST"]}, "retired"),
         (ACCEPT, "RETRYING", ACCEPT | {"retired": ["WEST"]}, "retired"),
         (ACCEPT, "RUNNING", {}, "doubted"),
-        ({}, "", {"lapsed": ["WEST"]}, "retired"),
+        ({}, "", {"lapsed": ["WEST"]}, "doubted"),
         ({}, "", {"lapsed": ["WEST"], "returning": ["WEST"]}, "doubted"),
     ],
 )
-def test_accept_keeps_a_queue_manager_that_may_be_in_use(monday, status, tuesday, fate):
+def test_a_host_without_a_dump_is_deleted_only_by_retire(monday, status, tuesday, fate):
     night = compare(write_capture(0), **monday)
     assert fate_of_west(compare(without_west(1, status), 1, night, **tuesday)) == fate
+
+
+@pytest.mark.parametrize(
+    ("command", "known", "fate"),
+    [("(*)", {}, "retired"), ("(*)", ACCEPT, "retired"), ("(E*)", {}, "doubted")],
+)
+def test_only_a_whole_list_of_members_shows_that_a_host_has_left(command, known, fate):
+    night = compare(write_capture(0))
+    folder = list_members(without_west(1, ""))
+    file = folder / "HUB.txt"
+    file.write_text(file.read_text().replace("(*)", command))
+    assert fate_of_west(compare(folder, 1, night, **known)) == fate
+
+
+def test_a_member_that_hosted_nothing_leaves_without_a_doubt():
+    night = compare(write_capture(0, queues=()))
+    assert fate_of_west(compare(without_west(1, ""), 1, night)) == "retired"
+
+
+@pytest.mark.parametrize("status", ["", "RETRYING", "RUNNING"])
+def test_a_stored_retirement_stays_quiet_with_accept(status):
+    night = compare(write_capture(0))
+    night = compare(without_west(1, ""), 1, night, retired=["WEST"])
+    assert fate_of_west(compare(without_west(2, status), 2, night, **ACCEPT)) == "retired"
+
+
+@pytest.mark.parametrize("fault", ["error", "cut"])
+def test_a_rare_dump_that_fails_is_a_gap(fault):
+    night = compare(write_capture(0))
+    folder = write_capture(1)
+    DUMP_FAULTS[fault](folder / "WEST.mqsc")
+    assert gaps(compare(folder, 1, night, **RARE)) == {"WEST"}
 
 
 @pytest.mark.parametrize("known", [{}, ACCEPT])

@@ -8,7 +8,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from support.estates.nightly import at, write_puts
-from support.estates.nightly_dumps import DUMP_FAULTS, dump_text, write_capture
+from support.estates.nightly_dumps import DUMP_FAULTS, dump_text, list_members, write_capture
 
 import clwl_spark as cw
 
@@ -90,7 +90,7 @@ def test_a_sender_without_any_file_is_kept_because_it_puts(lake):
 
 
 def test_a_retirement_is_a_new_warning_and_no_doubt(lake):
-    job = lake.daily(write_capture(1, ["EAST"]), write_puts(1))
+    job = lake.daily(list_members(write_capture(1, ["EAST"])), write_puts(1))
     assert job.verdict == "ok"
     assert "previous.definitions" in [warning["gate"] for warning in job.new_warnings]
 

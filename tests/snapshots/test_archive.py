@@ -2,7 +2,8 @@
 
 import gzip
 import zipfile
-from datetime import timedelta
+from datetime import UTC, timedelta
+from zoneinfo import ZoneInfo
 
 import pytest
 from support.estates.nightly import at
@@ -26,9 +27,9 @@ def without_comments(text):
     return "".join(line for line in text.splitlines(keepends=True) if not line.startswith("*"))
 
 
-def captures(files):
+def captures(files, zone=None):
     documents = [each for name, text in files.items() for each in describe_text(name, name, text)]
-    return group_captures(as_entries(documents), timedelta(hours=20))
+    return group_captures(as_entries(documents, zone), timedelta(hours=20))
 
 
 def names(entries):
@@ -127,6 +128,33 @@ def test_each_dated_status_that_differs_starts_a_capture(days):
     for each in found:
         expected = {f"HUB_{at(0, 6):%F}.mqsc", f"status_{each.time:%F_%H%M}.txt"}
         assert names([*each.used, *each.carried]) == expected
+
+
+@pytest.mark.parametrize("shown", ["CURDEPTH({})", "IPPROCS({})", "XQMSGSA({})", '"curdepth": {},'])
+def test_a_round_of_statuses_with_other_depths_is_one_capture(shown):
+    files = {"HUB.mqsc": dump_text("HUB", at(0, 6))}
+    for hour, depth in ((6, 0), (7, 0), (8, 5000)):
+        for minute, qmgr in enumerate(("HUB", "EAST")):
+            heading = f"* {at(0, hour + minute / 60):%FT%TZ}\n"
+            files[f"{qmgr}{hour}"] = heading + STATUS.format(qmgr) + shown.format(depth)
+    found = [names(each.companions) for each in captures(files) if each.time.hour == 8]
+    assert found == [{"HUB8", "EAST8"}]
+    assert len(captures(files)) == 2
+
+
+@pytest.mark.parametrize("zone", [ZoneInfo("America/New_York"), ZoneInfo("Asia/Tokyo")], ids=str)
+@pytest.mark.parametrize("is_in_text", [True, False])
+def test_statuses_in_utc_are_ordered_with_dumps_in_local_time(zone, is_in_text):
+    files = {f"HUB{day}.mqsc": dump_text("HUB", at(day, 6)) for day in (0, 1)}
+    for hour, state in ((5, "RETRYING"), (6, "RUNNING"), (7, "RETRYING")):
+        time = at(1, hour).replace(tzinfo=zone).astimezone(UTC)
+        text = f"{STATUS.format('HUB')} STATUS({state})\n"
+        if is_in_text:
+            files[f"status{hour}"] = f"* {time:%FT%TZ}\n{text}"
+        else:
+            files[f"status_{time:%Y%m%dT%H%MZ}"] = text
+    found = [(each.time.hour, len(each.dumps)) for each in captures(files, zone)]
+    assert found == [(6, 1), (5, 0), (6, 1), (7, 0)]
 
 
 def test_a_time_in_its_text_orders_a_status_among_those_of_the_same_command():

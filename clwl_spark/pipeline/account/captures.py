@@ -136,6 +136,7 @@ def _remedy(gap: QmgrCapture) -> str:
         return f"Run `clwl collect` again. If {gap.qmgr} is retired, remove it from the inventory"
     return (
         f"Supply the dump and run the job again. If {gap.qmgr} no longer exists, run the job once "
-        f"with `--retire {gap.qmgr}`. If its files are right, or it is dumped less often, add "
+        f"with `--retire {gap.qmgr}`. If it is dumped less often, add "
+        f"`--set rarely_dumped={gap.qmgr}`. If its short or old dump is right, add "
         f"`--accept {gap.qmgr}`"
     )

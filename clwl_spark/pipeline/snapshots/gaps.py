@@ -9,12 +9,14 @@ from typing import Final, Self
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.errors import UsageError
 from clwl_spark.mq.read.captures import SCRIPT
 from clwl_spark.mq.read.rows import TEMPORARY_NAMES
-from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles, DefiningFile
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log
+from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import SnapshotHead
+from clwl_spark.snapshots.default_view import full_repositories
 from clwl_spark.snapshots.losses import ReadTable, defined_qmgrs, distinct
 from clwl_spark.snapshots.reading import Tables, as_table
 from clwl_spark.snapshots.table_source import TableSource
@@ -26,11 +28,14 @@ from clwl_spark.tables import (
     DEFINITIONS,
     QUEUES,
     STATUS_TABLES,
+    SUBSCRIPTIONS,
+    TOPICS,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import from_epoch_micros
 
 _MAIN_SUBJECTS: Final = frozenset({"QUEUE", "CHANNEL"})
+_WITHOUT_NEW_DUMP: Final = (CaptureState.MISSING, CaptureState.OLD, CaptureState.RETIRED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +57,7 @@ class GapPolicy:
         max_lag: how much older than the newest dump another may be.
         accepted: those of --accept, whose files or last dump the user vouches for.
         retired: those of --retire.
+        rarely_dumped: those of that setting, which exist although they have no new dump.
         remembered: the decisions in other attempts at this capture.
         lapsed: those whose last dump is in an earlier capture of the archive.
         returning: those that the archive shows to come back after an absence.
@@ -60,9 +66,24 @@ class GapPolicy:
     max_lag: timedelta
     accepted: Collection[str] = ()
     retired: Collection[str] = ()
+    rarely_dumped: Collection[str] = ()
     remembered: Decisions = Decisions()
     lapsed: Collection[str] = ()
     returning: Collection[str] = ()
+
+    @classmethod
+    def of(cls, settings: Settings, accepted: Collection[str], retired: Collection[str]) -> Self:
+        """Combine a job's options with the settings.
+
+        Raises:
+            UsageError: the settings would bring a retired queue manager back in the next job.
+        """
+        for qmgr in retired:
+            if qmgr in settings.rarely_dumped:
+                raise UsageError(
+                    f"--retire {qmgr} contradicts the setting rarely_dumped. Remove it from there"
+                )
+        return cls(settings.max_dump_lag, accepted, retired, settings.rarely_dumped)
 
 
 @dataclass(frozen=True)
@@ -217,15 +238,34 @@ class GapSearch:
         receivers = distinct(self.previous.table(CLUSTER_CHANNELS.name), c.CHANNEL, qmgr=qmgr)
         if qmgr in self._named or receivers & self._channels_without_receiver:
             return CaptureState.MISSING
-        is_unproven = qmgr in self.policy.returning or self._is_fate_unknown(qmgr)
+        if qmgr in self.policy.returning:
+            return CaptureState.MISSING
+        # An idle channel has no status, so silence does not show that a queue manager is gone.
+        is_needed = qmgr in self.policy.accepted or self._was_destination(qmgr)
+        is_unproven = is_needed and not self._has_left_its_clusters(qmgr)
         return CaptureState.MISSING if is_unproven else CaptureState.RETIRED
 
-    def _is_fate_unknown(self, qmgr: str) -> bool:
-        """Return whether an archive has its dump, and no status or view could show it is gone."""
-        has_status = any(self.tables[table].num_rows for table in STATUS_TABLES)
-        observers = distinct(self.tables[CLUSTER_CHANNELS.name], c.OBSERVER) - {DEFAULT_OBSERVER}
-        has_display = "CHSTATUS" in distinct(self.tables[CAPTURES.name], c.SUBJECT)
-        return qmgr in self.policy.lapsed and not (has_status or has_display or observers)
+    def _was_destination(self, qmgr: str) -> bool:
+        """Return whether messages could fail on it, which dropping it would hide."""
+        table = self.previous.table
+        return qmgr in self.previous.defined and bool(
+            distinct(table(QUEUES.name), c.CLUSTER, qmgr=qmgr)
+            or distinct(table(TOPICS.name), c.CLUSTER, qmgr=qmgr)
+            or qmgr in distinct(table(SUBSCRIPTIONS.name), c.QMGR)
+            or qmgr in distinct(self.tables[QUEUES.name], c.RQMNAME)
+        )
+
+    def _has_left_its_clusters(self, qmgr: str) -> bool:
+        """Return whether, in each of its clusters, a full repository's list would have named it."""
+        clusters = distinct(self.previous.table(CLUSTER_CHANNELS.name), c.CLUSTER, qmgr=qmgr)
+        return bool(clusters) and clusters <= self._listed_clusters
+
+    @cached_property
+    def _listed_clusters(self) -> set[str]:
+        """The clusters of which a full repository has displayed all members."""
+        listing = distinct(self.tables[CAPTURES.name], c.QMGR, subject="CLUSQMGR", whole=True)
+        repositories = full_repositories(self.tables[CLUSTER_CHANNELS.name].to_pylist())
+        return {cluster for repository, cluster in repositories if repository in listing}
 
     def _useless_file(self, qmgr: str) -> str:
         return self.files.useless_file_of(qmgr, self.previous.capture(qmgr).file)
@@ -247,7 +287,7 @@ class GapSearch:
         return channels - distinct(self.tables[CLUSTER_CHANNELS.name], c.CHANNEL)
 
     def _decided(self, qmgr: str, state: CaptureState) -> QmgrCapture | None:
-        """Apply --retire and --accept, of this job or an earlier one; None if neither applies."""
+        """Apply what the user has stated, in this job or an earlier one; None if nothing."""
         keeps = None if state == CaptureState.COMPLETE else self._is_kept(qmgr, state)
         if keeps is None:
             return None
@@ -261,6 +301,9 @@ class GapSearch:
         policy = self.policy
         if qmgr in policy.retired:
             return False
+        is_known = qmgr in self.defined or qmgr in self.previous.defined
+        if qmgr in policy.rarely_dumped and state in _WITHOUT_NEW_DUMP:
+            return True if is_known else None
         is_absent = qmgr in policy.lapsed or not self._has_definitions(qmgr, state)
         if qmgr in policy.accepted and (not is_absent or self._is_in_use(qmgr)):
             return True
@@ -268,11 +311,10 @@ class GapSearch:
         if remembered is not None or qmgr not in policy.accepted:
             return remembered
 
-        # Jobs from before --retire use --accept for both. Nobody retires one that has a new dump.
+        # Jobs from before --retire also use --accept to retire, which leaves two readings. But
+        # nobody retires a queue manager that has a new dump, and an unknown one is just left out.
         was_dumped = self.previous.capture(qmgr).is_accepted
-        if was_dumped or qmgr in policy.returning or qmgr in self._known_to_peers:
-            return True
-        return None if self._is_fate_unknown(qmgr) else False
+        return True if was_dumped or qmgr in policy.returning or not is_known else None
 
     def _was_kept(self, qmgr: str, state: CaptureState, *, is_absent: bool) -> bool | None:
         """Return an earlier job's decision, which holds until there is another dump."""
@@ -289,14 +331,6 @@ class GapSearch:
         has_lost_its_file = is_absent and not (earlier.kept_from or qmgr in policy.lapsed)
         is_gone = state == CaptureState.RETIRED and qmgr not in policy.accepted
         return None if has_lost_its_file or is_gone else True
-
-    @cached_property
-    def _known_to_peers(self) -> set[str]:
-        """The queue managers that another one has a channel status or a cached record for."""
-        channels = self.tables[CLUSTER_CHANNELS.name]
-        cached = channels.filter(pc.field(c.OBSERVER) != DEFAULT_OBSERVER)
-        peers = (distinct(self.tables[table], c.REMOTE_QMGR) for table in STATUS_TABLES)
-        return distinct(cached, c.QMGR).union(*peers)
 
     def _has_definitions(self, qmgr: str, state: CaptureState) -> bool:
         """Return whether it has a dump or a script, or else all that it had before."""

@@ -29,8 +29,12 @@ _STATUS: Final = re.compile(r"STATUS|CLUSQMGR|QCLUSTER")
 _REMARK: Final = re.compile(r"\n[ \t]*+\*(?![ \t]*+ALT(?:DATE|TIME)).*+")
 _ECHO: Final = re.compile(r" : DIS(?:PLAY)? (.*)")
 _STATE: Final = re.compile(
-    r"""\b(?:CHANNEL|CHSTATUS|CLUSQMGR|RQMNAME|STATUS|SUSPEND)(?:\(|":\s*+")[^()"\n]*+"""
+    r"\b(?:CHANNEL|CHSTATUS|CLUSQMGR|RQMNAME|STATUS|SUSPEND|XMITQ|XQMSGSA|INDOUBT"
+    r"|QUEUE|QSTATUS|CURDEPTH|IPPROCS|OPPROCS|PUT|CLUSTER|CLWL[A-Z]++|NETPRTY|LISTENER|TOPIC"
+    r"|CLSTATE|APPLNAME|COUNT|MOVCOUNT|MOVABLE|BALANCED|BALSTATE)"
+    r"""(?:\([^()\n]*+|":\s*+"?[^",}\n]*+)"""
 )
+"""The attributes of DISPLAY output that a result can depend on, as MQSC or JSON."""
 
 
 class Kind(StrEnum):
@@ -56,6 +60,7 @@ class Document(NamedTuple):
         method: equal for two documents that list the same objects; '' = that is not known.
         content: equal for two documents that differ only in their times and counters. It is ''
             for those that release 1.6 described.
+        is_utc: the stamp named its zone, and was converted to UTC.
     """
 
     file: str
@@ -68,6 +73,7 @@ class Document(NamedTuple):
     method: str = ""
     has_footer: bool = False
     content: str = ""
+    is_utc: bool = False
 
 
 def describe_file(path: Path, encoding: str | None) -> list[Document]:
@@ -94,7 +100,7 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
             _kind_of_dump(dump),
             # The comment marks after a dump belong to the header of the next one.
             digest=_digest(dump.text.rstrip("* \r\n")),
-            stamp=_latest([dump.generated]),
+            stamp=_latest([dump.generated])[0],
             qmgrs=dump.qmgrs,
             method=dump.command and _digest(dump.command),
             has_footer=dump.has_footer,
@@ -111,7 +117,7 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
         kind = Kind.STATUS
     else:
         kind = Kind.FAILURE if is_failed_dump(name, text) else Kind.OTHER
-    stamp = _latest([*HEADING.findall(text), *COLLECTED.findall(text)])
+    stamp, is_utc = _latest([*HEADING.findall(text), *COLLECTED.findall(text)])
     qmgrs = tuple(dict.fromkeys(_QMGR.findall(text)))
     if kind == Kind.STATUS:
         content = _digest(" ".join(_STATE.findall(upper_case)))
@@ -119,7 +125,9 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
         method = commands and _digest(commands)
     else:
         content = _digest_of_commands(text)
-    yield Document(file, name, 0, kind, _digest(text), stamp, qmgrs, method, content=content)
+    yield Document(
+        file, name, 0, kind, _digest(text), stamp, qmgrs, method, content=content, is_utc=is_utc
+    )
 
 
 def _digest_of_commands(text: str) -> str:
@@ -146,13 +154,18 @@ def _method_without_header(text: str) -> str:
     return receiver[1] if receiver else ""
 
 
-def _latest(stamps: Iterable[str]) -> str:
+def _latest(stamps: Iterable[str]) -> tuple[str, bool]:
+    """Return the latest valid time without its zone, and whether it is in UTC."""
     times = []
     for stamp in stamps:
         with suppress(ValueError, OverflowError):
             time = datetime.fromisoformat(stamp)
-            times.append(time.astimezone(UTC).replace(tzinfo=None) if time.tzinfo else time)
-    return max(times).isoformat() if times else ""
+            is_utc = time.tzinfo is not None
+            times.append((time.astimezone(UTC).replace(tzinfo=None) if is_utc else time, is_utc))
+    if not times:
+        return "", False
+    latest, is_utc = max(times)
+    return latest.isoformat(), is_utc
 
 
 def _digest(text: str) -> str:

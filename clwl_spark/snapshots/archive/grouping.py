@@ -9,11 +9,11 @@ import os
 import re
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import cached_property
-from itertools import groupby
 from typing import Final
 
 from clwl_spark.snapshots.archive.documents import Document, Kind
@@ -21,6 +21,8 @@ from clwl_spark.snapshots.archive.path_times import PathTime, path_time, without
 
 _ONE_RUN: Final = timedelta(hours=1)
 """A backup script takes at most this long for one queue manager."""
+_ONE_ROUND: Final = timedelta(minutes=5)
+"""Statuses of different queue managers or commands share a snapshot within this time."""
 _YEAR_OR_MONTH: Final = re.compile(r"(?:^|/)[^/]*20\d\d(?:[-_./]?(?:month=)?\d\d)?$")
 """The folders that the days of one month share, and that are part of their dates."""
 _WORD: Final = re.compile(r"[^\W_]+")
@@ -33,11 +35,13 @@ class Entry:
     Attributes:
         path: its name below the folder that has all files.
         subjects: the queue managers that it is a dump of; none if it only adds to a capture.
+        zone: the stated zone of the dumps' headers.
     """
 
     document: Document
     path: str
     subjects: tuple[str, ...] = ()
+    zone: tzinfo | None = None
 
     @cached_property
     def path_time(self) -> PathTime | None:
@@ -45,10 +49,20 @@ class Entry:
 
     @cached_property
     def time(self) -> datetime:
-        """The time in its text, or else in its path. The minimum stands for neither."""
+        """The local time in its text, or else in its path. The minimum stands for neither."""
         if self.document.stamp:
-            return datetime.fromisoformat(self.document.stamp)
-        return self.path_time.time if self.path_time else datetime.min  # noqa: DTZ901
+            time = datetime.fromisoformat(self.document.stamp)
+            is_utc = self.document.is_utc
+        elif self.path_time:
+            time = self.path_time.time
+            is_utc = self.path_time.is_utc
+        else:
+            return datetime.min  # noqa: DTZ901
+        if is_utc and self.zone and self.document.kind == Kind.STATUS:
+            # A status must be put in order with the dumps, whose headers have the local time.
+            with suppress(OverflowError):
+                return time.replace(tzinfo=UTC).astimezone(self.zone).replace(tzinfo=None)
+        return time
 
     @property
     def is_dated(self) -> bool:
@@ -142,12 +156,14 @@ def _status_series(entries: Iterable[Entry]) -> Iterable[list[Entry]]:
     return series.values()
 
 
-def as_entries(documents: Iterable[Document]) -> list[Entry]:
+def as_entries(documents: Iterable[Document], zone: tzinfo | None = None) -> list[Entry]:
     """Give each document its path, and find the dumps among them."""
     names = {document: document.name.replace(os.sep, "/") for document in documents}
     root = os.path.commonprefix(list(names.values())).rpartition("/")[0]  # noqa: RUF071
     root = _YEAR_OR_MONTH.sub("", root)
-    entries = [Entry(document, name.removeprefix(root)) for document, name in names.items()]
+    entries = [
+        Entry(document, name.removeprefix(root), zone=zone) for document, name in names.items()
+    ]
 
     dated = [entry for entry in entries if entry.is_dated]
     dumped: set[str] = set()
@@ -381,18 +397,17 @@ def _carry(subject: str, earlier: Capture, capture: Capture, *, with_status: boo
 
 
 def _with_changed_statuses(captures: Sequence[Capture]) -> list[Capture]:
-    """Add a capture for each time at which a spare status differs from the one before it."""
+    """Add a capture for each round in which a spare status differs from the one before it."""
     owners = {entry: capture for capture in captures for entry in capture.spare_statuses}
-    by_time = groupby(sorted(owners, key=lambda entry: entry.time), lambda entry: entry.time)
     result = list(captures)
-    for time, statuses in by_time:
+    for new in _rounds(owners, captures):
+        time = new[-1].time
         position = bisect_left(result, time, key=lambda capture: capture.time)
         if not position:  # No definitions are known for that time.
             continue
         before = result[position - 1]
         in_force = [*before.used, *before.carried]
         shown = {entry.series: entry.document.content for entry in in_force}
-        new = list(statuses)
         if all(shown.get(entry.series) == entry.document.content for entry in new):
             continue
 
@@ -402,3 +417,19 @@ def _with_changed_statuses(captures: Sequence[Capture]) -> list[Capture]:
         carried = [entry for entry in in_force if entry.series not in renewed]
         result.insert(position, Capture(time, [], new, carried, before.undated))
     return result
+
+
+def _rounds(statuses: Iterable[Entry], captures: Sequence[Capture]) -> Iterator[list[Entry]]:
+    """Group statuses in order, so that a script's pass over the estate makes only one snapshot."""
+    starts = [capture.time for capture in captures]
+    current: list[Entry] = []
+    for status in sorted(statuses, key=lambda entry: entry.time):
+        first = current[0].time if current else status.time
+        follows_dumps = bisect_left(starts, first) < bisect_left(starts, status.time)
+        repeats = any(each.series == status.series and each.time < status.time for each in current)
+        if status.time - first > _ONE_ROUND or follows_dumps or repeats:
+            yield current
+            current = []
+        current.append(status)
+    if current:
+        yield current

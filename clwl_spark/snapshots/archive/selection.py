@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import timedelta, tzinfo
 from pathlib import PurePath
 from typing import Final
 
@@ -18,9 +18,11 @@ _MAX_LAG: Final = timedelta(hours=20)
 """The default of the setting max_dump_lag. For one snapshot, it only limits a status's age."""
 
 
-def archive_entries(sources: Sources, documents: Iterable[Document]) -> list[Entry]:
+def archive_entries(
+    sources: Sources, documents: Iterable[Document], zone: tzinfo | None = None
+) -> list[Entry]:
     """Prepare documents for grouping. The dumps of dev and prod are not each other's history."""
-    entries = as_entries(documents)
+    entries = as_entries(documents, zone)
     dumps = [entry for entry in entries if entry.subjects]
     environments = file_environments([dump.document.name for dump in dumps], sources)
     by_subject = defaultdict(set)

@@ -41,6 +41,17 @@ def write_capture(day, hosts=HOSTS, queues=("ORDERS",), *, has_footer=True):
     return folder
 
 
+def list_members(folder):
+    """Add the full repository's list of the queue managers that have a dump in a folder."""
+    text = "Starting MQSC for queue manager HUB.\n     1 : DISPLAY CLUSQMGR(*) ALL\n"
+    for qmgr in sorted(file.stem for file in folder.glob("*.mqsc")):
+        text += "AMQ8441I: Display Cluster Queue Manager details.\n"
+        text += f"   CLUSQMGR({qmgr})   CHANNEL(K.{qmgr})\n"
+        text += f"   CLUSTER(K)   QMTYPE({'REPOS' if qmgr == 'HUB' else 'NORMAL'})\n"
+    (folder / "HUB.txt").write_text(text)
+    return folder
+
+
 def cut(file, share=0.6):
     text = file.read_text().partition("* Script ended")[0]
     file.write_text(text[: int(len(text) * share)])
