@@ -1,6 +1,6 @@
 """Measure whether `host_shares` slows down with ten times the messages (embedded engine).
 
-Both lakes have the same cluster and the same day. The view reads the stored counts, which stop
+Both lakes have the same cluster and the same period. The view reads the stored counts, which stop
 growing once each path has messages in each ten minutes. The target is a ratio of at most 1.5.
 """
 
@@ -24,7 +24,7 @@ _BUSIEST = "SELECT object_name, sum(messages) FROM traffic GROUP BY 1 ORDER BY 2
 
 
 def build(folder: Path, messages: int, options: argparse.Namespace) -> None:
-    """Generate a day's messages, and route them as the daily job does."""
+    """Generate messages, and route them as the daily job does."""
     sizes = {
         "--qmgrs": options.qmgrs,
         "--queues": options.queues,

@@ -29,7 +29,6 @@ from clwl_spark.time_options import TimeSpan
 
 _EARLIER_SNAPSHOTS: Final = 50
 """So many snapshots before a period are searched for the choice that preceded it."""
-_READ_REPEATEDLY: Final = ("choice_paths", "choice_counts", "plan_hosts", "choice_stretches")
 _CHOOSER: Final = "chooser"
 
 
@@ -155,7 +154,7 @@ def read_host_shares(
         frames = {name: _view(whole, name) for name in current}
         paths = frames["current_paths"]
         frames |= _narrowed(lake, paths.where(F.col(c.QMGR) == sender) if sender else paths, names)
-        with open_views_over(lake, ["host_shares"], frames, _READ_REPEATEDLY) as views:
+        with open_views_over(lake, ["host_shares"], frames) as views:
             named = _view(views, "choice_stretches").where(_is_named(names))
             choosers = named.select(_CHOOSER, *_CHOOSER_COLUMNS).distinct()
             shares = _view(views, "host_shares").join(choosers, list(_CHOOSER_COLUMNS), "left_semi")

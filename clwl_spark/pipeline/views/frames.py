@@ -1,6 +1,6 @@
 """Open the views as DataFrames, and create them in a catalog."""
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Final
 
@@ -52,6 +52,7 @@ from clwl_spark.tables.backlogs import PART, Part
 _ESTIMATED: Final = ("counted_endings", "dispositions_per_hour")
 _SUPPLIED: Final = COUNTED | {"current_hops"}
 _VIEWS_OF_PLANS: Final = frozenset({"plan_traffic", "plan_routes"})
+_PARTS_OF_HOST_SHARES: Final = ("choice_paths", "choice_counts", "plan_hosts", "choice_stretches")
 _MAIN_VIEWS: Final = ("puts", "traffic")
 _REPEATED_IN_PERIOD: Final = "repeated_puts_in_period"
 _COMMENT_JOINT: Final = ". A row is "
@@ -85,7 +86,7 @@ def view_frame(
     if name not in all_views():
         raise UsageError(f"unknown view {name!r}: {did_you_mean(name, all_views())}")
     sql = f"SELECT * FROM {name}"  # noqa: S608  (one of our views)
-    _register_views(Counts.of_detail(lake), sources, [sql], get_rule_set)
+    _register_views(Counts.of_detail(lake), sources, [sql], get_rule_set, is_lasting=True)
     return sources.query(sql)
 
 
@@ -106,7 +107,7 @@ def open_views(
     if get_rule_set and not completed and "dispositions_per_hour" in needed:
         completed = complete_hops(counts, paths_by_snapshot(counts.lake, get_rule_set()))
     with named_frames(counts.lake.spark) as sources:
-        _register_views(counts, sources, queries, get_rule_set, completed)
+        _register_views(counts, sources, queries, get_rule_set, completed, is_lasting=False)
         yield sources
 
 
@@ -115,12 +116,8 @@ def open_views_over(
     lake: Lake,
     names: Sequence[str],
     frames: Mapping[str, DataFrame],
-    computed_once: Collection[str] = (),
 ) -> Iterator[NamedFrames]:
-    """Register some views within a `with` block, with `frames` in place of tables or other views.
-
-    The embedded engine repeats a view's work wherever it is read, unless it is `computed_once`.
-    """
+    """Register some views within a `with` block. `frames` replace tables or other views."""
     queries = [f"SELECT * FROM {name}" for name in names]  # noqa: S608  (our views)
     supplied = frames.keys()
     tables = sorted(set(required_tables(*queries, supplied=supplied)) - supplied)
@@ -128,12 +125,9 @@ def open_views_over(
     with named_frames(lake.spark) as sources:
         for name, frame in (*frames.items(), *zip(tables, stored, strict=True)):
             sources.add(name, frame)
-        for view in required_views("\n".join(queries), supplied):
-            sql = portable_spark_sql(view.sql)
-            if view.name in computed_once:
-                sources.add(view.name, checkpoint(sources.query(sql)))
-            elif view.name not in supplied:
-                sources.add_query(view.name, sql)
+        needed = required_views("\n".join(queries), supplied)
+        views = {view.name: view.sql for view in needed if view.name not in supplied}
+        _add_views(sources, {name: portable_spark_sql(sql) for name, sql in views.items()})
         yield sources
 
 
@@ -143,6 +137,8 @@ def _register_views(
     queries: Sequence[str],
     get_rule_set: Callable[[], RuleSet] | None,
     completed: CompletedHops | None = None,
+    *,
+    is_lasting: bool,
 ) -> None:
     lake, needed = (
         counts.lake,
@@ -177,8 +173,21 @@ def _register_views(
     frames |= zip(tables, run_parallel(lake.spark, lake.read_or_empty, tables), strict=True)
     for name, frame in frames.items():
         sources.add(name, frame)
+    if is_lasting:  # Computed rows would not outlive the command.
+        for name, sql in views.items():
+            sources.add_query(name, sql)
+    else:
+        _add_views(sources, views)
+
+
+def _add_views(sources: NamedFrames, views: Mapping[str, str]) -> None:
+    """Register views in order. Engines plan a view again wherever it is read, so some are run."""
+    computed_once = _PARTS_OF_HOST_SHARES if "host_shares" in views else ()
     for name, sql in views.items():
-        sources.add_query(name, sql)
+        if name in computed_once:
+            sources.add(name, checkpoint(sources.query(sql)))
+        else:
+            sources.add_query(name, sql)
 
 
 def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
