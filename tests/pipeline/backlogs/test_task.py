@@ -107,7 +107,7 @@ def held(wait, **step):
 
 
 def depth_of(messages, taken_at=NEXT_CAPTURE):
-    depth = CapturedDepth(qmgr="GATE", xmitq="XMIT", channel=None, messages=messages)
+    depth = CapturedDepth(qmgr="GATE", xmitq="XMIT", messages=messages)
     return {"depths": {1: {depth: taken_at}}}
 
 
