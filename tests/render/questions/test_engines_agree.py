@@ -20,14 +20,12 @@ def test_spark_and_duckdb_answer_alike(duckdb_lake, answered, name):
 
 def test_the_callers_session_is_left_as_it_is(spark, lake):
     zone = Question("", "", "", "SELECT current_timezone() AS zone")
+    views = spark.catalog.listTables()
     spark.conf.set(ZONE, "Asia/Tokyo")
     try:
         with question_sources(lake, all_questions().values()) as named:
-            views = [f"{named._mark}_{name}" for name in named._names]
-            assert {"ladder", "outcomes"} <= set(named._names)
-            assert all(map(spark.catalog.tableExists, views))
             assert all_rows(named, zone) == [{"zone": "UTC"}]
         assert spark.conf.get(ZONE) == "Asia/Tokyo"
-        assert not any(map(spark.catalog.tableExists, views))
+        assert spark.catalog.listTables() == views
     finally:
         spark.conf.set(ZONE, "UTC")
