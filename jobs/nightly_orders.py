@@ -45,7 +45,7 @@ def main() -> None:
     builder = SparkSession.builder.appName("nightly orders")
     spark = builder.config("spark.sql.session.timeZone", "UTC").getOrCreate()
     settings = {"checkpoints": arguments.checkpoints}
-    with cw.lake(catalog=arguments.lake, spark=spark, settings=settings) as lake:
+    with cw.lake(catalog=arguments.lake, spark=spark, create=True, settings=settings) as lake:
         run_night(spark, lake, arguments.source, arguments.day)
 
 
