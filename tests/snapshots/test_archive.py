@@ -157,6 +157,15 @@ def test_statuses_in_utc_are_ordered_with_dumps_in_local_time(zone, is_in_text):
     assert found == [(6, 1), (5, 0), (6, 1), (7, 0)]
 
 
+def test_a_later_status_replaces_the_one_that_was_saved_with_the_dumps():
+    status = STATUS.format("HUB") + " STATUS({})\n"
+    files = {"night/HUB.mqsc": dump_text("HUB", at(0, 6)), "night/HUB": status.format("RUNNING")}
+    for hour, state in ((6, "RUNNING"), (9, "RETRYING")):
+        files[f"hourly/{hour}"] = f"* {at(0, hour):%FT%TZ}\n" + status.format(state)
+    last = captures(files)[-1]
+    assert names([*last.used, *last.carried, *last.undated]) == {"night/HUB.mqsc", "hourly/9"}
+
+
 def test_a_time_in_its_text_orders_a_status_among_those_of_the_same_command():
     files = {"HUB.mqsc": dump_text("HUB", at(0, 6))}
     for name, hour, state in (("morning", 6, "RUNNING"), ("evening", 18, "RETRYING")):

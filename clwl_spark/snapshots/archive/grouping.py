@@ -95,6 +95,13 @@ class Entry:
             return document.method, document.qmgrs
         return without_times(self.path), document.qmgrs
 
+    def renews(self, earlier: "Entry") -> bool:
+        """Return whether a status answers the same command as an earlier one, whoever saved it."""
+        new = self.document
+        old = earlier.document
+        is_same_command = (new.kind, new.method, new.qmgrs) == (old.kind, old.method, old.qmgrs)
+        return self.series == earlier.series or bool(new.method and new.qmgrs and is_same_command)
+
     def is_about(self, qmgr: str) -> bool:
         """Return whether its text names a queue manager, or else its path does."""
         if self.document.qmgrs:
@@ -413,8 +420,7 @@ def _with_changed_statuses(captures: Sequence[Capture]) -> list[Capture]:
 
         for entry in new:
             owners[entry].companions.remove(entry)
-        renewed = {entry.series for entry in new}
-        carried = [entry for entry in in_force if entry.series not in renewed]
+        carried = [old for old in in_force if not any(entry.renews(old) for entry in new)]
         result.insert(position, Capture(time, [], new, carried, before.undated))
     return result
 
