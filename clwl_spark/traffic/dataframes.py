@@ -20,7 +20,8 @@ from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.runs import outcomes_of_run
-from clwl_spark.pipeline.snapshots.whole_capture import GapPolicy, store_tables
+from clwl_spark.pipeline.snapshots.gaps import GapPolicy
+from clwl_spark.pipeline.snapshots.whole_capture import store_tables
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
 from clwl_spark.routing.intake.entrance import has_put_seq
 from clwl_spark.routing.intake.user_frame import UserFrame
