@@ -116,7 +116,7 @@ def _policies(history: Sequence[Capture], stated: GapPolicy) -> Iterator[GapPoli
     Retiring it today must not delete it from an earlier night on which its dump was missing.
     """
     lapsed = [_qmgrs_of(capture.lapsed_dumps(stated.max_lag)) for capture in history]
-    last_dumped = {}
+    last_dumped: dict[str, int] = {}
     named = {*stated.accepted, *stated.retired}
     for position, capture in enumerate(history):
         # A dump without a header may name its queue manager only in its path.
