@@ -11,6 +11,7 @@ from rich.text import Text
 from clwl_spark.analyses.incident.history import CHANGED_AT
 from clwl_spark.analyses.incident.model import Incident, IncidentPut, IncidentWay
 from clwl_spark.mq.vocabulary import Via, reason_text
+from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.render.diagnose import cause_lines
 from clwl_spark.render.dispositions import disposition_lines
@@ -34,13 +35,28 @@ def render_incident(study: Incident, limit: int, diff_command: str) -> list[Rend
         *_choice_changes(study, limit),
         Text(_snapshots_note(study), style="dim"),
         *(Text(f"warning: {x}", style="yellow") for x in study.warnings[:limit]),
-        *cause_lines(study.causes, limit, has_evidence=False),
+        *cause_lines(_causes_without_projections(study), limit, has_evidence=False),
         *disposition_lines(study.dispositions, 0),
         *share_parts(study.shares, limit),
-        *_changed_routes(_puts_without_final_shares(study), limit),
+        *_changed_routes(
+            _puts_without_final_shares(study), limit, with_counts=not study.shares.rows
+        ),
         *_topology_changes(study, limit, diff_command),
         *_stuck_messages(study, limit),
         *_advice_lines(study, limit),
+    ]
+
+
+def _causes_without_projections(study: Incident) -> Sequence[Finding]:
+    """Return the causes, without message counts if the shares have the real ones.
+
+    A cause counts the period's puts as if all had been made under its last snapshot.
+    """
+    if not study.shares.rows:
+        return study.causes
+    return [
+        replace(cause, flows=tuple(flow._replace(messages=0) for flow in cause.flows), counted=())
+        for cause in study.causes
     ]
 
 
@@ -81,17 +97,28 @@ def _headline(study: Incident, lost: int) -> str:
     if failing := {x.reason_after for x in study.puts} - {0}:
         start += "" if all(x.reason_after for x in study.puts) else "some "
         start += f"puts fail with {' or '.join(map(reason_text, sorted(failing)))}; "
-    changes = _changes_of_choice(study)
-    if not lost and not waits and changes:
-        return f"{start}{counted(len(changes), 'change')} in the choice of hosts"
-    if not lost and not waits and study.changes:
-        return f"{start}no message met a lost route on the first hop, but the configuration changed"
-    if not lost and not waits and study.assessment.verdict != Verdict.OK:
-        return f"{start}the first hop has lost no route"
-    if not lost and not waits:
-        return f"{start}no routes were lost, and no messages are waiting for a channel that is down"
-    routes = "1 route was lost" if lost == 1 else f"{lost:,} routes were lost"
-    return f"{start}{routes}, {waits:,} messages are waiting for a channel that is down (first hop)"
+    facts = []
+    if changes := _changes_of_choice(study):
+        facts.append(f"{counted(len(changes), 'change')} in the choice of hosts")
+    elif lost:
+        facts.append(f"{counted(lost, 'route')} lost on the first hop")
+    if waits:
+        facts.append(f"{counted(waits, 'message')} waiting for a channel that is down")
+    if facts:
+        return start + ", and ".join(facts)
+
+    if study.changes:
+        return f"{start}the configuration changed, but no message shows another choice of hosts"
+    if idle := _eliminated_hosts(study):
+        return f"{start}the choice of hosts was steady, and the rules left out {join_names(idle)}"
+    if study.assessment.verdict != Verdict.OK:
+        return f"{start}no message shows a change in the choice of hosts"
+    return f"{start}no routes were lost, and no messages are waiting for a channel that is down"
+
+
+def _eliminated_hosts(study: Incident) -> list[str]:
+    rows = study.shares.rows
+    return sorted({row.host for row in rows if row.host and row.rule is not None})
 
 
 def _changes_of_choice(study: Incident) -> list[tuple[datetime, str]]:
@@ -126,16 +153,21 @@ def _snapshots_note(study: Incident) -> str:
     return f"snapshot {study.before}, then {study.after}{more}, up to {study.until}"
 
 
-def _changed_routes(puts: Sequence[IncidentPut], limit: int) -> Iterator[RenderableType]:
-    """Render a table of routes for each group of puts that an incident changed in the same way."""
+def _changed_routes(
+    puts: Sequence[IncidentPut], limit: int, *, with_counts: bool
+) -> Iterator[RenderableType]:
+    """Render a table of routes for each group of puts that an incident changed in the same way.
+
+    The routes' counts are from before any reallocation, so they must not stand beside the shares.
+    """
     alike: dict[object, list[IncidentPut]] = {}
     for put in filter(_has_changed, puts):
         routes = (replace(x, messages_before=0, messages_after=0, remedy="") for x in put.ways)
         alike.setdefault((_describe_target(put), *routes), []).append(put)
     groups = [*alike.values()][:limit]
     for group in groups:
-        yield from ("", _routes_table(group))
-    if groups:
+        yield from ("", _routes_table(group, with_counts=with_counts))
+    if groups and with_counts:
         yield Text("'messages before' covers an equally long period", "dim")
     changed = sum(map(len, alike.values()))
     others = {
@@ -165,9 +197,9 @@ def _describe_target(put: IncidentPut) -> str:
     return text
 
 
-def _routes_table(puts: Sequence[IncidentPut]) -> Listing:
+def _routes_table(puts: Sequence[IncidentPut], *, with_counts: bool) -> Listing:
     """Return a table of each route's share and messages before and during an incident."""
-    rows = [
+    rows: list[tuple[str, ...]] = [
         (
             route.dest_qmgr or "(failed)",
             route.channel or "-",
@@ -179,7 +211,10 @@ def _routes_table(puts: Sequence[IncidentPut]) -> Listing:
         )
         for at, route in enumerate(puts[0].ways)
     ]
-    numbers = ("share before", "after", "messages before", "since")
+    numbers: tuple[str, ...] = ("share before", "after", "messages before", "since")
+    if not with_counts:
+        numbers = numbers[:2]
+        rows = [(*row[:4], row[-1]) for row in rows]
     verb = "put" if puts[1:] else "puts"
     title = f"{join_names(x.qmgr for x in puts)} {verb} to {_describe_target(puts[0])}"
     return Listing(("to", "channel", *numbers, "why"), rows, numbers, title)

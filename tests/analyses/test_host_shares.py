@@ -112,14 +112,24 @@ def planned_cases():
     yield from planned_history("MOVE", {"A": retrying, "B": retrying}, two(**retrying))
     yield from planned_history("MRU", two(), clwlmruc=1)
     yield from planned_history("MIX", two())
+    primary = {"clwlprty": 5}
+    stopped = primary | {"status": "STOPPED"}
+    yield from planned_history("BACK", two(**primary), two(**stopped), two(**primary))
+    yield from planned_history("TWO", two())
+    yield from planned_history("KEEP", two())
+    yield from at("S1", queue("KEEP.GW", "KEEP.Q", "KEEP.B", defbind="NOTFIXED"))
     for snapshot_id in STARTS:
+        status = "RETRYING" if snapshot_id == "S1" else "RUNNING"
+        second = [rcvr("TWO.B", "TWO.B", "TO.B2"), sender("TWO.GW", "TWO.B", status, "TO.B2")]
+        yield from at(snapshot_id, *second)
         others = [queue(f"MIX.{host}", "MIX.OTHER", "MIX.B") for host in "AB"]
         subscribers = [proxy("MRU.GW", "news", f"MRU.{host}") for host in "AB"]
         yield from at(snapshot_id, *others, *subscribers, topic("MRU.A", "NEWS", "news", "MRU.B"))
 
 
 def planned_puts():
-    yield from puts("OUT.APP", "OUT.IN")
+    for name in ("OUT", "BACK", "TWO", "KEEP"):
+        yield from puts(f"{name}.APP", f"{name}.IN")
     for name in ("LAG", "MOVE", "MRU", "MIX"):
         yield from puts(f"{name}.GW", f"{name}.Q")
     yield from puts("MIX.GW", "MIX.OTHER", first_seq=2)
@@ -287,6 +297,45 @@ def test_an_outage_behind_a_gateway_is_one_stretch_and_an_idle_channel_is_none(s
     assert (lost.starts_at, lost.ends_at, after["B"].ends_at) == (STARTS["S1"], STARTS["S2"], None)
     assert "channel TO.OUT.B is RETRYING" in lost.change
     assert (lost.has_changed, during["A"].has_changed, before["B"].change) == (True, False, None)
+
+
+@pytest.mark.core
+def test_a_host_that_loses_one_of_two_channels_has_that_reason(shares):
+    before, during, after = (stretch["B"] for stretch in stretches_of(shares, "TWO.IN"))
+    assert [row.expected_share for row in (before, during)] == pytest.approx([2 / 3, 1 / 2])
+    assert during.rule is None
+    for text in (during.reason, during.change, after.change):
+        assert "TO.B2 is RETRYING" in text
+
+
+@pytest.mark.core
+def test_a_failover_and_its_end_are_changes_of_the_primary(shares):
+    _, during, after = stretches_of(shares, "BACK.IN")
+    assert (during["A"].share, after["A"].share) == (1, 0)
+    for stretch in (during, after):
+        assert "TO.BACK.B is STOPPED" in stretch["B"].change
+
+
+@pytest.mark.core
+def test_a_gateway_that_keeps_the_messages_still_lists_its_hosts(shares):
+    _, during, after = stretches_of(shares, "KEEP.IN")
+    found = {host: (row.arrived, row.expected_share, row.rule) for host, row in during.items()}
+    assert found == {"A": (0, 0, 6), "B": (0, 0, 6), "GW": (21, 1, None)}
+    assert (during["A"].starts_at, during["A"].ends_at) == (STARTS["S1"], STARTS["S2"])
+    assert "KEEP.GW" in during["A"].change
+    assert "KEEP.GW" in after["A"].change
+
+
+def test_incident_counts_bound_messages_only_since_their_route_was_lost(opened):
+    found = opened.incident("PIN.Q", NOON + timedelta(minutes=30), until=STARTS["S2"])
+    in_view = [row.bound for row in found.incident.shares.rows if row.rule]
+    assert [row.messages for row in found.incident.bound] == in_view == [21]
+
+
+def test_incident_names_a_host_that_was_out_for_the_whole_period(opened):
+    found = opened.incident("OUT.Q", STARTS["S1"] + timedelta(minutes=5), until=STARTS["S2"])
+    (headline,) = (line for line in str(found).splitlines() if line.startswith("OUT.Q since"))
+    assert "OUT.B" in headline
 
 
 def test_catching_up_is_a_stretch_of_its_own(shares):

@@ -95,6 +95,7 @@ class RouteCount:
     bound: bool
     is_after: bool
     messages: int
+    plan_id: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,7 +187,9 @@ def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[Ro
     if puts.qmgr is not None:
         rows = rows.where(F.col(c.QMGR) == puts.qmgr)
     keys = [*REQUEST_KEY_COLUMNS, c.DEST_QMGR, c.CHANNEL, c.REASON, c.BOUND]
-    grouped = rows.groupBy(*keys, (put_at >= span.since).alias(_IS_AFTER)).count()
+    # Only a bound message can take a route that its plan does not have.
+    plan = F.when(F.col(c.BOUND), F.col(c.PLAN_ID)).alias(c.PLAN_ID)
+    grouped = rows.groupBy(*keys, plan, (put_at >= span.since).alias(_IS_AFTER)).count()
     return [
         RouteCount(
             tuple(row[x] for x in REQUEST_KEY_COLUMNS),
@@ -196,8 +199,25 @@ def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[Ro
             bool(row[c.BOUND]),
             row[_IS_AFTER],
             row["count"],
+            row[c.PLAN_ID],
         )
         for row in grouped.collect()
+    ]
+
+
+def bound_off_route(lake: Lake, counts: Sequence[RouteCount]) -> list[RouteCount]:
+    """Return the incident's bound messages whose route was no longer one when they were put."""
+    bound = [count for count in counts if count.bound and count.is_after]
+    plan_ids = sorted({count.plan_id for count in bound if count.plan_id is not None})
+    names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL, c.ELIMINATED_BY)
+    candidates = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids, names=names)
+    routes = {
+        (row[c.PLAN_ID], row[c.DEST_QMGR], "" if row[c.IS_LOCAL] else row[c.CHANNEL])
+        for row in candidates.to_pylist()
+        if row[c.ELIMINATED_BY] is None
+    }
+    return [
+        count for count in bound if (count.plan_id, count.dest_qmgr, count.channel) not in routes
     ]
 
 

@@ -25,6 +25,7 @@ from clwl_spark.analyses.incident.evidence import (
     PutFilter,
     RequestKey,
     RouteCount,
+    bound_off_route,
     candidate_routes,
     count_by_route,
     down_channels,
@@ -378,7 +379,7 @@ def investigate_incident(
     )
     on_paths = objects_on_paths(topology, object_name, puts, flows, history.changes, routes)
     near = [change for change in history.changes if on_paths.concerns(change)]
-    bound = _bound_to_lost_routes(put_counts, lost)
+    bound = _bound_to_lost_routes(bound_off_route(lake, put_counts), lost)
     routed = sum_dispositions(
         Counts.of_detail(lake, in_period(lake, by_request, span)), rules, paths_of
     )
@@ -611,7 +612,7 @@ def _bound_to_lost_routes(
     totals: dict[tuple[str, str, str, str], int] = {}
     for x in put_counts:
         key = (x.asked[0], x.asked[2], x.dest_qmgr, x.channel)
-        if x.bound and x.is_after and key in lost:
+        if key in lost:
             totals[key] = totals.get(key, 0) + x.messages
     return [
         BoundMessages(*key, totals[key]) for key in sorted(totals, key=lambda x: (-totals[x], x))

@@ -33,6 +33,12 @@ WITH steps AS (
     greatest(hop, 1) AS hop,
     coalesce(dest_qmgr, '') AS host,
     coalesce(bound, false) AS is_bound,
+    -- An alias leads to a cluster queue, and the gateway has an instance of its own.
+    coalesce(
+      is_local AND deciding_rule = 'CLWLUSEQ'
+        AND (dest_object <> object_name OR object_qmgr NOT IN ('', at_qmgr)),
+      false
+    ) AS stays_on_gateway,
     delayed_until IS NOT NULL AS is_delayed,
     hop = 0 OR coalesce(happens, false) AS happens,
     -- Hop 0 repeats hop 1, unless the message was routed without --hops.
@@ -55,19 +61,32 @@ remote_plans AS (
   WHERE NOT is_local
   GROUP BY plan_id
 ),
-choices AS (
+marked AS (
   SELECT
     s.path_id, s.step, s.object_type, s.object_name, s.object_qmgr, s.qmgr, s.hop,
     coalesce(s.via, p.via, 'LOCAL') AS via, s.at_object_name, s.at_object_qmgr, s.snapshot_id,
-    s.plan_id, s.happens, s.host, s.channel, s.reason, s.is_bound, s.is_delayed, s.is_rerouted
+    s.plan_id, s.happens, s.host, s.channel, s.reason, s.is_bound, s.is_delayed, s.is_rerouted,
+    s.stays_on_gateway,
+    CASE
+      WHEN s.hop = 1 THEN true
+      WHEN s.reason <> 0 THEN r.plan_id IS NOT NULL
+      ELSE NOT s.is_local OR coalesce(r.has_route, false)
+    END AS is_choice
   FROM steps AS s
   LEFT JOIN remote_plans AS r ON r.plan_id = s.plan_id
   LEFT JOIN route_plans AS p ON p.plan_id = s.plan_id
-  WHERE NOT s.is_repeat AND CASE
-    WHEN s.hop = 1 THEN true
-    WHEN s.reason <> 0 THEN r.plan_id IS NOT NULL
-    ELSE NOT s.is_local OR coalesce(r.has_route, false)
-  END
+  WHERE NOT s.is_repeat
+),
+choices AS (
+  -- A gateway that stops forwarding must keep its rows, or its hosts would vanish without a reason.
+  SELECT *
+  FROM (
+    SELECT *, max(is_choice) OVER (
+      PARTITION BY object_type, object_name, object_qmgr, qmgr, hop, via, at_object_name, at_object_qmgr
+    ) AS ever_chooses
+    FROM marked
+  ) AS m
+  WHERE is_choice OR (stays_on_gateway AND ever_chooses)
 ),
 endings AS (
   SELECT

@@ -14,6 +14,8 @@
 -- column plan_id: Its plan; null = none is stored
 -- column queue: As in host_shares
 -- column bind_default: As in route_plans
+-- column is_kept: True if a gateway's own instance takes the messages. Such a plan is not stored
+-- column was_kept: is_kept of the row before
 -- column previous_plan_id: Plan of the row before
 -- column previous_bind_default: Its bind_default
 -- column stretch: Number of the stretch, from 1
@@ -29,6 +31,7 @@ ranked AS (
   SELECT
     c.chooser, c.object_type, c.object_name, c.object_qmgr, c.qmgr, c.hop, c.via, c.at_object_name,
     c.at_object_qmgr, c.snapshot_id, p.plan_id, p.resolved_object AS queue, p.bind_default,
+    p.plan_id IS NULL AND c.hop > 1 AND c.host = c.qmgr AS is_kept,
     -- A message that has waited can have the plan of a later snapshot.
     row_number() OVER (
       PARTITION BY c.chooser, c.snapshot_id ORDER BY p.plan_id IS NULL, c.is_rerouted, c.plan_id
@@ -40,7 +43,7 @@ ranked AS (
 timed AS (
   SELECT
     r.*, s.valid_from, v.valid_until,
-    concat_ws('|', h.standings, r.queue, r.bind_default) AS choice
+    concat_ws('|', h.standings, r.queue, r.bind_default, CAST(r.is_kept AS STRING)) AS choice
   FROM ranked AS r
   LEFT JOIN standings AS h ON h.plan_id = r.plan_id
   LEFT JOIN snapshots AS s ON s.snapshot_id = r.snapshot_id
@@ -50,6 +53,7 @@ timed AS (
 compared AS (
   SELECT
     *,
+    lag(is_kept) OVER in_order AS was_kept,
     lag(plan_id) OVER in_order AS previous_plan_id,
     lag(bind_default) OVER in_order AS previous_bind_default,
     coalesce(lag(choice) OVER in_order <> choice, true) AS is_first
@@ -66,8 +70,10 @@ numbered AS (
 )
 SELECT
   chooser, object_type, object_name, object_qmgr, qmgr, hop, via, at_object_name, at_object_qmgr,
-  snapshot_id, plan_id, queue, bind_default, previous_plan_id, previous_bind_default, stretch,
-  is_first, valid_from,
+  snapshot_id, plan_id,
+  CASE WHEN is_kept THEN max(queue) OVER (PARTITION BY chooser) ELSE queue END AS queue,
+  bind_default, is_kept, was_kept, previous_plan_id, previous_bind_default, stretch, is_first,
+  valid_from,
   first_value(valid_until) OVER (
     PARTITION BY chooser, stretch ORDER BY valid_from DESC NULLS LAST, snapshot_id DESC
   ) AS ends_at

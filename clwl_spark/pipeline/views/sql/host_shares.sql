@@ -92,7 +92,7 @@ summed AS (
     sum(balanced) OVER one_stretch AS all_balanced,
     sum(turns) OVER one_stretch AS all_turns,
     count(CASE WHEN is_route THEN host END) OVER one_stretch AS routes,
-    count(obstacle) OVER one_stretch AS obstacles,
+    count(CASE WHEN NOT is_route THEN obstacle END) OVER one_stretch AS obstacles,
     max(is_weighted) OVER one_stretch AS has_weights,
     -- Hosts that are ahead get nothing until the others have caught up with them.
     CASE WHEN NOT max(is_route AND first_turn IS NULL) OVER one_stretch
@@ -190,10 +190,11 @@ judged AS (
   SELECT
     m.*, s.object_type, s.object_name, s.object_qmgr, s.qmgr, s.hop, s.via, s.at_object_name,
     s.at_object_qmgr, s.queue, s.snapshot_id, s.plan_id, s.valid_from, s.ends_at, s.bind_default,
-    s.previous_bind_default, s.previous_plan_id,
+    s.previous_bind_default, s.previous_plan_id, s.is_kept, s.was_kept,
     'CLWLWGHT ' || CAST(m.weight AS STRING) || ' of ' || CAST(m.all_weight AS STRING) AS weights,
     CASE
       WHEN m.host = '' THEN 'refused'
+      WHEN s.is_kept THEN CASE WHEN m.host = s.qmgr THEN 'only_route' ELSE 'eliminated' END
       WHEN s.plan_id IS NULL THEN 'unknown'
       WHEN m.rule IS NOT NULL OR m.standing IS NULL THEN 'eliminated'
       WHEN NOT m.is_route THEN 'refused'
@@ -221,11 +222,14 @@ SELECT
   nullif(j.host, '') AS host,
   j.messages, j.arrived, j.waiting, j.failed, j.unknown, j.forwarded, j.bound, j.delayed, j.rerouted,
   j.messages / CAST(j.all_messages AS DOUBLE) AS share,
-  j.expected_share, j.rule, j.reason_kind,
+  CASE WHEN j.is_kept AND j.host = j.qmgr THEN 1e0 ELSE j.expected_share END AS expected_share,
+  CASE WHEN j.is_kept AND j.host <> j.qmgr THEN 6 ELSE j.rule END AS rule,
+  j.reason_kind,
   concat_ws(
     '; ',
     CASE
       WHEN j.host = '' THEN concat_ws(' ', 'puts fail with', CAST(j.reason_code AS STRING), r.reason_name)
+      WHEN j.is_kept THEN 'messages from a cluster channel stay on the local queue of ' || j.qmgr
       WHEN j.plan_id IS NULL THEN 'the plan of this choice is not stored'
       WHEN j.standing IS NULL THEN 'not a candidate'
       WHEN NOT j.is_route THEN j.obstacle
@@ -253,12 +257,17 @@ SELECT
   ) AS reason,
   CASE
     WHEN j.is_caught_up THEN j.host_behind || ': caught up'
+    WHEN j.is_kept AND NOT j.was_kept THEN j.qmgr || ': its local queue takes every message'
+    WHEN j.was_kept THEN j.qmgr || ': its local queue no longer takes every message'
     WHEN j.changes > 1 THEN j.main_change || ', and ' || CAST(j.changes - 1 AS STRING) || ' more'
     WHEN j.changes = 1 THEN j.main_change
     WHEN j.bind_default <> j.previous_bind_default THEN 'DEFBIND is ' || j.bind_default
     WHEN j.previous_plan_id IS NOT NULL THEN 'the name resolves to ' || j.queue
   END AS change,
-  CASE WHEN j.is_caught_up THEN j.is_behind ELSE j.change IS NOT NULL END AS has_changed,
+  CASE
+    WHEN j.is_caught_up THEN j.is_behind
+    ELSE j.change IS NOT NULL OR coalesce(j.is_kept <> j.was_kept, false)
+  END AS has_changed,
   nullif(j.cause, '') AS cause,
   nullif(j.detail, '') AS detail,
   j.first_put, j.last_put

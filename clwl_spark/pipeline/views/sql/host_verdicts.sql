@@ -13,8 +13,8 @@
 -- column plan_messages: Messages that used the plan
 -- column messages: How many of them went to dest_qmgr
 -- column whole_paths: As in plan_traffic
--- column reason: Why the host is eliminated, or why messages to it wait, in the words of
---   host_shares; null = nothing is in their way
+-- column reason: Why the host or one of its channels is eliminated, or why messages to it wait, in
+--   the words of host_shares; null = nothing is in their way
 WITH received AS (
   SELECT plan_id, dest_qmgr, {count} AS messages
   FROM counted_choices

@@ -8,7 +8,8 @@
 -- column channels: Number of routes to the host that have a channel of their own
 -- column weight: Sum of their CLWLWGHT; null = weights play no part
 -- column is_weighted: True if one of them has a CLWLWGHT other than 50
--- column obstacle: Why the host is eliminated, or why messages to it wait or fail; null = nothing
+-- column obstacle: Why the host or one of its channels is eliminated, or why messages to it wait
+--   or fail; null = nothing
 -- column standing: The obstacle and the weight. Plans choose alike if all hosts stand alike
 WITH placed AS (
   SELECT
@@ -73,7 +74,15 @@ worded AS (
 last_candidates AS (
   -- A host is out when its last candidate is.
   SELECT *
-  FROM (SELECT *, max(place) OVER (PARTITION BY plan_id, host) AS last_place FROM worded) AS w
+  FROM (
+    SELECT
+      *,
+      max(place) OVER one_host AS last_place,
+      -- A host that loses one of its channels loses that channel's share.
+      min(CASE WHEN rule IN (3, 7, 8, 9, 10, 11, 13) THEN obstacle END) OVER one_host AS lost_channel
+    FROM worded
+    WINDOW one_host AS (PARTITION BY plan_id, host)
+  ) AS w
   WHERE place = last_place
 ),
 hosts AS (
@@ -85,7 +94,7 @@ hosts AS (
     bool_or(is_route AND is_copy) AS gets_copy,
     CAST(sum(CASE WHEN is_route AND NOT is_copy THEN weight END) AS BIGINT) AS weight,
     bool_or(is_route AND NOT is_copy AND weight <> 50) AS is_weighted,
-    min(obstacle) AS obstacle
+    coalesce(min(obstacle), min(lost_channel)) AS obstacle
   FROM last_candidates
   GROUP BY plan_id, host
 )

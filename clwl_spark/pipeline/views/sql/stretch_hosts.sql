@@ -34,11 +34,22 @@ paired AS (
     max(CASE WHEN s.is_now THEN h.obstacle END) AS obstacle,
     max(CASE WHEN s.is_now THEN h.standing END) AS standing,
     bool_or(NOT s.is_now AND h.expected_share > 0) AS was_route,
+    max(CASE WHEN NOT s.is_now THEN h.rule END) AS previous_rule,
     max(CASE WHEN NOT s.is_now THEN h.obstacle END) AS previous_obstacle,
     max(CASE WHEN NOT s.is_now THEN h.standing END) AS previous_standing
   FROM sides AS s
   JOIN plan_hosts AS h ON h.plan_id = s.plan_id
   GROUP BY s.chooser, s.stretch, h.host
+),
+compared AS (
+  SELECT
+    *,
+    was_route AND expected_share = 0 AS is_lost,
+    expected_share > 0 AND NOT was_route AS is_gained,
+    coalesce(obstacle = previous_obstacle, false) AS has_same_obstacle,
+    -- Ranks, priorities and CLWLUSEQ depend on the other hosts: a standby leaves when one returns.
+    coalesce(rule, previous_rule, 0) IN (3, 4, 6, 13, 14) AS is_relative
+  FROM paired
 )
 SELECT
   chooser, stretch, host, rule, expected_share, channels, weight, is_weighted, obstacle, standing,
@@ -49,17 +60,19 @@ SELECT
     WHEN host = '' THEN coalesce(standing, 'puts no longer fail')
     WHEN standing IS NULL THEN host || ': no longer a candidate'
     WHEN previous_standing IS NULL THEN host || ': new candidate, ' || standing
-    WHEN obstacle = previous_obstacle AND rule IS NULL
-      THEN host || ': a route although ' || obstacle
-    WHEN obstacle IS NOT NULL THEN host || ': ' || obstacle
-    WHEN previous_obstacle IS NOT NULL THEN host || ': back in use (before, ' || previous_obstacle || ')'
+    WHEN has_same_obstacle AND is_gained THEN host || ': a route although ' || obstacle
+    WHEN obstacle IS NOT NULL AND (is_lost OR NOT has_same_obstacle) THEN host || ': ' || obstacle
+    WHEN obstacle IS NULL AND previous_obstacle IS NOT NULL
+      THEN host || ': back in use (before, ' || previous_obstacle || ')'
     ELSE host || ': ' || standing || ' (before, ' || previous_standing || ')'
   END AS change,
   CASE
     WHEN host = '' THEN 1
-    WHEN was_route AND expected_share = 0 THEN 2
-    WHEN expected_share > 0 AND NOT was_route THEN 3
-    WHEN was_route THEN 4
-    ELSE 5
+    -- If its own obstacle is the same, another host's change has moved it in or out.
+    WHEN has_same_obstacle AND (is_lost OR is_gained) THEN 7
+    WHEN is_lost THEN CASE WHEN is_relative THEN 4 ELSE 2 END
+    WHEN is_gained THEN CASE WHEN is_relative THEN 5 ELSE 3 END
+    WHEN was_route THEN 6
+    ELSE 8
   END AS change_rank
-FROM paired
+FROM compared
