@@ -13,7 +13,7 @@ import structlog
 from clwl_spark.checks.gates.new_warnings import find_new_warnings
 from clwl_spark.checks.gates.results import run_failure_command
 from clwl_spark.job.failures import queue_managers_among
-from clwl_spark.job.load import load_records
+from clwl_spark.job.load import LoadResult, load_records
 from clwl_spark.job.restate import restate_lake
 from clwl_spark.job.result import DailyResult
 from clwl_spark.job.settings import JobSettings
@@ -26,7 +26,12 @@ from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.tolerance import read_tolerance, store_options
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.hops.coverage import hop_limit
-from clwl_spark.pipeline.ledger.journal import open_journal, record_reported, unreported_changes
+from clwl_spark.pipeline.ledger.journal import (
+    Changes,
+    open_journal,
+    record_reported,
+    unreported_changes,
+)
 from clwl_spark.pipeline.maintenance.earlier_puts import serve_earlier_puts
 from clwl_spark.pipeline.route_lake import lake_route_options, route_with_hops
 from clwl_spark.pipeline.views.frames import update_stored_views
@@ -135,10 +140,11 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
     # The summary comes before the gates, which read its stored doubts.
     with _step(context, "summary") as current:
         changes = unreported_changes(current.lake)
-        judged = settings.scope.judged(changes)
+        covered = _with_delivered_puts(changes, result.load)
+        judged = settings.scope.judged(covered)
         snapshot_id = result.ingest.snapshot_id if result.ingest else None
         summary = summarize(current, judged, changes, snapshot_id)
-    checked = TimeSpan.parse(settings.scope.checked(changes).since, None)
+    checked = TimeSpan.parse(settings.scope.checked(covered).since, None)
     with _step(context, "validate outcomes") as current:
         gates = validate(current, replace(settings.gates, outcomes=True, span=checked))
     with _step(context, "report") as current:
@@ -162,6 +168,15 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
     explained = {doubt.subject for doubt in account.doubts if doubt.kind == DoubtKind.QUARANTINED}
     failures = [doubt for doubt in _failed_steps(result) if doubt.subject not in explained]
     return replace(result, puts=account.with_doubts(failures))
+
+
+def _with_delivered_puts(changes: Changes, load: LoadResult | None) -> Changes:
+    """Add a feed's unchanged puts, or the rerun of a bad day would pass with another's verdict."""
+    if not (load and load.summary.feed and load.summary.first and changes.since):
+        return changes
+    # MQ's records among the files can be older than the period.
+    first_put = max(load.summary.first, load.summary.feed.period.start)
+    return replace(changes, since=min(changes.since, first_put))
 
 
 def mark_reported(context: Context, result: DailyResult) -> None:

@@ -54,6 +54,21 @@ def test_a_rerun_corrects_the_verdict_and_the_same_rows_restate_nothing(spark, t
             lake.daily(records=corrected, time_zone="Europe/Paris", **FEED)
 
 
+@pytest.mark.core
+def test_the_verdict_covers_the_delivered_puts_that_have_not_changed(spark, tmp_path):
+    options = FEED | {"since": "changed", "fail_on": "harm"}
+    with open_lake(spark, tmp_path) as lake:
+        misspelled = ("1", "FAAR", 1)
+        assert lake.daily(records=frame(misspelled), **options).failed
+
+        with_late_row = frame(misspelled, ("2", "FAR", 23))
+        assert lake.daily(records=with_late_row, **options).failed
+
+        next_day = options | {"period": "2026-03-02"}
+        assert not lake.daily(records=frame(("3", "FAR", 25)), **next_day).failed
+        assert lake.daily(records=with_late_row, **options).failed
+
+
 @pytest.mark.full
 @pytest.mark.slow
 def test_a_rerun_that_is_killed_at_any_write_is_in_doubt_until_its_retry(spark, tmp_path):
