@@ -146,8 +146,10 @@ def test_input_that_cannot_be_the_whole_period_changes_nothing(opened, deliver, 
     options = {"feed": "orders", "period": MONDAY, "keep_columns": "order_id"}
     midnight = put("O3", 0) | {"put_time": pd.Timestamp(f"{TUESDAY}T00:00Z")}
     without_time = pd.DataFrame([puts[0], puts[1] | {"put_time": pd.NaT}])
+    without_queue = pd.DataFrame([puts[0], puts[1] | {"object_name": None}])
 
     attempts = {
+        "NO_OBJECT": lambda: opened.load_frame(without_queue, **options),
         "outside its period": lambda: deliver([*puts, midnight]),
         "1 of 2 puts outside": lambda: opened.load_frame(without_time, **options),
         "is empty, but": lambda: deliver([]),

@@ -21,8 +21,10 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.staleness import changing_messages, recorded_changes
+from clwl_spark.routing.intake.messages import with_requests
 from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
 from clwl_spark.spark.frames import count_rows
 from clwl_spark.spark.materialize import checkpoint
@@ -109,6 +111,8 @@ def replace_period(
         if difference:
             change = FeedChange(period, survey.puts, difference.added, difference.removed)
         _check_change(lake, delivery, change, survey.times)
+        if difference and difference.removed:
+            _require_valid_replacements(delivery, difference)
         if dry_run:
             return _summary(change, survey, NewPuts(), is_written=False)
 
@@ -223,6 +227,27 @@ def _check_change(
             f"{period.label} has puts from before {format_timestamp(horizon)}, where the lake's "
             "puts have expired, so nothing was loaded. Start the period at that time or later"
         )
+
+
+def _require_valid_replacements(delivery: Delivery, difference: Difference) -> None:
+    """Raise if routing would reject a changed row. A DataFrame's invalid rows are not set aside."""
+    changed = difference.select(delivery.puts)
+    if delivery.fills_put_seq:
+        changed = changed.withColumn(c.PUT_SEQ, F.lit(0).cast("bigint"))
+    checked = with_requests(changed, refs=())
+    invalid = checked.where(F.col(c.ERROR) != RejectError.NO_SNAPSHOT.value)
+    errors = invalid.groupBy(c.ERROR).agg(F.count("*"), F.min(F.unix_micros(c.PUT_TIME))).collect()
+    if not errors:
+        return
+    period = delivery.period
+    error, _, time = min(errors)
+    count = sum(rows for _, rows, _ in errors)
+    raise NothingLoadedError(
+        f"{period.label} lacks {difference.removed:,} of the lake's puts for {period.text}, and "
+        f"has {count:,} invalid row(s) that may be those puts ({error} at "
+        f"{format_timestamp(from_epoch_micros(time))}), so nothing was changed. Correct or remove "
+        "the invalid rows"
+    )
 
 
 def _store_load(stored: StoredPeriod, survey: _Survey) -> None:
