@@ -47,10 +47,11 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import REPEATED_PUTS, ROUTE_PLANS
+from clwl_spark.tables import QUEUE_MANAGERS, REPEATED_PUTS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.routing import KEPT_VALUES
+from clwl_spark.traffic.tabular.values import NULL_WORDS
 
 REAL_DESTINATION: Final = "real_destination"
 _MAX_DESTINATIONS: Final = 5_000
@@ -275,18 +276,24 @@ def _shown(put: Put, count: Row) -> Put:
     return replace(put, object_name=name, bind=Bind.AS_Q_DEF.value)
 
 
-def _stated_end() -> Column:
+def _stated_end(lake: Lake) -> Column:
+    """Return a put's real destination; null for a blank, or a placeholder such as NULL."""
+    placeholders = [word.upper() for word in NULL_WORDS]
+    # Some of these words, such as NA, can also name a queue manager.
+    named = lake.in_memory(QUEUE_MANAGERS.name, c.QMGR, placeholders, names=[c.QMGR])
+    missing = {"", *placeholders} - set(named[c.QMGR].to_pylist())
     name = F.trim(F.get_json_object(KEPT_VALUES, f"$.{REAL_DESTINATION}"))
-    return F.when(name != "", name)
+    return F.when(~F.upper(name).isin(sorted(missing)), name)
 
 
 def _stated_ends(lake: Lake, messages: DataFrame) -> DataFrame:
     """Return the puts that have a real destination."""
+    stated_end = _stated_end(lake)
     # If another export has supplied the message, the row with the value is a repeat.
     same_put = [c.QMGR, c.PUT_TIME, c.OBJECT_NAME, c.MESSAGE_ID]
-    repeats = lake.read_or_empty(REPEATED_PUTS.name).where(_stated_end().isNotNull())
-    repeats = repeats.groupBy(*same_put).agg(F.min(_stated_end()).alias("of_repeat"))
-    end = F.coalesce(_stated_end(), "of_repeat").alias(REAL_DESTINATION)
+    repeats = lake.read_or_empty(REPEATED_PUTS.name).where(stated_end.isNotNull())
+    repeats = repeats.groupBy(*same_put).agg(F.min(stated_end).alias("of_repeat"))
+    end = F.coalesce(stated_end, "of_repeat").alias(REAL_DESTINATION)
     bind = F.upper(F.trim(c.BIND))
     bind = F.when(bind.isin([option.value for option in Bind]), bind).otherwise(Bind.AS_Q_DEF.value)
     puts = messages.join(repeats, same_put, "left")

@@ -35,7 +35,7 @@ CASES = {
     "LEAVING": ("OUT", ["ABROAD"]),
     "LONG": ("VIA.SMALL", ["SMALL"]),
     "REFUSED": ("MISSING", ["H1"]),
-    "BLANK": ("WORK", ["", None]),
+    "BLANK": ("WORK", ["", None, "NULL", "n/a "]),
 }
 PUTS = 404
 
