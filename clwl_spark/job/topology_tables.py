@@ -145,7 +145,7 @@ class _TableIngest:
         last = (plan.new[-1:] or begun[-1:] or plan.snapshots)[0]
         if plan.new:
             self._notes += self._notes_on_new(tables, plan)
-        notes = (*self._notes, *self._notes_on_kept(plan))
+        notes = (*self._notes, *self._notes_on_kept(plan, newest))
         rows = {table.table.name: self._new_rows(table.table.name) for table in tables}
         earlier = [IngestSummary(each.snapshot_id, 0, {}, {}, ()) for each in plan.new[:-1]]
         return [
@@ -234,7 +234,7 @@ class _TableIngest:
                 "To say when tables were captured, use --as-of or --valid-from"
             )
 
-    def _notes_on_kept(self, plan: SnapshotPlan) -> Iterator[str]:
+    def _notes_on_kept(self, plan: SnapshotPlan, newest: datetime) -> Iterator[str]:
         """Say where the snapshots differ from what the job's tables alone would give."""
         start = plan.snapshots[0].start
         for table in CONTENT:
@@ -245,7 +245,10 @@ class _TableIngest:
                     time = format_timestamp(max(stored))
                     yield f"table '{table}' was not supplied, so it keeps its rows of {time}"
                 continue
-            gone = [time for time in stored if min(given) < time < max(given) and time not in given]
+            # A table without a time column has only its present content.
+            is_history = all(capture.fingerprint for capture in given.values())
+            end = newest if is_history else min(given)
+            gone = [time for time in stored if min(given) < time <= end and time not in given]
             if gone:
                 names = first_names([stored[time].stored_in for time in gone])
                 yield (

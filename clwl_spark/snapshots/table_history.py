@@ -2,9 +2,10 @@
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Iterator
-from datetime import UTC, datetime, tzinfo
-from typing import NamedTuple
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from datetime import UTC, datetime, timedelta, tzinfo
+from itertools import pairwise
+from typing import Final, NamedTuple
 
 import numpy as np
 import pyarrow as pa
@@ -16,6 +17,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import InputError
 from clwl_spark.snapshots.from_frames import UserTable
 from clwl_spark.snapshots.table_columns import AS_OF
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.snapshots.table_values import InvalidRow, clean_rows
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
@@ -24,6 +26,10 @@ from clwl_spark.tables.timestamps import format_timestamp
 
 _Spelling = str | datetime | None
 """A value of the time column. Several can stand for the same time."""
+_ONE_EXPORT: Final = timedelta(seconds=45)
+"""Times that are closer than this can be those of one export. Polls come a minute apart or more."""
+_TURNS: Final = 4
+"""So many times in a row that each have other queue managers are no coincidence."""
 
 
 class _Group(NamedTuple):
@@ -91,7 +97,33 @@ class TableHistory:
         for time in sorted(times, key=format_timestamp):
             captures[time] = rows.slice(offset, counts[format_timestamp(time)])
             offset += captures[time].num_rows
+        if not self.invalid:
+            self._require_whole_captures(captures)
         return captures
+
+    def _require_whole_captures(self, captures: Mapping[datetime, pa.Table]) -> None:
+        """Raise if each row or queue manager seems to have its own time.
+
+        Each part of such an export would replace the one before, and so end its outages.
+        """
+        table = self._table.table
+        keys = [key for key in table.keys if key != c.SNAPSHOT_ID]
+        turns = 1
+        for earlier, later in pairwise(sorted(self._groups)):
+            if not (earlier in captures and later in captures):
+                turns = 1
+                continue
+            pair = (captures[earlier], captures[later])
+            is_other_qmgr = c.QMGR in keys and _are_disjoint(*pair, [c.QMGR])
+            turns = turns + 1 if is_other_qmgr else 1
+            if turns >= _TURNS or (later - earlier < _ONE_EXPORT and _are_disjoint(*pair, keys)):
+                raise InputError(
+                    f"table '{table.name}' has entirely different rows at "
+                    f"{format_timestamp(earlier)} and at {format_timestamp(later)}, but each time "
+                    "must have the whole table; nothing was written. Give all rows of one export "
+                    "the same time, such as its full hour. If the earlier rows really were gone, "
+                    "add a row that has only a time between the two"
+                )
 
     def _texts_at(self, spellings: Collection[_Spelling]) -> pa.Table:
         texts = self._table.texts
@@ -108,6 +140,13 @@ class TableHistory:
                     f"{format_timestamp(time)} were read; nothing was written. Try again when its "
                     "export has finished. If its time column is the current time, leave that out"
                 )
+
+
+def _are_disjoint(earlier: pa.Table, later: pa.Table, columns: list[str]) -> bool:
+    """Return whether two captures both have rows, but none that are equal in some columns."""
+    if not (earlier.num_rows and later.num_rows):
+        return False
+    return set(column_tuples(earlier, *columns)).isdisjoint(column_tuples(later, *columns))
 
 
 def _parse_time(spelling: _Spelling) -> datetime:

@@ -239,6 +239,46 @@ def test_a_time_that_leaves_its_table_stays_until_its_snapshot_is_dropped(lake, 
     assert states(lake) == ALL_STATES
 
 
+def test_a_deleted_last_time_of_a_table_gets_a_note(ingest):
+    ingest(tables({0: "ENABLED", 5: "DISABLED"}), as_of="taken")
+    (note,) = ingest(tables({0: "ENABLED"}), as_of="taken").notes
+    assert "2026-09-14T050000Z" in note
+
+
+@pytest.mark.core
+def test_an_export_whose_rows_have_their_own_times_is_rejected(lake, ingest):
+    down = status("STOPPED")
+    by_row = down.assign(taken=[at(8), at(8) + timedelta(seconds=2)])
+    hosts = ["HUB", "SHOP"]
+    by_host = pd.concat(
+        down.assign(qmgr=hosts, taken=[at(hour), at(hour + 0.5)]) for hour in (8, 9)
+    )
+    for rows in (by_row, by_host):
+        with pytest.raises(InputError, match="the whole table"):
+            ingest(tables() | {"channel_status": rows}, as_of="taken")
+    assert lake.snapshots().empty
+
+    # One outage can follow another, at the next poll or after a stated end.
+    successive = down.assign(taken=[at(7), at(7) + timedelta(minutes=1)])
+    ends = pd.DataFrame({"taken": [at(7.5), at(8) + timedelta(seconds=1)]})
+    ingest(tables() | {"channel_status": pd.concat([successive, by_row, ends])}, as_of="taken")
+    assert states(lake)[24] == (False, "STOPPED")
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(
+    "polled", [["RUNNING"] * 3, pytest.param(["RETRYING", "RUNNING"] * 4, marks=pytest.mark.slow)]
+)
+def test_a_regular_export_that_stops_is_a_doubt_and_a_log_of_changes_is_not(lake, polled):
+    changes = {0: "ENABLED", 1: "DISABLED", 2: "ENABLED"}
+    polls = dict(enumerate(polled))
+    lake.daily(tables(changes, polls), puts()[:1].assign(put_time=at(100)), as_of="taken")
+    (doubt,) = lake.view("doubts").collect()
+    assert (doubt.kind, "channel_status" in doubt.detail) == ("CAPTURES_STOPPED", True)
+
+    assert lake.daily(tables(changes, {99: "RUNNING"}), as_of="taken").verdict == "ok"
+
+
 def test_a_row_with_only_a_time_empties_its_table(lake, ingest):
     inputs = tables(statuses={0: "RETRYING"})
     inputs["channel_status"] = pd.concat(

@@ -1,12 +1,14 @@
 """Find the periods whose definitions were missing, cut short, old or disputed."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from datetime import datetime
 from itertools import pairwise, zip_longest
 from operator import itemgetter
-from typing import Final
+from typing import Final, cast
 
+import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import first_names
@@ -16,8 +18,9 @@ from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.snapshots.archive_index import read_skipped_captures
 from clwl_spark.pipeline.snapshots.capture_log import GAPS, CaptureState, QmgrCapture, read_log
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.snapshots.table_history import content_digest
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CAPTURE_LOG, INGEST_REJECTS, RUNS, SNAPSHOTS
+from clwl_spark.tables import CAPTURE_LOG, INGEST_REJECTS, RUNS, SNAPSHOTS, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
@@ -93,6 +96,71 @@ def _missing_dumps(inquiry: Inquiry) -> Iterator[Doubt]:
 
 
 def stopped_captures(inquiry: Inquiry) -> Iterator[Doubt]:
+    yield from _stopped_dumps(inquiry)
+    yield from _stopped_tables(inquiry)
+
+
+def _stopped_tables(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each history of a topology table that the puts have long outlasted."""
+    lake = inquiry.whole_lake
+    for table, captures in _recent_table_captures(lake).items():
+        if not _is_routine(captures):
+            continue
+        last = max(captures)
+        if captures[last] == content_digest(pa.table({})):  # An empty table may have no more rows.
+            continue
+        longest_pause = max(later - earlier for earlier, later in pairwise(captures))
+        due = last + max(inquiry.context.settings.max_dump_age, 2 * longest_pause)
+        doubt = Doubt(
+            DoubtKind.CAPTURES_STOPPED,
+            f"table '{table}' has no time after {format_timestamp(last, 'seconds')}",
+            "Repair its export and run the job again, or raise the setting max_dump_age",
+            due,
+            subject=table,
+        )
+        newest_put = _newest_put(lake)
+        if newest_put and newest_put > due and doubt.span.overlaps(inquiry.span):
+            yield doubt
+
+
+def _is_routine(captures: Mapping[datetime, str]) -> bool:
+    """Return whether a table is exported on a schedule, and not only when it changes."""
+    repeats = sum(earlier == later for earlier, later in pairwise(captures.values()))
+    if repeats >= _CAPTURES_OF_A_ROUTINE - 1:
+        return True
+    pauses = [later - earlier for earlier, later in pairwise(captures)]
+    return len(captures) == _RECENT_CAPTURES and max(pauses) <= 2 * min(pauses)
+
+
+def _recent_table_captures(lake: Lake) -> dict[str, dict[datetime, str]]:
+    """Return the digest of each history's last captures, by table and in order of time."""
+    heads = _valid_captures(lake) if lake.exists(TABLE_CAPTURES.name) else []
+    heads = [head for head in heads if not head.is_copy]
+    rows_by_snapshot = defaultdict(list)
+    for row in lake.in_memory(TABLE_CAPTURES.name).to_pylist() if heads else ():
+        rows_by_snapshot[row[c.SNAPSHOT_ID]].append(row)
+    if not (heads and rows_by_snapshot[heads[-1].snapshot_id]):
+        return {}  # The configuration does not come as tables, or no longer does.
+
+    histories: dict[str, dict[datetime, str]] = defaultdict(dict)
+    for head in heads:
+        for row in rows_by_snapshot[head.snapshot_id]:
+            if row["fingerprint"]:
+                histories[row[c.TABLE]][row["captured_at"]] = row["digest"]
+            else:  # It is supplied without a time column now.
+                histories.pop(row[c.TABLE], None)
+    return {
+        table: dict(sorted(captures.items())[-_RECENT_CAPTURES:])
+        for table, captures in sorted(histories.items())
+    }
+
+
+def _newest_put(lake: Lake) -> datetime | None:
+    times = lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]
+    return cast("datetime | None", pc.max(times).as_py())
+
+
+def _stopped_dumps(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield a doubt if dumps used to come regularly, and the puts have long outlasted the last."""
     lake = inquiry.whole_lake
     heads = [head for head in _valid_captures(lake) if not head.is_copy][-_RECENT_CAPTURES:]
@@ -104,7 +172,7 @@ def stopped_captures(inquiry: Inquiry) -> Iterator[Doubt]:
         for capture in log
         if capture.captured_at and capture.has_footer is not None
     }
-    newest_put = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]).as_py()
+    newest_put = _newest_put(lake)
     if not (dumped and newest_put):
         return
 
