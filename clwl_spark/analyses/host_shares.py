@@ -137,7 +137,12 @@ class HostShares:
 
 
 def read_host_shares(
-    lake: Lake, names: Collection[str], *, width: int | None = None, sender: str | None = None
+    lake: Lake,
+    names: Collection[str],
+    *,
+    width: int | None = None,
+    sender: str | None = None,
+    with_approach: bool = False,
 ) -> HostShares:
     """Return the shares in a lake's period, from the stored counts.
 
@@ -146,6 +151,8 @@ def read_host_shares(
         width: the length of the intervals in microseconds, which is rounded up to a multiple of
             ten minutes; None = no intervals are needed.
         sender: counts only the messages that were first put on this queue manager.
+        with_approach: adds the other hops of their messages, and the messages that were put to
+            the same name but stopped before they reached a gateway.
     """
     if not names:
         return HostShares()
@@ -153,9 +160,12 @@ def read_host_shares(
     with open_views_over(lake, current, _stored_paths(lake)) as whole:
         frames = {name: _view(whole, name) for name in current}
         paths = frames["current_paths"]
-        frames |= _narrowed(lake, paths.where(F.col(c.QMGR) == sender) if sender else paths, names)
+        if sender:
+            paths = paths.where(F.col(c.QMGR) == sender)
+        frames |= _narrowed(lake, paths, names, with_approach=with_approach)
         with open_views_over(lake, ["host_shares"], frames) as views:
-            named = _view(views, "choice_stretches").where(_is_named(names))
+            stretches = _view(views, "choice_stretches")
+            named = stretches if with_approach else stretches.where(_is_named(names))
             choosers = named.select(_CHOOSER, *_CHOOSER_COLUMNS).distinct()
             shares = _view(views, "host_shares").join(choosers, list(_CHOOSER_COLUMNS), "left_semi")
             rows = [_cut(_share(row), lake.span) for row in to_arrow(shares).to_pylist()]
@@ -194,19 +204,37 @@ def _snapshots_before(lake: Lake) -> list[str]:
     return earlier[-_EARLIER_SNAPSHOTS:]
 
 
-def _narrowed(lake: Lake, paths: DataFrame, names: Collection[str]) -> dict[str, DataFrame]:
+def _narrowed(
+    lake: Lake, paths: DataFrame, names: Collection[str], *, with_approach: bool
+) -> dict[str, DataFrame]:
     """Return only the paths that meet one of some names, and only their plans."""
     plans = lake.read_or_empty(ROUTE_PLANS.name)
     resolving = plans.where(F.col(c.RESOLVED_OBJECT).isin(*names)).select(c.PLAN_ID)
-    by_plan = paths.join(resolving, c.PLAN_ID, "left_semi").select(PATH_ID)
-    by_name = paths.where(F.col(c.OBJECT_NAME).isin(*names)).select(PATH_ID)
-    own = checkpoint(paths.join(by_name.union(by_plan), PATH_ID, "left_semi"))
+    by_plan = paths.join(resolving, c.PLAN_ID, "left_semi").select(PATH_ID, "hop")
+    by_name = paths.where(F.col(c.OBJECT_NAME).isin(*names)).select(PATH_ID, "hop")
+    meetings = by_name.union(by_plan)
+    selected = meetings.select(PATH_ID)
+    if with_approach:
+        selected = selected.union(_stopped_before(paths, meetings))
+    own = checkpoint(paths.join(selected, PATH_ID, "left_semi"))
 
     plan_ids = [plan_id for (plan_id,) in distinct_rows(own.dropna(subset=c.PLAN_ID), c.PLAN_ID)]
     frames = {"current_paths": own}
     for table in (ROUTE_PLANS, ROUTE_CANDIDATES):
         frames[table.name] = lake.read_or_empty(table.name, c.PLAN_ID, plan_ids)
     return frames
+
+
+def _stopped_before(paths: DataFrame, meetings: DataFrame) -> DataFrame:
+    """Return the paths that end before the hop at which others of the same name meet a queue."""
+    ends = paths.groupBy(PATH_ID).agg(
+        F.min_by(c.OBJECT_NAME, "step").alias(c.OBJECT_NAME),
+        F.max(F.when(F.col("happens"), F.col("hop"))).alias("last_hop"),
+    )
+    ends = checkpoint(ends)
+    met = meetings.join(ends, PATH_ID).groupBy(c.OBJECT_NAME).agg(F.min("hop").alias("met_at"))
+    stopped = ends.join(checkpoint(met), c.OBJECT_NAME).where(F.col("last_hop") < F.col("met_at"))
+    return stopped.select(PATH_ID)
 
 
 def _is_named(names: Collection[str]) -> Column:

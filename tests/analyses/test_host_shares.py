@@ -118,17 +118,21 @@ def planned_cases():
     yield from planned_history("TWO", two())
     yield from planned_history("KEEP", two())
     yield from at("S1", queue("KEEP.GW", "KEEP.Q", "KEEP.B", defbind="NOTFIXED"))
+    yield from planned_history("STRAY", two())
+    yield from at("S1", queue("STRAY.GW", "STRAY.Q"))
     for snapshot_id in STARTS:
         status = "RETRYING" if snapshot_id == "S1" else "RUNNING"
         second = [rcvr("TWO.B", "TWO.B", "TO.B2"), sender("TWO.GW", "TWO.B", status, "TO.B2")]
         yield from at(snapshot_id, *second)
+        uplink = "RUNNING" if snapshot_id == "S0" else "RETRYING"
+        yield from at(snapshot_id, *estate("UP", two(), uplink=uplink))
         others = [queue(f"MIX.{host}", "MIX.OTHER", "MIX.B") for host in "AB"]
         subscribers = [proxy("MRU.GW", "news", f"MRU.{host}") for host in "AB"]
         yield from at(snapshot_id, *others, *subscribers, topic("MRU.A", "NEWS", "news", "MRU.B"))
 
 
 def planned_puts():
-    for name in ("OUT", "BACK", "TWO", "KEEP"):
+    for name in ("OUT", "BACK", "TWO", "KEEP", "STRAY", "UP"):
         yield from puts(f"{name}.APP", f"{name}.IN")
     for name in ("LAG", "MOVE", "MRU", "MIX"):
         yield from puts(f"{name}.GW", f"{name}.Q")
@@ -317,13 +321,22 @@ def test_a_failover_and_its_end_are_changes_of_the_primary(shares):
 
 
 @pytest.mark.core
-def test_a_gateway_that_keeps_the_messages_still_lists_its_hosts(shares):
-    _, during, after = stretches_of(shares, "KEEP.IN")
-    found = {host: (row.arrived, row.expected_share, row.rule) for host, row in during.items()}
-    assert found == {"A": (0, 0, 6), "B": (0, 0, 6), "GW": (21, 1, None)}
+@pytest.mark.parametrize("name", ["KEEP", "STRAY"])
+def test_a_gateway_that_keeps_the_messages_still_lists_its_hosts(shares, name):
+    _, during, after = stretches_of(shares, f"{name}.IN")
+    found = {host: (row.arrived, row.expected_share) for host, row in during.items()}
+    assert found == {"A": (0, 0), "B": (0, 0), "GW": (21, 1)}
     assert (during["A"].starts_at, during["A"].ends_at) == (STARTS["S1"], STARTS["S2"])
-    assert "KEEP.GW" in during["A"].change
-    assert "KEEP.GW" in after["A"].change
+    assert f"{name}.GW" in during["A"].change
+    assert f"{name}.GW" in after["A"].change
+
+
+@pytest.mark.core
+def test_a_queues_chart_shows_the_messages_that_wait_before_its_gateway(opened):
+    episodes = opened.chart("UP.Q").shares
+    waiting = episodes[episodes["waiting"] > 0]
+    assert (waiting["waiting"].tolist(), episodes["arrived"].sum()) == ([84], 21)
+    assert "TO.UP.GW is RETRYING" in waiting["reason"].item()
 
 
 def test_incident_counts_bound_messages_only_since_their_route_was_lost(opened):

@@ -18,6 +18,7 @@ _LEAD_IN: Final = 6
 """The axis grows by at most this fraction of its length."""
 
 Stretch = Sequence[HostShare]
+Chooser = tuple[str | int, ...]
 
 
 def results_of(rows: Iterable[Chosen]) -> dict[str, float]:
@@ -187,6 +188,7 @@ def summarize_queue(name: str, shares: HostShares, width: timedelta) -> QueueHis
         if name in (stretch[0].object_name, stretch[0].at_object_name, stretch[0].queue)
         and not _only_passes_on(stretch)
     }
+    choosers |= _troubled_feeders(related, choosers)
     stretches = [stretch for stretch in related if stretch[0].chooser in choosers]
     intervals = [
         interval
@@ -204,6 +206,22 @@ def summarize_queue(name: str, shares: HostShares, width: timedelta) -> QueueHis
         start = min(start, changes[0].at)
     episodes = _episodes(stretches, start, end)
     return QueueHistory(name, start, end, width, intervals, _ranked(episodes, changes), changes)
+
+
+def _troubled_feeders(stretches: Sequence[Stretch], choosers: set[Chooser]) -> set[Chooser]:
+    """Return the earlier choosers whose messages were held up on their way to a gateway.
+
+    They put to another name, but without them the queue's arrivals would stop for no reason.
+    """
+    rows = [row for stretch in stretches for row in stretch]
+    reached = {(row.object_name, row.hop, row.qmgr) for row in rows if row.chooser in choosers}
+    troubled = set()
+    for row in sorted(rows, key=lambda row: -row.hop):
+        if (row.object_name, row.hop + 1, row.host) in reached:
+            reached.add((row.object_name, row.hop, row.qmgr))
+            if _is_troubled(row):
+                troubled.add(row.chooser)
+    return troubled
 
 
 def _only_passes_on(stretch: Stretch) -> bool:

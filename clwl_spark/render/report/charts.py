@@ -57,7 +57,7 @@ def read_charts(lake: Lake, names: Sequence[str]) -> HostCharts:
     first_put = to_epoch_micros(period.first_put)
     width = bucket_width(first_put, to_epoch_micros(period.last_put), _MAX_BARS)
     width += -width % BUCKET  # The stored counts are no finer.
-    shares = read_host_shares(lake, names, width=width)
+    shares = read_host_shares(lake, names, width=width, with_approach=True)
     histories = (summarize_queue(name, shares, timedelta(microseconds=width)) for name in names)
     ranked = sorted(filter(None, histories), key=lambda history: -history.size)
     eventful = [history for history in ranked if history.size] or ranked[:1]

@@ -33,11 +33,9 @@ WITH steps AS (
     greatest(hop, 1) AS hop,
     coalesce(dest_qmgr, '') AS host,
     coalesce(bound, false) AS is_bound,
-    -- An alias leads to a cluster queue, and the gateway has an instance of its own.
+    -- An alias leads to a queue on the gateway itself.
     coalesce(
-      is_local AND deciding_rule = 'CLWLUSEQ'
-        AND (dest_object <> object_name OR object_qmgr NOT IN ('', at_qmgr)),
-      false
+      is_local AND (dest_object <> object_name OR object_qmgr NOT IN ('', at_qmgr)), false
     ) AS stays_on_gateway,
     delayed_until IS NOT NULL AS is_delayed,
     hop = 0 OR coalesce(happens, false) AS happens,

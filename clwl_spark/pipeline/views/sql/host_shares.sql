@@ -223,8 +223,7 @@ SELECT
   j.messages, j.arrived, j.waiting, j.failed, j.unknown, j.forwarded, j.bound, j.delayed, j.rerouted,
   j.messages / CAST(j.all_messages AS DOUBLE) AS share,
   CASE WHEN j.is_kept AND j.host = j.qmgr THEN 1e0 ELSE j.expected_share END AS expected_share,
-  CASE WHEN j.is_kept AND j.host <> j.qmgr THEN 6 ELSE j.rule END AS rule,
-  j.reason_kind,
+  j.rule, j.reason_kind,
   concat_ws(
     '; ',
     CASE
