@@ -28,8 +28,6 @@ _Spelling = str | datetime | None
 """A value of the time column. Several can stand for the same time."""
 _ONE_EXPORT: Final = timedelta(seconds=45)
 """Times that are closer than this can be those of one export. Polls come a minute apart or more."""
-_TURNS: Final = 4
-"""So many times in a row that each have other queue managers are no coincidence."""
 
 
 class _Group(NamedTuple):
@@ -108,15 +106,11 @@ class TableHistory:
         """
         table = self._table.table
         keys = [key for key in table.keys if key != c.SNAPSHOT_ID]
-        turns = 1
         for earlier, later in pairwise(sorted(self._groups)):
             if not (earlier in captures and later in captures):
-                turns = 1
                 continue
-            pair = (captures[earlier], captures[later])
-            is_other_qmgr = c.QMGR in keys and _are_disjoint(*pair, [c.QMGR])
-            turns = turns + 1 if is_other_qmgr else 1
-            if turns >= _TURNS or (later - earlier < _ONE_EXPORT and _are_disjoint(*pair, keys)):
+            is_one_export = later - earlier < _ONE_EXPORT
+            if is_one_export and _are_disjoint(captures[earlier], captures[later], keys):
                 raise InputError(
                     f"table '{table.name}' has entirely different rows at "
                     f"{format_timestamp(earlier)} and at {format_timestamp(later)}, but each time "

@@ -249,13 +249,8 @@ def test_a_deleted_last_time_of_a_table_gets_a_note(ingest):
 def test_an_export_whose_rows_have_their_own_times_is_rejected(lake, ingest):
     down = status("STOPPED")
     by_row = down.assign(taken=[at(8), at(8) + timedelta(seconds=2)])
-    hosts = ["HUB", "SHOP"]
-    by_host = pd.concat(
-        down.assign(qmgr=hosts, taken=[at(hour), at(hour + 0.5)]) for hour in (8, 9)
-    )
-    for rows in (by_row, by_host):
-        with pytest.raises(InputError, match="the whole table"):
-            ingest(tables() | {"channel_status": rows}, as_of="taken")
+    with pytest.raises(InputError, match="the whole table"):
+        ingest(tables() | {"channel_status": by_row}, as_of="taken")
     assert lake.snapshots().empty
 
     # One outage can follow another, at the next poll or after a stated end.
