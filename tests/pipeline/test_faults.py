@@ -87,6 +87,7 @@ def test_a_disk_that_spark_fills_is_named_and_loses_no_row(spark, tmp_path: Path
     with small_disk(tmp_path / "disk", mebibytes=1) as disk:
         lake = lake_with(spark, disk, ["messages", "outcomes"])
         append_outcomes(1)
+        filler = fill(disk, but_kib=500)
         with (
             pytest.raises(CannotWriteError, match=f"disk of {disk} is full"),
             explaining_failures(lake),
@@ -94,6 +95,7 @@ def test_a_disk_that_spark_fills_is_named_and_loses_no_row(spark, tmp_path: Path
             append_outcomes(300_000)
         assert len(lake.rows("outcomes")) == 1
 
+        filler.unlink()
         for file in disk.glob("outcomes/*.parquet"):
             os.utime(file, (0, 0))
         done = clwl("maintain", "--lake", str(disk), "--keep", "1h", "--quiet", alone=True)

@@ -55,6 +55,14 @@ def test_each_day_is_matched_once(lake):
 
 
 @pytest.mark.core
+def test_matching_an_unchanged_lake_writes_nothing(lake):
+    reconcile_new_rows(lake.tables)
+    version = lake.tables.version("gate_marks")
+    reconcile_new_rows(lake.tables)
+    assert lake.tables.version("gate_marks") == version
+
+
+@pytest.mark.core
 def test_a_validation_totals_how_the_messages_end(lake):
     arrivals = lake.validate(outcomes=True).to_json()["arrivals"]
     assert (arrivals["messages"], arrivals["not_arrived"], arrivals["unknown"]) == (28, 0, 0)
