@@ -169,7 +169,9 @@ def read_host_shares(
             choosers = named.select(_CHOOSER, *_CHOOSER_COLUMNS).distinct()
             shares = _view(views, "host_shares").join(choosers, list(_CHOOSER_COLUMNS), "left_semi")
             rows = [_cut(_share(row), lake.span) for row in to_arrow(shares).to_pylist()]
-            intervals = _intervals(_view(views, "choice_counts"), choosers, width) if width else []
+            intervals = (
+                _intervals(_view(views, "choice_intervals"), choosers, width) if width else []
+            )
     return HostShares(sorted(rows, key=_order), sorted(intervals, key=_order))
 
 

@@ -1141,7 +1141,8 @@ class Lake(WritableSource):
         """Convert Arrow rows to a DataFrame with a table's schema; a DataFrame stays as it is."""
         rows = rows.to_table() if isinstance(rows, Dataset) else rows
         if isinstance(rows, pa.Table):
-            return frame_from_arrow(self.spark, rows, TABLES[table].schema)
+            declared = TABLES[table].as_stored(rows.column_names)
+            return frame_from_arrow(self.spark, rows, declared.schema)
         return rows
 
 

@@ -281,7 +281,7 @@ def finish_killed_loads(lake: Lake) -> None:
     repeats = lake.read_or_empty(REPEATED_PUTS.name, t.LOAD_ID, load_ids)
     records = to_arrow(repeats.dropna(subset=[c.RECORDED_QMGR]))
     if records.num_rows:
-        prefer_records(lake, records.cast(lake.arrow_schema(REPEATED_PUTS.name)))
+        prefer_records(lake, records.cast(lake.declared_schema(REPEATED_PUTS.name)))
     link_loads(lake, load_ids)
     apply_backouts(lake, load_ids)
     lake.create([LOADS])

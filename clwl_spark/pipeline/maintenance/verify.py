@@ -148,7 +148,7 @@ def _messages_with_keys(
         if rows is None or not of_kind:
             continue
         ids = pa.array(
-            [x[1][1] for _, x in of_kind], lake.arrow_schema(MESSAGES.name).field(name).type
+            [x[1][1] for _, x in of_kind], lake.declared_schema(MESSAGES.name).field(name).type
         )
         puts = read_selected(rows.filter(is_theirs), [*columns, name], (name, ids))
         puts = _fill_nulls(normalize_table(puts), c.BIND, Bind.AS_Q_DEF.value)

@@ -52,7 +52,12 @@ from clwl_spark.tables.backlogs import PART, Part
 _ESTIMATED: Final = ("counted_endings", "dispositions_per_hour")
 _SUPPLIED: Final = COUNTED | {"current_hops"}
 _VIEWS_OF_PLANS: Final = frozenset({"plan_traffic", "plan_routes"})
-_PARTS_OF_HOST_SHARES: Final = ("choice_paths", "choice_counts", "plan_hosts", "choice_stretches")
+_PARTS_OF_HOST_SHARES: Final = (
+    "choice_paths",
+    "choice_intervals",
+    "plan_hosts",
+    "choice_stretches",
+)
 _MAIN_VIEWS: Final = ("puts", "traffic")
 _REPEATED_IN_PERIOD: Final = "repeated_puts_in_period"
 _COMMENT_JOINT: Final = ". A row is "

@@ -42,7 +42,7 @@
 -- column last_put: Latest put_time
 WITH counted AS (
   SELECT s.stretch, n.*
-  FROM choice_counts AS n
+  FROM choice_intervals AS n
   JOIN choice_stretches AS s ON s.chooser = n.chooser AND s.snapshot_id = n.snapshot_id
 ),
 shared_turns AS (
