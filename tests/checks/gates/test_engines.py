@@ -1,5 +1,7 @@
 """SQLite and Spark give the same failing rows for every rule, on everything that can be wrong."""
 
+from datetime import date
+
 import pandas as pd
 import pyarrow as pa
 import pytest
@@ -20,6 +22,15 @@ def test_the_candidates_of_a_plan_are_found_without_reading_all():
     (step,) = small.failing("EXPLAIN QUERY PLAN SELECT 1 FROM candidates WHERE plan_id = 1").rows
     small.close()
     assert step["detail"].startswith("SEARCH")
+
+
+@pytest.mark.quick
+def test_a_rule_can_read_dates_and_lists_as_text():
+    rows = pa.table({"day": [date(2026, 9, 14)], "clusters": [["SALES"]]})
+    small = SqliteEngine({"queues": rows}, [], {})
+    found = small.failing("SELECT day FROM queues WHERE clusters LIKE '%SALES%'")
+    small.close()
+    assert found.rows == ({"day": "2026-09-14"},)
 
 
 def test_an_error_in_sql_is_no_verdict(spark):

@@ -226,6 +226,18 @@ def test_a_captured_depth_limits_the_messages_that_still_wait(lake, tmp_path):
     assert 12 in {doubt.size for doubt in lake.view("doubts").collect()}
 
 
+@pytest.mark.core
+def test_a_depth_that_a_change_script_only_inherits_ends_no_wait(lake, tmp_path):
+    empty_queue = {"BANK.EAST": queue_depth(SCTQ, 0)}
+    Capture(0, EAST_DOWN, ONLY_EAST, empty_queue).ingest(lake, tmp_path)
+    script = tmp_path / "change.mqsc"
+    script.write_text("DEFINE QLOCAL(NEW)")
+    lake.ingest(script, "changed", base="s0", observer="DESK", valid_from=at(30))
+    load(lake, tmp_path, [put(minute, "DESK", "ORDERS") for minute in (1, 2, 3)])
+    route(lake)
+    assert progress(lake) == {("waiting", "GATE"): 3}
+
+
 @pytest.mark.full
 @pytest.mark.parametrize(("max_depth", "doubts"), [(4, {("GATE", SCTQ): 2}), (6, {})])
 def test_a_lower_maxdepth_without_a_date_is_a_doubt_if_a_backlog_exceeds_it(
