@@ -92,6 +92,10 @@ def test_the_view_and_ask_count_only_the_period(lake, period, progress):
     (arrivals,) = lake.ask("arrivals", **period).to_dict("records")
     assert arrivals["not_arrived"] == progress["failed"]
 
+    causes = lake.ask("causes", **period).to_dict("records")
+    of_till = [cause["failed"] for cause in causes if "till" in cause["applications"]]
+    assert sum(of_till) == progress["failed"]
+
 
 @pytest.mark.slow
 def test_every_other_reader_answers(spark, lake, period, progress, tmp_path):
