@@ -27,10 +27,11 @@ def test_the_documented_job_leaves_its_session_as_it_was(spark, tmp_path):
     job = {}
     exec(source, job)  # noqa: S102
     before = dict(spark.conf.getAll)
+    tables = spark.catalog.listTables()
     counts = job["predict"](spark, tmp_path / "lake")
     assert counts == {"QM1": 400, "QM2": 200}
     assert dict(spark.conf.getAll) == before
-    assert spark.catalog.listTables() == []
+    assert spark.catalog.listTables() == tables
 
 
 @pytest.fixture
