@@ -148,10 +148,9 @@ def test_hostile_names_stay_text(page, client):
 
     page.goto(f"{client.url}?qmgr=QM2")
     assert downloaded(page, "Topics")[0]["Topic string"] == f"'{served_lakes.HOSTILE}"
-    for name in ("from", "qmgr", "snapshot", "change"):
-        # A queue's routed messages do not depend on a snapshot, but a put's path does.
-        sender = {"from": "QM1"} if name == "snapshot" else {}
-        selection = {**sender, "object": "ORDERS", name: served_lakes.HOSTILE}
+    put = {"from": "QM1", "object": "ORDERS"}
+    for name, others in {"from": put, "qmgr": {}, "snapshot": put, "change": put}.items():
+        selection = others | {name: served_lakes.HOSTILE}
         page.goto(f"{client.url}?{urlencode(selection)}")
         expect(page.locator("footer code")).to_contain_text("onerror")
         page.wait_for_load_state("networkidle")
