@@ -86,7 +86,7 @@ def _read_follower(checkpoint: str) -> Follower | None:
 
 
 _OF_ROUTER: Final = re.compile(
-    r"(?:buckets|route|transform|plan|asked|missing|duplicates)-(?P<router_id>.+?)"
+    r"(?:buckets|route|transform|stateless|plan|asked|missing|duplicates)-(?P<router_id>.+?)"
     r"(?:-from-\d+(?P<by_key>-by-key-.+)?)?"
 )
 _OF_WHAT_IF: Final = re.compile(r"what-if-[0-9a-f]{32}")

@@ -16,7 +16,7 @@ from support.lakes.templates import lake_with
 
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
-from clwl_spark.pipeline.maintenance.compaction import maintain, parse_keep
+from clwl_spark.pipeline.maintenance.compaction import maintain, old_checkpoints, parse_keep
 from clwl_spark.store import maintenance as delta_maintenance
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.maintenance import Permission, compact, maintain_folder
@@ -279,6 +279,18 @@ def test_messages_of_a_lake_that_was_never_routed_stay(lake):
     found, _ = kept_up(lake)
     assert found["messages"].files_after == 3
     assert "not routed yet" in found["messages"].note
+
+
+@pytest.mark.parametrize("prefix", ["buckets", "transform", "stateless"])
+def test_outdated_checkpoints_of_every_operator_are_deleted_but_not_the_current_one(lake, prefix):
+    current = f"{prefix}-{ROUTER}-from-2-by-key-2-0"
+    outdated = {f"{prefix}-{ROUTER}-from-1-by-key-1-0", f"{prefix}-256-gone"}
+    run = {"run_id": "r", "status": "DONE", "batch_id": 2, "algorithm": "v9", "started_at": AT}
+    append(lake, "runs", run | {"router_id": ROUTER, "memory_version": 0, "checkpoint": current})
+    for name in (current, f"{prefix}-{ROUTER}", *outdated):
+        checkpoint_at(lake, "messages", 0, name)
+    grow_older(lake.root, 8)
+    assert {folder.name for folder in old_checkpoints([lake], WEEK)} == outdated
 
 
 def test_the_tables_of_an_unfinished_run_are_left_unchanged(lake):
