@@ -1,7 +1,7 @@
 """Find the days of an archive that are compressed in a format which cannot be unpacked."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from datetime import UTC, datetime, time, timedelta, tzinfo
 from typing import Final
 
@@ -38,13 +38,17 @@ def find_compressed_days(
         if entry.day in known_days:
             continue
         since = datetime.combine(entry.day, time.min, zone).astimezone(UTC)
-        until = since + timedelta(days=1)
-        # The older definitions stay in use until the next dump. But a stray file from before the
-        # lake's first dump concerns only its own day.
-        if dump_times and min(dump_times) < since:
-            until = min((dumped_at for dumped_at in dump_times if dumped_at > since), default=until)
         problem = f"{entry.document.name} has an unsupported compression; unpack it, or use gzip"
-        yield entry.document, SkippedCapture(problem, since, until)
+        yield entry.document, SkippedCapture(problem, since, _end_of_doubt(since, dump_times))
+
+
+def _end_of_doubt(day_start: datetime, dump_times: Collection[datetime]) -> datetime:
+    """Return until when older definitions stand in for those of a skipped day: the next dump."""
+    day_end = day_start + timedelta(days=1)
+    # A stray file from before the lake's first dump concerns only its own day.
+    if not dump_times or day_start <= min(dump_times):
+        return day_end
+    return min((dumped_at for dumped_at in dump_times if dumped_at > day_start), default=day_end)
 
 
 def _is_unreadable(document: Document) -> bool:

@@ -93,14 +93,18 @@ def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
         # Routing skips an invalid snapshot, but may have used it before it became invalid. Once its
         # row is gone, nothing else shows that the restatement is still due.
         return start if any(cause.since == start for cause in stale_causes(lake)) else None
+    return start if _was_routed_under(lake, snapshot_id) else None
+
+
+def _was_routed_under(lake: Lake, snapshot_id: str) -> bool:
+    """Return whether any stored routing results depend on a snapshot."""
     # A snapshot that routing has used has plans or hops under its name.
     if first_used(lake, frozenset({snapshot_id})):
-        return start
+        return True
     if snapshot_id not in lake.steps():
-        return None
+        return False
     # Messages under a snapshot of a timeline may have the plan of an earlier one.
-    outcomes = lake.read_or_empty(OUTCOMES.name, c.SNAPSHOT_ID, [snapshot_id])
-    return None if outcomes.isEmpty() else start
+    return not lake.read_or_empty(OUTCOMES.name, c.SNAPSHOT_ID, [snapshot_id]).isEmpty()
 
 
 def _reject_if_in_use(lake: Lake, snapshot_id: str) -> None:

@@ -43,18 +43,9 @@ def serve_earlier_puts(lake: Lake) -> bool:
         return True
 
     earliest_snapshot = snapshot_catalog(lake).valid[0]
-    served_from = earliest_snapshot.valid_from or 0
-    # A put that is more than WRONG_CLOCK, a year, before the capture has a wrong time.
-    credible_from = (first_capture.valid_from or 0) - WRONG_CLOCK
-    # No copy is needed if all credible put times are served. Nor is one made if the user has dated
-    # a change of the first capture earlier, with --base and --valid-from.
-    if served_from <= credible_from or not (
-        earliest_snapshot.is_copy or earliest_snapshot == first_capture
-    ):
-        return True
-    first_put = _first_put_between(lake, credible_from, served_from)
-    # LAST means that no put is that old. With expired puts or imported state there is no copy
-    # either, because the later puts could not be routed again without the state of that time.
+    first_put = _first_put_to_serve(lake, first_capture, earliest_snapshot)
+    # With expired puts or imported state there is no copy either, because the later puts could not
+    # be routed again without the state of that time.
     if first_put == LAST or horizon(lake) or imported_before(lake):
         return True
 
@@ -65,6 +56,21 @@ def serve_earlier_puts(lake: Lake) -> bool:
         drop_snapshot(lake, earliest_snapshot.snapshot_id)
     _write_copy(lake, first_capture.snapshot_id, first_put // DAY * DAY)
     return True
+
+
+def _first_put_to_serve(lake: Lake, first_capture: SnapshotHead, earliest: SnapshotHead) -> int:
+    """Return the time of the first put that needs a copy; LAST if none does.
+
+    Such a put is older than the `earliest` valid snapshot.
+    """
+    served_from = earliest.valid_from or 0
+    # A put that is more than WRONG_CLOCK, a year, before the capture has a wrong time.
+    credible_from = (first_capture.valid_from or 0) - WRONG_CLOCK
+    # The user can date a change of the first capture earlier, with --base and --valid-from.
+    is_dated_by_user = not earliest.is_copy and earliest != first_capture
+    if served_from <= credible_from or is_dated_by_user:
+        return LAST
+    return _first_put_between(lake, credible_from, served_from)
 
 
 def _first_put_between(lake: Lake, since: int, until: int) -> int:

@@ -13,6 +13,7 @@ displayed on each queue manager, with `whole` set if the list was complete.
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from enum import Enum, auto
 from functools import cache, cached_property
 from typing import Final, Self
 
@@ -45,7 +46,15 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import from_epoch_micros
 
 _MAIN_SUBJECTS: Final = frozenset({"QUEUE", "CHANNEL"})
+_ABSENT_STATES: Final = (CaptureState.MISSING, CaptureState.FAILED)
 _WITHOUT_NEW_DUMP: Final = (CaptureState.MISSING, CaptureState.OLD, CaptureState.RETIRED)
+
+
+class _Decision(Enum):
+    """What the user wants done with a queue manager whose capture is not complete."""
+
+    KEEP = auto()
+    RETIRE = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -263,19 +272,22 @@ class GapSearch:
         # dmpmqcfg writes the channels after the queues, so a cut dump loses those first.
         has_channels = _has_channels(self.tables[DEFINITIONS.name], qmgr)
         is_dump = file.dumped_at is not None
-        main_files = self.files.main.values()
-        # It has no earlier dump to compare with, but other dumps of this capture have a footer.
-        lacks_usual_footer = (
-            is_dump and had_footer is None and any(other.has_footer for other in main_files)
-        )
+        lacks_usual_footer = is_dump and self._is_footer_usual(had_footer=had_footer)
+
         # A new queue manager has no earlier objects, so only its own file can show a cut.
         if qmgr not in self.previous.defined:
-            return (is_dump and file.is_damaged) or (lacks_usual_footer and not has_channels)
+            is_damaged_dump = is_dump and file.is_damaged
+            ends_before_channels = lacks_usual_footer and not has_channels
+            return is_damaged_dump or ends_before_channels
         # It has lost all of its channels. In a script that may be intended, unless a cluster
         # channel still runs to it.
         if not has_channels and _has_channels(self.previous.table(DEFINITIONS.name), qmgr):
             return is_dump or qmgr in self._running_targets
         return lacks_usual_footer and self._has_lost_objects(qmgr)
+
+    def _is_footer_usual(self, *, had_footer: bool | None) -> bool:
+        """Return whether a dump has no earlier one to compare with, but others have a footer."""
+        return had_footer is None and any(file.has_footer for file in self.files.main.values())
 
     def _has_lost_objects(self, qmgr: str) -> bool:
         """Return whether the previous snapshot defines an object that the capture lacks."""
@@ -364,67 +376,85 @@ class GapSearch:
 
         The decision can be from this job or an earlier one. Without one the result is None.
         """
-        is_kept = None if state == CaptureState.COMPLETE else self._is_kept(qmgr, state)
-        if is_kept is None:
+        decision = None if state == CaptureState.COMPLETE else self._decision(qmgr, state)
+        if decision is None:
             return None
         capture = self._capture(qmgr, CaptureState.ACCEPTED)
         # Both decisions have the state ACCEPTED. A retirement is the one without a capture time.
-        if not is_kept:
+        if decision is _Decision.RETIRE:
             return replace(capture, captured_at=None, has_footer=None)
         return capture if self._has_definitions(qmgr, state) else self.previous.fill(capture)
 
-    def _is_kept(self, qmgr: str, state: CaptureState) -> bool | None:
-        """Return the user's decision on a queue manager whose capture is not complete.
+    def _decision(self, qmgr: str, state: CaptureState) -> _Decision | None:
+        """Return the user's decision on a queue manager whose capture is not complete, if any.
 
-        True means keep it, False means retire it, and None means that nothing is decided. This
-        job's options come first, and then the decisions of earlier jobs.
+        This job's options come first, and then the decisions of earlier jobs.
         """
-        policy = self.policy
-        if qmgr in policy.retired:
-            return False
-        is_known = qmgr in self.defined or qmgr in self.previous.defined
+        if qmgr in self.policy.retired:
+            return _Decision.RETIRE
         # Such a queue manager needs no new dump, but it can be kept only if it has definitions.
-        if qmgr in policy.rarely_dumped and state in _WITHOUT_NEW_DUMP:
-            return True if is_known else None
-        # For one without definitions, --accept means "keep" only if something shows that it is in
-        # use.
-        is_absent = qmgr in policy.lapsed or not self._has_definitions(qmgr, state)
-        if qmgr in policy.accepted and (not is_absent or self._is_in_use(qmgr)):
-            return True
-        remembered = self._was_kept(qmgr, state, is_absent=is_absent)
-        if remembered is not None or qmgr not in policy.accepted:
-            return remembered
+        if qmgr in self.policy.rarely_dumped and state in _WITHOUT_NEW_DUMP:
+            return _Decision.KEEP if self._is_known(qmgr) else None
+        if qmgr in self.policy.accepted:
+            return self._meaning_of_accept(qmgr, state)
+        return self._earlier_decision(qmgr, state)
 
-        # It is absent, nothing shows that it is in use, and --accept names it. Jobs from before
-        # --retire also use --accept to retire, which leaves two readings. But nobody retires a
-        # queue manager that has a new dump: `is_accepted` means that the previous job had --accept
-        # for it although it had one. An unknown one is just left out.
-        was_dumped = self.previous.capture(qmgr).is_accepted
-        means_keep = was_dumped or qmgr in policy.returning or not is_known
-        return True if means_keep else None
+    def _meaning_of_accept(self, qmgr: str, state: CaptureState) -> _Decision | None:
+        """Return the decision on a queue manager that this job's --accept names, if any.
 
-    def _was_kept(self, qmgr: str, state: CaptureState, *, is_absent: bool) -> bool | None:
-        """Return an earlier job's decision: True = keep, False = retire, None = none applies.
-
-        A decision from another attempt at this capture always applies. One from the previous
-        snapshot applies only while the queue manager has the same dump, or still has none
-        (`is_absent`).
+        Jobs from before --retire also use --accept to retire an absent queue manager. So it means
+        "keep" only if something shows that the queue manager still exists.
         """
-        policy = self.policy
-        if qmgr in policy.remembered.accepted | policy.remembered.retired:
-            return qmgr in policy.remembered.accepted
+        if not self._is_absent(qmgr, state) or self._is_in_use(qmgr):
+            return _Decision.KEEP
+        # Nobody retires a queue manager that has a new dump, so --accept meant "keep" in the
+        # previous job if it had one then. An unknown one is just left out.
+        was_accepted_with_dump = self.previous.capture(qmgr).is_accepted
+        comes_back = qmgr in self.policy.returning
+        means_keep = was_accepted_with_dump or comes_back or not self._is_known(qmgr)
+        default = _Decision.KEEP if means_keep else None
+        return self._earlier_decision(qmgr, state) or default
+
+    def _earlier_decision(self, qmgr: str, state: CaptureState) -> _Decision | None:
+        """Return an earlier job's decision on a queue manager, if one still applies."""
+        # A decision from another attempt at this capture always applies.
+        if qmgr in self.policy.remembered.accepted:
+            return _Decision.KEEP
+        if qmgr in self.policy.remembered.retired:
+            return _Decision.RETIRE
+
+        # One from the previous snapshot ends when the queue manager gets another dump.
         earlier = self.previous.capture(qmgr)
-        file = self.files.main.get(qmgr)
-        has_same_dump = is_absent or (file is not None and file.digest == earlier.digest)
-        if earlier.state != CaptureState.ACCEPTED or not has_same_dump:
+        if earlier.state != CaptureState.ACCEPTED or self._has_another_dump(qmgr, state):
             return None
         if earlier.is_retired_by_user:
-            return False
-        # The earlier job kept it. That no longer applies if the decision was about a file that has
-        # since gone, or if the queue manager now looks retired and --accept no longer names it.
-        has_lost_its_file = is_absent and not (earlier.kept_from or qmgr in policy.lapsed)
-        is_gone = state == CaptureState.RETIRED and qmgr not in policy.accepted
-        return None if has_lost_its_file or is_gone else True
+            return _Decision.RETIRE
+        return _Decision.KEEP if self._is_still_kept(qmgr, state) else None
+
+    def _has_another_dump(self, qmgr: str, state: CaptureState) -> bool:
+        """Return whether a queue manager's definitions are from a new main file, or from tables."""
+        file = self.files.main.get(qmgr)
+        is_same_file = file is not None and file.digest == self.previous.capture(qmgr).digest
+        return not (is_same_file or self._is_absent(qmgr, state))
+
+    def _is_still_kept(self, qmgr: str, state: CaptureState) -> bool:
+        """Return whether the previous job's decision to keep a queue manager still applies.
+
+        It does not if it was about a file that has since gone, or if the queue manager now looks
+        retired and --accept no longer names it.
+        """
+        was_about_a_file = not (self.previous.capture(qmgr).kept_from or qmgr in self.policy.lapsed)
+        has_lost_its_file = was_about_a_file and self._is_absent(qmgr, state)
+        is_gone = state == CaptureState.RETIRED and qmgr not in self.policy.accepted
+        return not (has_lost_its_file or is_gone)
+
+    def _is_known(self, qmgr: str) -> bool:
+        """Return whether this capture or the previous snapshot defines a queue manager."""
+        return qmgr in self.defined or qmgr in self.previous.defined
+
+    def _is_absent(self, qmgr: str, state: CaptureState) -> bool:
+        """Return whether a queue manager lacks definitions, or has only an earlier night's dump."""
+        return qmgr in self.policy.lapsed or not self._has_definitions(qmgr, state)
 
     def _has_definitions(self, qmgr: str, state: CaptureState) -> bool:
         """Return whether the capture has a queue manager's definitions, and not just additions.
@@ -456,26 +486,33 @@ class GapSearch:
         if not retired:
             return set()
         doubtful = self.still_putting(retired)
-        absent_states = (CaptureState.MISSING, CaptureState.FAILED)
-        # These queue managers should have been captured, but no file describes them.
-        without_any_file = {
-            qmgr for qmgr in states if states[qmgr] in absent_states
-        } - self.files.counts.keys()
-        channels = self.previous.table(CLUSTER_CHANNELS.name)
-        # Only a peer whose status or view used to be captured could have named them.
-        witnesses = distinct(self.previous.table(CHANNEL_STATUS.name), c.QMGR)
-        witnesses |= distinct(channels, c.OBSERVER)
-        witnesses |= {qmgr for qmgr, earlier in self.previous.log.items() if earlier.is_gap}
+        witnesses = self._witnesses()
+        absent = {qmgr for qmgr, state in states.items() if state in _ABSENT_STATES}
+        without_any_file = absent - self.files.counts.keys()
 
         # The doubt spreads from each absent witness to the other members of its clusters.
         absent_witnesses = (without_any_file | doubtful) & witnesses
         while absent_witnesses:
-            witness = absent_witnesses.pop()
-            for cluster in distinct(channels, c.CLUSTER, qmgr=witness):
-                peers = (distinct(channels, c.QMGR, cluster=cluster) & retired) - doubtful
-                doubtful |= peers
-                absent_witnesses |= peers & witnesses
+            peers = self._earlier_peers(absent_witnesses.pop())
+            newly_doubtful = (peers & retired) - doubtful
+            doubtful |= newly_doubtful
+            absent_witnesses |= newly_doubtful & witnesses
         return doubtful
+
+    def _witnesses(self) -> set[str]:
+        """Return the queue managers whose status or view used to be captured, or that were gaps."""
+        with_status = distinct(self.previous.table(CHANNEL_STATUS.name), c.QMGR)
+        with_view = distinct(self.previous.table(CLUSTER_CHANNELS.name), c.OBSERVER)
+        gaps = {qmgr for qmgr, earlier in self.previous.log.items() if earlier.is_gap}
+        return with_status | with_view | gaps
+
+    def _earlier_peers(self, qmgr: str) -> set[str]:
+        """Return the members of a queue manager's clusters in the previous snapshot."""
+        channels = self.previous.table(CLUSTER_CHANNELS.name)
+        members: set[str] = set()
+        for cluster in distinct(channels, c.CLUSTER, qmgr=qmgr):
+            members |= distinct(channels, c.QMGR, cluster=cluster)
+        return members
 
     def _capture(self, qmgr: str, state: CaptureState) -> QmgrCapture:
         """Build a queue manager's row of the log, and fill a gap with earlier definitions."""
@@ -493,16 +530,19 @@ class GapSearch:
             has_footer=file.has_footer if file.dumped_at else None,
             is_accepted=state == CaptureState.COMPLETE and qmgr in self.policy.accepted,
         )
-        if not capture.is_gap:
-            return capture
-        filled = self.previous.fill(capture)
+        return self._with_best_definitions(capture, time) if capture.is_gap else capture
+
+    def _with_best_definitions(self, gap: QmgrCapture, file_time: datetime) -> QmgrCapture:
+        """Fill a gap from the previous snapshot, unless its own file of `file_time` is better."""
+        filled = self.previous.fill(gap)
         # An old dump is still used, unless the previous snapshot has newer definitions.
-        if state == CaptureState.OLD:
-            is_known_better = qmgr in self.previous.log and (filled.captured_at or time) > time
-            return filled if is_known_better else capture
+        if gap.state == CaptureState.OLD:
+            known_at = filled.captured_at or file_time
+            is_known_better = gap.qmgr in self.previous.log and known_at > file_time
+            return filled if is_known_better else gap
         # The file that `collect` wrote is better than no definitions at all.
-        has_only_collected_file = state == CaptureState.UNANSWERED and filled.is_unknown
-        return capture if has_only_collected_file else filled
+        has_only_collected_file = gap.state == CaptureState.UNANSWERED and filled.is_unknown
+        return gap if has_only_collected_file else filled
 
 
 def _has_channels(definitions: pa.Table, qmgr: str) -> bool:

@@ -240,42 +240,7 @@ def ingest(
     digests = FileDigests(lake, snapshot_id, sources)
     report_progress = on_progress or ignore_progress
     context = _Ingest(lake, sources, snapshot_id, old, base, options, report_progress, digests)
-
-    # The files apply on top of --base, or else on top of the snapshot's own stored content.
-    earlier_id = options.base or (snapshot_id if old else None)
-    reading = _read_and_inspect(context, earlier_id)
-    # A later release reads more from the same files, which must not count as a change.
-    if old:
-        reading = _unchanged_if_repeat(context, reading)
-    content, inspection, is_rebuilt = reading
-
-    notes = list(content.notes)
-    # Files that define nothing do not create a snapshot, but they can change an existing one.
-    is_written = earlier_id is not None or describes_cluster(content)
-    if is_written:
-        valid_from = options.valid_from
-        if options.from_capture:
-            start = _start_at_capture(context)
-            valid_from = start.time
-            notes.append(start.note)
-        _write(context, reading, valid_from)
-
-    is_altered = old and inspection.changed_content
-    return IngestSummary(
-        snapshot_id=snapshot_id,
-        files=sources.count,
-        rows=content.given,
-        replaced={table: inspection.replaced.get(table, 0) for table in CONTENT},
-        rejects=tuple(content.rejects),
-        passed=(*sources.passed, *sources.skipped, *content.passed),
-        written=is_written,
-        changes=content.changes,
-        rebuilt=is_rebuilt,
-        stale=derived_snapshots(lake, snapshot_id) if is_altered else (),
-        for_everybody=content.shown,
-        disagreements=content.disagreements,
-        notes=(*notes, *replacement_notes(lake, snapshot_id)),
-    )
+    return _merge_files(context)
 
 
 @dataclass(frozen=True, slots=True)
@@ -329,6 +294,53 @@ class _Reading(NamedTuple):
     is_rebuilt: bool = False
 
 
+def _merge_files(context: _Ingest) -> IngestSummary:
+    """Parse the files, store the resulting snapshot, and report what was done."""
+    options = context.options
+    # The files apply on top of --base, or else on top of the snapshot's own stored content.
+    earlier_id = options.base or (context.snapshot_id if context.old else None)
+    reading = _read_and_inspect(context, earlier_id)
+    # A later release reads more from the same files, which must not count as a change.
+    if context.old:
+        reading = _unchanged_if_repeat(context, reading)
+
+    notes = list(reading.content.notes)
+    # Files that define nothing do not create a snapshot, but they can change an existing one.
+    is_written = earlier_id is not None or describes_cluster(reading.content)
+    if is_written:
+        valid_from = options.valid_from
+        if options.from_capture:
+            start = _start_at_capture(context)
+            valid_from = start.time
+            notes.append(start.note)
+        _write(context, reading, valid_from)
+    return _summarize(context, reading, notes, is_written=is_written)
+
+
+def _summarize(
+    context: _Ingest, reading: _Reading, notes: Sequence[str], *, is_written: bool
+) -> IngestSummary:
+    """Report what an ingest has read, and which other snapshots it has affected."""
+    sources = context.sources
+    content, inspection, is_rebuilt = reading
+    is_altered = context.old and inspection.changed_content
+    return IngestSummary(
+        snapshot_id=context.snapshot_id,
+        files=sources.count,
+        rows=content.given,
+        replaced={table: inspection.replaced.get(table, 0) for table in CONTENT},
+        rejects=tuple(content.rejects),
+        passed=(*sources.passed, *sources.skipped, *content.passed),
+        written=is_written,
+        changes=content.changes,
+        rebuilt=is_rebuilt,
+        stale=derived_snapshots(context.lake, context.snapshot_id) if is_altered else (),
+        for_everybody=content.shown,
+        disagreements=content.disagreements,
+        notes=(*notes, *replacement_notes(context.lake, context.snapshot_id)),
+    )
+
+
 def _read_and_inspect(context: _Ingest, earlier_id: str | None) -> _Reading:
     """Parse the files on top of the snapshot `earlier_id`, and compare with what is stored.
 
@@ -375,10 +387,21 @@ def _read_on_top_of(context: _Ingest, earlier_id: str | None) -> _Reading:
     content = with_empty_captures(content, sources)
     require_usable(content, sources, earlier_id, strict=context.options.strict)
 
+    return _Reading(content, _inspect(context, content, merged_into))
+
+
+def _inspect(context: _Ingest, content: SnapshotContent, merged_into: Tables | None) -> Inspection:
+    """Compare a snapshot's new content and rejects with the stored ones.
+
+    `merged_into` has the snapshot's stored tables, if the files were merged into them.
+    """
+    lake = context.lake
+    snapshot_id = context.snapshot_id
     # A merge keeps the stored rejects of the queue managers that it has no new files for.
     rejects = content.rejects
     if merged_into:
-        rejects = remaining_rejects(lake, snapshot_id, sources, content, merged_into) + rejects
+        remaining = remaining_rejects(lake, snapshot_id, context.sources, content, merged_into)
+        rejects = remaining + rejects
     # A table that is created on demand is left out while it is neither needed nor in the lake.
     tables = {
         table: rows
@@ -386,7 +409,7 @@ def _read_on_top_of(context: _Ingest, earlier_id: str | None) -> _Reading:
         if rows.num_rows or table not in ON_DEMAND or lake.exists(table)
     }
     tables[INGEST_REJECTS.name] = reject_rows(snapshot_id, rejects)
-    return _Reading(content, inspect_parsed(lake, snapshot_id, tables, merged_into or {}))
+    return inspect_parsed(lake, snapshot_id, tables, merged_into or {})
 
 
 def _unchanged_if_repeat(context: _Ingest, reading: _Reading) -> _Reading:
@@ -763,24 +786,39 @@ def _as_in_storing_release(
     # Go back release by release, for as long as the stored snapshot lacks what each one added.
     frames = {table: _as_in_1_3(table, frame) for table, frame in content.items()}
     newer_tables = {table: read_stored(table) for table in _TABLES_AFTER_1_1}
-    if not any(rows.num_rows for rows in newer_tables.values()):
-        frames = {
-            table: _as_in_1_1(table, frame)
-            for table, frame in frames.items()
-            if table not in _TABLES_AFTER_1_1
-        }
+    is_from_1_1_or_earlier = not any(rows.num_rows for rows in newer_tables.values())
+    if is_from_1_1_or_earlier:
+        frames = _tables_as_in_1_1(frames)
     elif CHLAUTH not in newer_tables[DEFINITIONS.name][c.KIND].to_pylist():
         # It is newer than 1.1, but may be from before channel authentication rules were stored.
-        for table, column in ((DEFINITIONS.name, c.KIND), (CAPTURES.name, c.SUBJECT)):
-            if table in frames:
-                frames[table] = frames[table].where(F.lower(column) != CHLAUTH)
+        frames = _without_chlauth(frames)
 
-    # Release 1.1 added the column `queues_complete`.
-    qmgrs = read_stored(QUEUE_MANAGERS.name).to_pylist()
-    is_from_1_0 = all(qmgr.get(c.QUEUES_COMPLETE) is None for qmgr in qmgrs)
-    if is_from_1_0:
+    if _is_from_1_0(read_stored(QUEUE_MANAGERS.name)):
         return {table: _as_in_1_0(table, frame) for table, frame in frames.items()}
     return frames
+
+
+def _is_from_1_0(qmgrs: pa.Table) -> bool:
+    """Return whether stored queue managers lack `queues_complete`, which release 1.1 added."""
+    return all(qmgr.get(c.QUEUES_COMPLETE) is None for qmgr in qmgrs.to_pylist())
+
+
+def _tables_as_in_1_1(frames: Mapping[str, DataFrame]) -> dict[str, DataFrame]:
+    """Keep only the tables that release 1.1 had, as it stored them."""
+    return {
+        table: _as_in_1_1(table, frame)
+        for table, frame in frames.items()
+        if table not in _TABLES_AFTER_1_1
+    }
+
+
+def _without_chlauth(frames: Mapping[str, DataFrame]) -> dict[str, DataFrame]:
+    """Drop the channel authentication rules, and the record that they were captured."""
+    reduced = dict(frames)
+    for table, column in ((DEFINITIONS.name, c.KIND), (CAPTURES.name, c.SUBJECT)):
+        if table in frames:
+            reduced[table] = frames[table].where(F.lower(column) != CHLAUTH)
+    return reduced
 
 
 def _as_in_1_3(table: str, frame: DataFrame) -> DataFrame:

@@ -99,13 +99,7 @@ def _still_advertised(table: str, rows: list[Row], current: Tables) -> Iterator[
     that the list lacks is dropped, and the others get the attributes that it shows.
     """
     name_column, display = _ADVERTISED[table]
-    qmgrs_with_full_list = distinct(current[CAPTURES.name], c.QMGR, subject=display, whole=True)
-    channels = current[CLUSTER_CHANNELS.name].filter(pc.field(c.QMTYPE) == "REPOS").to_pylist()
-    repositories = {
-        (repository, cluster)
-        for repository, cluster in full_repositories(channels)
-        if repository in qmgrs_with_full_list
-    }
+    repositories = _repositories_with_full_list(current, display)
     listed_clusters = {cluster for _, cluster in repositories}
     # This is what those repositories show of the queue manager, by object name and cluster.
     advertised = {
@@ -119,8 +113,24 @@ def _still_advertised(table: str, rows: list[Row], current: Tables) -> Iterator[
             yield row
         elif shown and not is_from_repository(row.get(c.SOURCE)):
             # A row that only a repository had supplied is left out, as the new capture has it.
-            columns = shown.keys() - _NOT_ADVERTISED
-            yield row | {column: shown[column] for column in columns if shown[column] is not None}
+            yield row | _advertised_attributes(shown)
+
+
+def _repositories_with_full_list(tables: Tables, display: str) -> set[tuple[str, str]]:
+    """Return the (full repository, cluster) pairs for which a DISPLAY command ran completely."""
+    displayed_on = distinct(tables[CAPTURES.name], c.QMGR, subject=display, whole=True)
+    channels = tables[CLUSTER_CHANNELS.name].filter(pc.field(c.QMTYPE) == "REPOS").to_pylist()
+    return {
+        (repository, cluster)
+        for repository, cluster in full_repositories(channels)
+        if repository in displayed_on
+    }
+
+
+def _advertised_attributes(shown: Row) -> Row:
+    """Return the cells of a full repository's row that are attributes of the object itself."""
+    columns = shown.keys() - _NOT_ADVERTISED
+    return {column: shown[column] for column in columns if shown[column] is not None}
 
 
 def _rows_of(table: pa.Table, qmgr: str) -> list[Row]:

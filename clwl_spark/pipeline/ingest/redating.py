@@ -63,15 +63,17 @@ def find_misdated(lake: Lake, sources: Sources, zone: tzinfo) -> list[Misdated]:
             other.snapshot_id for other in all_heads if other.replaced_by == head.snapshot_id
         ]
         names = [*attempts, head.snapshot_id]
-        # The snapshots that clwl has derived from events are dropped with it, so they do not count.
-        steps = automatic_steps(lake)
-        is_built_on = any(
-            other.base in names and other.snapshot_id not in steps for other in all_heads
-        )
-        if not is_built_on:
+        if not _is_built_on(lake, names, all_heads):
             decisions = Revisions(lake, head.snapshot_id).decisions_at(start_of(head))
             misdated.append(Misdated(head, names, decisions))
     return misdated
+
+
+def _is_built_on(lake: Lake, names: Sequence[str], heads: Sequence[SnapshotHead]) -> bool:
+    """Return whether the user has derived one of the snapshots `heads` from one of `names`."""
+    # The snapshots that clwl has derived from events are dropped with their base.
+    steps = automatic_steps(lake)
+    return any(head.base in names and head.snapshot_id not in steps for head in heads)
 
 
 def _heads_read_in_other_zone(
@@ -83,24 +85,24 @@ def _heads_read_in_other_zone(
     """
     for head in snapshot_catalog(lake).valid:
         start = start_of(head)
-        # Skip the snapshots that are not captures, that start at the right time already, or that
-        # are too far off for a zone to explain it.
-        if head.base or start == captured or abs(start - captured) > _LARGEST_ERROR:
+        # A snapshot with a base is not a capture.
+        may_be_zone_error = start != captured and abs(start - captured) <= _LARGEST_ERROR
+        if head.base or not may_be_zone_error:
             continue
         stored_zone = FactTimes.read(lake, head.snapshot_id).time_zone
         if stored_zone == str(zone):
             continue
-
-        # A start that the user specified is none of the times that the files can be read as. They
-        # are read with and without the offsets that their status shows, as earlier releases ignored
-        # those.
-        earlier_zone = parse_zone(stored_zone) if stored_zone else None
-        readings = (
-            files_time(sources, earlier_zone, by_offsets=by_offsets) for by_offsets in (True, False)
-        )
-        was_read = any(reading and reading.time == start for reading in readings)
-        if was_read and _has_only(lake, head.snapshot_id, sources):
+        if _reads_as(sources, stored_zone, start) and _has_only(lake, head.snapshot_id, sources):
             yield head
+
+
+def _reads_as(sources: Sources, zone_name: str | None, start: datetime) -> bool:
+    """Return whether some files give a start in a zone. One that the user specified differs."""
+    zone = parse_zone(zone_name) if zone_name else None
+    # They are read with and without the offsets that their status shows, as earlier releases
+    # ignored those.
+    readings = (files_time(sources, zone, by_offsets=by_offsets) for by_offsets in (True, False))
+    return any(reading and reading.time == start for reading in readings)
 
 
 def _has_only(lake: Lake, snapshot_id: str, sources: Sources) -> bool:

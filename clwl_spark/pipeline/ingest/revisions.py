@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property
+from typing import NamedTuple
 
 from clwl_spark.mq.read.records import DISPUTES
 from clwl_spark.mq.vocabulary import SnapshotStatus
@@ -33,6 +34,20 @@ def start_of(head: SnapshotHead) -> datetime:
 def disputed_snapshots(lake: Lake) -> set[str]:
     """Return the snapshots whose files could be interpreted in two ways (see `DISPUTES`)."""
     return set(lake.in_memory(INGEST_REJECTS.name, "text", DISPUTES)[c.SNAPSHOT_ID].to_pylist())
+
+
+class _Changes(NamedTuple):
+    """How some files differ from those that a snapshot was read from.
+
+    Attributes:
+        log: the snapshot's log.
+        changed: the queue managers whose main file is different, new or gone.
+        supplied_late: those of them that the snapshot's own capture did not have in full.
+    """
+
+    log: Mapping[str, QmgrCapture]
+    changed: set[str]
+    supplied_late: set[str]
 
 
 @dataclass(frozen=True)
@@ -133,29 +148,45 @@ class Revisions:
         if not earlier_heads:
             return None
         head = earlier_heads[-1]
+        changes = self._changes_since(head, files)
+        if start_of(head) == captured:
+            return head if self._is_correction(head, files, changes) else None
+        is_recent = captured - start_of(head) <= max_lag
+        return head if is_recent and _is_partial_retry(head, files, changes) else None
+
+    def _changes_since(self, head: SnapshotHead, files: CaptureFiles) -> _Changes:
+        """Compare each queue manager's main file with the one that a snapshot was read from."""
         log = read_log(self.lake, head.snapshot_id)
-        # These are sets of queue managers.
         changed = {qmgr for qmgr in {*log, *files.main} if _has_changed(qmgr, log, files)}
         complete_before = log.keys() - self.flawed(head.snapshot_id)
-        supplied_late = changed - complete_before
+        return _Changes(log, changed, supplied_late=changed - complete_before)
 
-        if start_of(head) == captured:
-            # The files have the snapshot's own time. They correct it if they fill a gap, change a
-            # dump or add a file, or if its files could be read in two ways. New status or an edited
-            # script next to the same dumps is news, and not a correction. A snapshot without a log
-            # cannot be compared.
-            without_dump = {qmgr for qmgr, file in files.main.items() if file.dumped_at is None}
-            has_more_files = any(files.counts.get(qmgr, 0) > log[qmgr].files for qmgr in log)
-            is_disputed = head.snapshot_id in disputed_snapshots(self.lake)
-            is_correction = supplied_late or changed - without_dump or has_more_files
-            return head if log and (is_correction or is_disputed) else None
+    def _is_correction(self, head: SnapshotHead, files: CaptureFiles, changes: _Changes) -> bool:
+        """Return whether files that have a snapshot's own time correct it.
 
-        # A dump that was taken again is newer than the rest, which must still be the same files.
-        are_all_new = files.main.keys() <= changed
-        if not changed or are_all_new or captured - start_of(head) > max_lag:
-            return None
-        only_fills_gaps = changed == supplied_late
-        return head if only_fills_gaps or head.status == SnapshotStatus.QUARANTINED else None
+        They do if they fill a gap, change a dump or add a file, or if its files could be read in
+        two ways. A snapshot without a log cannot be compared.
+        """
+        log = changes.log
+        # New status or an edited script next to the same dumps is news, and not a correction.
+        without_dump = {qmgr for qmgr, file in files.main.items() if file.dumped_at is None}
+        changed_dumps = changes.changed - without_dump
+        has_more_files = any(files.counts.get(qmgr, 0) > log[qmgr].files for qmgr in log)
+        is_disputed = head.snapshot_id in disputed_snapshots(self.lake)
+        has_reason = changes.supplied_late or changed_dumps or has_more_files or is_disputed
+        return bool(log and has_reason)
+
+
+def _is_partial_retry(head: SnapshotHead, files: CaptureFiles, changes: _Changes) -> bool:
+    """Return whether files are a snapshot's own, with some dumps taken again to repair it.
+
+    The new dumps must only fill its gaps, unless it is quarantined.
+    """
+    are_all_new = files.main.keys() <= changes.changed
+    if not changes.changed or are_all_new:
+        return False
+    only_fills_gaps = changes.changed == changes.supplied_late
+    return only_fills_gaps or head.status == SnapshotStatus.QUARANTINED
 
 
 def _has_changed(qmgr: str, log: Mapping[str, QmgrCapture], files: CaptureFiles) -> bool:

@@ -13,7 +13,7 @@ cleaned rows. A snapshot is *respelled* if only its fingerprints change.
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from functools import lru_cache
@@ -102,12 +102,52 @@ class SnapshotPlan(NamedTuple):
     new: list[TableSnapshot]
     respelled: list[TableSnapshot]
 
+    def add_stored(self, snapshot: TableSnapshot, stored: TableSnapshot) -> None:
+        """Add a snapshot that the lake has with the same content, as `stored`."""
+        self.snapshots.append(snapshot)
+        if _fingerprints(stored) != _fingerprints(snapshot):
+            self.respelled.append(snapshot)
+
+    def add_new(self, snapshot: TableSnapshot) -> None:
+        """Add a snapshot that has to be written."""
+        self.snapshots.append(snapshot)
+        self.new.append(snapshot)
+
 
 class _NewSnapshot(NamedTuple):
     """A snapshot to write, with its rows by table."""
 
     snapshot: TableSnapshot
     tables: dict[str, pa.Table]
+
+
+def _assemble(snapshot: TableSnapshot, stored_rows: Callable[[str, str], pa.Table]) -> _NewSnapshot:
+    """Collect a snapshot's tables from its captures.
+
+    A capture that is not in memory is copied with `stored_rows`, from the snapshot that has it.
+    """
+    tables = {table: as_table(table, ()) for table in CONTENT}
+    for table, capture in snapshot.captures.items():
+        rows = stored_rows(table, capture.stored_in) if capture.rows is None else capture.rows
+        rows = in_snapshot(rows, snapshot.snapshot_id)
+        schema = tables[table].schema
+        tables[table] = rows.select(schema.names).cast(schema)
+    return _NewSnapshot(snapshot, tables)
+
+
+def _expired_starts(starts: Collection[datetime], expired_until: datetime | None) -> set[datetime]:
+    """Return the starts that need no new snapshot, because their puts cannot be routed again."""
+    # The last snapshot is needed even if it is old, because new puts will use it.
+    all_but_last = sorted(starts)[:-1]
+    return {start for start in all_but_last if expired_until and start < expired_until}
+
+
+def _new_name(snapshot: TableSnapshot, given_name: str | None, taken: set[str]) -> str:
+    """Return an unused name for a new snapshot; by default it is named after its start.
+
+    A correction of a stored snapshot gets that one's name with a number, such as NAME.r2.
+    """
+    return _unused_name(given_name or snapshot.snapshot_id or _name_of(snapshot.start), taken)
 
 
 class StoredTables:
@@ -165,29 +205,19 @@ class StoredTables:
                 time before their start (SEMANTICS S6).
             expired_until: the puts before it cannot be routed again, so they need no new snapshot.
         """
-        captures_by_start = dict(_latest_captures_by_time(histories))
-        last_start = max(captures_by_start, default=None)
         plan = SnapshotPlan(snapshots=[], new=[], respelled=[])
         taken = set(self._names)
+        captures_by_start = dict(_latest_captures_by_time(histories))
+        expired = _expired_starts(captures_by_start.keys(), expired_until)
         for start, captures in captures_by_start.items():
             stored = self._snapshots.get(start)
             snapshot = TableSnapshot(stored.snapshot_id if stored else "", start, captures)
-            # The last snapshot is needed even if it is old, because new puts will use it.
-            is_expired = expired_until and start < expired_until and start != last_start
             if stored and stored.content == snapshot.content:
-                if _fingerprints(stored) != _fingerprints(snapshot):
-                    plan.respelled.append(snapshot)
-            elif is_expired:
-                continue
-            else:
-                # A correction of a stored snapshot gets that one's name with a number, such as
-                # NAME.r2.
-                name = names.get(start) or snapshot.snapshot_id or _name_of(start)
-                name = _unused_name(name, taken)
-                snapshot = TableSnapshot(name, start, captures, times.get(start, FactTimes()))
+                plan.add_stored(snapshot, stored)
+            elif start not in expired:
+                name = _new_name(snapshot, names.get(start), taken)
                 taken.add(name)
-                plan.new.append(snapshot)
-            plan.snapshots.append(snapshot)
+                plan.add_new(TableSnapshot(name, start, captures, times.get(start, FactTimes())))
         return plan
 
     def name_without_time(self, digests: Sequence[str]) -> str:
@@ -210,22 +240,13 @@ class StoredTables:
             rows = self._lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])
             return rows.drop_columns(c.SNAPSHOT_ID)
 
-        # Assemble each snapshot's tables, and commit them in batches. A capture without `rows` is
-        # copied from the stored snapshot that has it.
+        # The snapshots are committed in batches, each of about _ROWS_AT_ONCE rows.
         batch = []
         batch_rows = 0
         for done, snapshot in enumerate(plan.new, 1):
-            tables = {table: as_table(table, ()) for table in CONTENT}
-            for table, capture in snapshot.captures.items():
-                rows = capture.rows
-                if rows is None:
-                    rows = stored_rows(table, capture.stored_in)
-                rows = in_snapshot(rows, snapshot.snapshot_id)
-                schema = tables[table].schema
-                tables[table] = rows.select(schema.names).cast(schema)
-                batch_rows += rows.num_rows
-            batch.append(_NewSnapshot(snapshot, tables))
-
+            assembled = _assemble(snapshot, stored_rows)
+            batch.append(assembled)
+            batch_rows += sum(rows.num_rows for rows in assembled.tables.values())
             if batch_rows >= _ROWS_AT_ONCE or snapshot is plan.new[-1]:
                 self._record([new.snapshot for new in batch], starts)
                 self._commit(batch, source)
@@ -303,12 +324,13 @@ class StoredTables:
             rows = pa.concat_tables(new.tables[table] for new in batch)
             # A table that is created on demand is left out unless it gets rows, or may have old
             # ones.
-            if rows.num_rows or table not in ON_DEMAND or (is_retry and self._lake.exists(table)):
+            is_needed = rows.num_rows or table not in ON_DEMAND
+            if is_needed or (is_retry and self._lake.exists(table)):
                 frames[table] = frame_at_hand(self._lake.spark, rows)
                 counts[table] = rows.num_rows
                 changed[table] = names if rows.num_rows or is_retry else frozenset()
         # No rows count as replaced, and no table is written as differences.
-        return Inspection(frames, counts, {}, changed, frozenset())
+        return Inspection(frames, counts, replaced={}, changed=changed, few=frozenset())
 
 
 def _latest_captures_by_time(

@@ -5,7 +5,7 @@ definitions (see `gaps`). A capture that is stored again becomes a new *revision
 (see `revisions`).
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -19,7 +19,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import IngestError, LakeStateError, first_names
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.captures import DUMP
-from clwl_spark.mq.read.records import DISPUTES
+from clwl_spark.mq.read.records import DISPUTES, Reject
 from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.pipeline.ingest import ingest
 from clwl_spark.pipeline.ingest.gaps import GapPolicy, GapSearch
@@ -56,6 +56,21 @@ class StoredCapture(NamedTuple):
     captures: tuple[QmgrCapture, ...]
 
 
+class _ParsedCapture(NamedTuple):
+    """A capture that is ready to be stored.
+
+    Attributes:
+        content: its rows, including the last known definitions that fill its gaps.
+        captures: the rows of its capture log, one for each queue manager.
+        notes: what was assumed in reading its files.
+    """
+
+    content: SnapshotContent
+    start: Start
+    captures: Sequence[QmgrCapture]
+    notes: Sequence[str]
+
+
 def ingest_capture(
     lake: Lake,
     sources: Sources,
@@ -74,22 +89,51 @@ def ingest_capture(
         IngestError: as for `ingest`, or no queue manager was captured at all.
     """
     # A repeat is left to the plain ingest, which is faster. Standard input (`text`) is not, and nor
-    # are files that can be read in two ways, whose `disputes` have to be stored.
+    # are files that can be read in two ways, whose disputes have to be stored.
     revisions = Revisions(lake, name)
-    disputes = [reject for reject in sources.doubts if reject.text in DISPUTES]
-    if _may_merge(revisions, options) and sources.text is None and not disputes:
+    if _may_merge(revisions, options) and sources.text is None and not _disputes(sources):
         with suppress(LakeStateError):  # The snapshot is in use and would change, so revise it.
             return ingest.ingest(lake, sources, name, options, on_progress)
     if lake.in_catalog:  # It may reject new tables, so find out before reading all files.
         lake.create([SNAPSHOTS])
 
+    parsed = _read_capture(revisions, sources, options, policy, on_progress)
+    summary = _summarize(name, sources, parsed.content)
+    if not summary.written:
+        return summary
+
+    on_progress("writing", 0, 1)
+    stored = _store_parsed(revisions, sources, parsed, options)
+    on_progress("writing", 1, 1)
+    notes = (
+        *parsed.notes,
+        parsed.start.note,
+        *ingest.replacement_notes(lake, stored.snapshot_id),
+        *_gap_notes(stored, parsed.captures, parsed.start.time, policy),
+    )
+    return replace(summary, snapshot_id=stored.snapshot_id, notes=notes, captures=stored.captures)
+
+
+def _disputes(sources: Sources) -> list[Reject]:
+    """Return the doubts which say that some files can be read in two ways."""
+    return [reject for reject in sources.doubts if reject.text in DISPUTES]
+
+
+def _read_capture(
+    revisions: Revisions,
+    sources: Sources,
+    options: ingest.IngestSettings,
+    policy: GapPolicy,
+    on_progress: OnProgress,
+) -> _ParsedCapture:
+    """Parse a capture's files, fill its gaps, and raise `IngestError` if it is unusable."""
     # Parse the files, together with any status that only this capture's earlier snapshot has.
     readings, notes = read_with_notes(sources, on_progress)
     files = CaptureFiles.of(sources, readings, options.zone)
     start = _choose_start(revisions, sources, files, options, policy)
     if options.kept_status:
         readings = [*options.kept_status.readings, *readings]
-    content = read_snapshot(readings, name)
+    content = read_snapshot(readings, revisions.name)
 
     # Find the queue managers that are missing, and read again with their last known definitions.
     search = _gap_search(revisions, content.tables, files, start.time, policy)
@@ -98,32 +142,26 @@ def ingest_capture(
         _require_some_capture(search, captures, sources)
     rejects_of_files = content.rejects
     if any(capture.is_gap or capture.state == CaptureState.ACCEPTED for capture in captures):
-        content = read_snapshot(_with_last_known(readings, search, captures), name)
+        content = read_snapshot(_with_last_known(readings, search, captures), revisions.name)
     content = ingest.with_empty_captures(content, sources)
 
     # Only the files' own rejects count for --strict, and not those of last known definitions.
     to_check = replace(content, rejects=rejects_of_files)
     ingest.require_usable(to_check, sources, earlier_id=None, strict=options.strict)
-    summary = _summarize(name, sources, content)
-    if not summary.written:
-        return summary
+    return _ParsedCapture(content, start, captures, notes)
 
-    # Store the snapshot, unless the lake has the same one already.
-    on_progress("writing", 0, 1)
-    tables = {
-        **content.tables,
-        INGEST_REJECTS.name: reject_rows(name, [*content.rejects, *disputes]),
-    }
-    times = _fact_times(options, sources, tables, start.time)
+
+def _store_parsed(
+    revisions: Revisions, sources: Sources, parsed: _ParsedCapture, options: ingest.IngestSettings
+) -> StoredCapture:
+    """Store a parsed capture with its rejects, unless the lake has the same snapshot already."""
+    start = parsed.start.time
+    rejects = reject_rows(revisions.name, [*parsed.content.rejects, *_disputes(sources)])
+    tables = {**parsed.content.tables, INGEST_REJECTS.name: rejects}
+    times = _fact_times(options, sources, tables, start)
     if options.is_archived and options.is_named_by_content:
-        revisions = _revisions_at(revisions, start.time)
-    stored = _store(revisions, tables, captures, start.time, sources.named, times=times)
-    on_progress("writing", 1, 1)
-    notes += [start.note, *ingest.replacement_notes(lake, stored.snapshot_id)]
-    notes += _gap_notes(stored, captures, start.time, policy)
-    return replace(
-        summary, snapshot_id=stored.snapshot_id, notes=tuple(notes), captures=stored.captures
-    )
+        revisions = _revisions_at(revisions, start)
+    return _store(revisions, tables, parsed.captures, start, sources.named, times=times)
 
 
 def _fact_times(
@@ -160,20 +198,19 @@ def _gap_notes(
         for capture in stored.captures
         if capture.state != CaptureState.ACCEPTED or capture.qmgr in decided_now
     ]
-    unmatched = set(policy.accepted) - {capture.qmgr for capture in captures}
-    notes.extend(
-        f"--accept {qmgr} has no effect, because no queue manager has that name"
-        for qmgr in sorted(unmatched)
-    )
+    return [*notes, *_notes_on_idle_options(captures, policy)]
+
+
+def _notes_on_idle_options(captures: Sequence[QmgrCapture], policy: GapPolicy) -> Iterator[str]:
+    """Yield a note for each --accept and --retire that had no effect."""
     states = {capture.qmgr: capture.state for capture in captures}
+    for qmgr in sorted(set(policy.accepted) - states.keys()):
+        yield f"--accept {qmgr} has no effect, because no queue manager has that name"
     for qmgr in sorted(policy.retired):
         if qmgr not in states:
-            notes.append(f"--retire {qmgr} has no effect, because no queue manager has that name")
+            yield f"--retire {qmgr} has no effect, because no queue manager has that name"
         elif states[qmgr] == CaptureState.COMPLETE:
-            notes.append(
-                f"--retire {qmgr} has no effect, because that queue manager has a new dump"
-            )
-    return notes
+            yield f"--retire {qmgr} has no effect, because that queue manager has a new dump"
 
 
 def _revisions_at(revisions: Revisions, start: datetime) -> Revisions:
@@ -337,30 +374,43 @@ def _with_last_known(
     Definitions from untrusted dumps, and those of the queue managers that the user has retired, are
     removed.
     """
-    new_readings = []
-    discarded = set()  # Pairs of a file and a queue manager.
-    # A gap is either filled from an earlier snapshot (`kept_from`), or has no definitions at all.
-    gaps = [capture for capture in captures if capture.kept_from or capture.is_unknown]
-    for gap in gaps:
-        # In the other states, its file is cut short, old, failed or only a stand-in from `collect`.
-        has_bad_file = gap.state not in (CaptureState.MISSING, CaptureState.ACCEPTED)
-        if has_bad_file:
-            discarded.add((gap.file, gap.qmgr))
-        if gap.kept_from:
-            scripts = last_known_scripts(search.previous, gap.qmgr, search.tables, gap.qmgr)
-            new_readings += [parse_file(text, name) for name, text in scripts.items()]
+    last_known = list(_last_known_readings(search, captures))
+    untrusted = {(capture.file, capture.qmgr) for capture in captures if _has_bad_file(capture)}
     retired = {capture.qmgr for capture in captures if capture.is_retired_by_user}
-    for reading in readings:
-        discarded |= {(reading.source, qmgr) for qmgr in retired}
-        # A file has a state for each of its queue managers. Only definitions are discarded. A file
-        # without any can still supply status.
-        states = tuple(
-            state
-            for state in reading.states
-            if not state.objects or (reading.source, state.qmgr) not in discarded
-        )
-        new_readings.append(replace(reading, states=states))
-    return new_readings
+    return [*last_known, *(_without_definitions(file, untrusted, retired) for file in readings)]
+
+
+def _last_known_readings(
+    search: GapSearch, captures: Sequence[QmgrCapture]
+) -> Iterator[FileReading]:
+    """Yield the definitions that fill the gaps from the previous snapshot, as parsed scripts."""
+    for capture in captures:
+        if capture.kept_from:
+            scripts = last_known_scripts(search.previous, capture.qmgr, search.tables, capture.qmgr)
+            for name, text in scripts.items():
+                yield parse_file(text, name)
+
+
+def _has_bad_file(capture: QmgrCapture) -> bool:
+    """Return whether a queue manager is a gap whose own file is not to be used."""
+    # Such a gap is either filled from an earlier snapshot, or has no definitions at all.
+    is_replaced = bool(capture.kept_from) or capture.is_unknown
+    # In the other states, its file is cut short, old, failed or only a stand-in from `collect`.
+    return is_replaced and capture.state not in (CaptureState.MISSING, CaptureState.ACCEPTED)
+
+
+def _without_definitions(
+    reading: FileReading, untrusted: Collection[tuple[str, str]], retired: Collection[str]
+) -> FileReading:
+    """Remove from a parsed file the `retired` queue managers, and the `untrusted` (file, qmgr)."""
+    kept = []
+    # A file has a state for each of its queue managers. One without definitions is always kept,
+    # because it can still supply status.
+    for state in reading.states:
+        is_discarded = state.qmgr in retired or (reading.source, state.qmgr) in untrusted
+        if not (state.objects and is_discarded):
+            kept.append(state)
+    return replace(reading, states=tuple(kept))
 
 
 def _store(
@@ -381,13 +431,7 @@ def _store(
     """
     lake = revisions.lake
     incomplete = tuple(capture for capture in captures if capture.state != CaptureState.COMPLETE)
-    # A queue manager without any definitions gets a row in `captures` which says that its dump
-    # failed. That makes a put unknown instead of failed, if the name could be on that queue
-    # manager.
-    unknown = [capture.qmgr for capture in captures if capture.is_unknown]
-    marks = [{c.QMGR: qmgr, c.SUBJECT: DUMP, c.WHOLE: False} for qmgr in unknown]
-    with_marks = pa.concat_tables([tables[CAPTURES.name], as_table(CAPTURES.name, marks)])
-    tables = {**tables, CAPTURES.name: with_marks}
+    tables = _with_failed_dumps(tables, captures)
 
     # A repeat writes no snapshot, and can only supply the time zone. But a revision that an
     # incomplete snapshot has replaced (`is_displaced`) is stored again, to come back into force.
@@ -405,6 +449,17 @@ def _store(
     times.write(lake, name)
     commit_snapshots(lake, inspection, snapshot_frame(lake, SnapshotRow(name, start, source)))
     return StoredCapture(name, inspection, incomplete)
+
+
+def _with_failed_dumps(tables: Tables, captures: Sequence[QmgrCapture]) -> Tables:
+    """Record in the table `captures` a failed dump of each queue manager without any definitions.
+
+    That makes a put unknown instead of failed, if the name could be on that queue manager.
+    """
+    unknown = [capture.qmgr for capture in captures if capture.is_unknown]
+    marks = [{c.QMGR: qmgr, c.SUBJECT: DUMP, c.WHOLE: False} for qmgr in unknown]
+    with_marks = pa.concat_tables([tables[CAPTURES.name], as_table(CAPTURES.name, marks)])
+    return {**tables, CAPTURES.name: with_marks}
 
 
 def _has_same_doubts(
