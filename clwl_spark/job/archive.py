@@ -13,9 +13,10 @@ its *head* is its row of `snapshots`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cached_property
+from itertools import pairwise
 
 from clwl_spark.errors import IngestError
 from clwl_spark.job.ingest import KEPT_STATUS, Captures, ingest_sources
@@ -30,7 +31,7 @@ from clwl_spark.pipeline.ledger.horizon import horizon
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log
 from clwl_spark.pipeline.snapshots.capture_time import capture_name
-from clwl_spark.snapshots.archive.documents import Kind
+from clwl_spark.snapshots.archive.documents import Document, Kind
 from clwl_spark.snapshots.archive.grouping import Capture, Entry, group_captures
 from clwl_spark.snapshots.archive.selection import (
     archive_entries,
@@ -102,23 +103,43 @@ def ingest_captures(context: Context, captures: Captures) -> IngestedCaptures:
         # The list is empty if all documents are of one time.
         history = group_captures(entries, context.settings.max_dump_lag)
         if _is_history(history):
-            *earlier, newest = archive.ingest_history(history)
-            notes = [reject.reason for reject in sources.doubts[:1]]
-            newest = replace(newest, notes=(*newest.notes, *notes))
-            archive.skip_compressed_days(entries)
-            return IngestedCaptures([*earlier, newest], index)
+            return _ingest_as_history(archive, entries, history)
+        return _ingest_as_one_capture(archive, entries, is_of_one_time=not history)
 
-        # Tomorrow these files may turn out to begin an archive, whose undated status is then gone.
-        # That is possible if a path has a date or the lake is new, so the files are then indexed.
-        may_begin_archive = any(entry.path_time for entry in entries) or not _heads(context.lake)
-        summary = archive.ingest_single_capture(entries)
-        is_first_night = not history and may_begin_archive
-        if is_first_night:
-            index.add((entry.document for entry in entries), summary.snapshot_id)
-        # The files of a skipped capture may have been removed, which settles its doubt.
-        archive.skip_compressed_days(entries)
-        is_recorded = is_first_night or index.has_skipped_captures
-        return IngestedCaptures([summary], index if is_recorded else None)
+
+def _ingest_as_history(
+    archive: "_Archive", entries: Sequence[Entry], history: Sequence[Capture]
+) -> IngestedCaptures:
+    """Store a snapshot for each new capture of an archive."""
+    *earlier, newest = archive.ingest_history(history)
+    # Only the first doubt about the files becomes a note.
+    notes = [reject.reason for reject in archive.sources.doubts[:1]]
+    newest = replace(newest, notes=(*newest.notes, *notes))
+    archive.skip_compressed_days(entries)
+    return IngestedCaptures([*earlier, newest], archive.index)
+
+
+def _ingest_as_one_capture(
+    archive: "_Archive", entries: Sequence[Entry], *, is_of_one_time: bool
+) -> IngestedCaptures:
+    """Store files that are not an archive as one snapshot, and index them if they may begin one."""
+    index = archive.index
+    # Tomorrow these files may turn out to begin an archive, whose undated status is then gone.
+    # That is possible if a path has a date or the lake is new.
+    has_dated_path = any(entry.path_time for entry in entries)
+    may_begin_archive = has_dated_path or not _heads(archive.context.lake)
+    summary = archive.ingest_single_capture(entries)
+    is_first_night = is_of_one_time and may_begin_archive
+    if is_first_night:
+        index.add(_documents(entries), summary.snapshot_id)
+    # The files of a skipped capture may have been removed, which settles its doubt.
+    archive.skip_compressed_days(entries)
+    is_recorded = is_first_night or index.has_skipped_captures
+    return IngestedCaptures([summary], index if is_recorded else None)
+
+
+def _documents(entries: Iterable[Entry]) -> Iterator[Document]:
+    return (entry.document for entry in entries)
 
 
 def _is_history(captures: Sequence[Capture]) -> bool:
@@ -140,43 +161,93 @@ def _policies(history: Sequence[Capture], stated: GapPolicy) -> Iterator[GapPoli
     Retiring it today must not delete it from an earlier night on which its dump was missing.
     """
     lapsed_by_capture = [_qmgrs_of(capture.lapsed_dumps(stated.max_lag)) for capture in history]
-    # Find the position in the history of each queue manager's last dump.
-    last_dumped: dict[str, int] = {}
-    qmgrs_in_options = {*stated.accepted, *stated.retired}
-    for position, capture in enumerate(history):
-        # A dump without a header may name its queue manager only in its path.
-        unnamed = [dump for dump in capture.dumps if not dump.document.qmgrs]
-        by_path = {qmgr for qmgr in qmgrs_in_options for dump in unnamed if dump.is_about(qmgr)}
-        last_dumped |= dict.fromkeys(_qmgrs_of(capture.dumps) | by_path, position)
+    last_dumped = _last_dump_positions(history, {*stated.accepted, *stated.retired})
     # These had lapsed in the capture just before their last dump.
     came_back = {
         qmgr for qmgr, last in last_dumped.items() if last and qmgr in lapsed_by_capture[last - 1]
     }
 
     for position, capture in enumerate(history):
+        lapsed = lapsed_by_capture[position]
         dumped_later = {qmgr for qmgr, last in last_dumped.items() if last > position}
-        exempt = set(dumped_later)
-        if capture is not history[-1]:
-            # Tonight's options say nothing about a whole dump of the past. Only a whole dump has
-            # the footer that dmpmqcfg writes.
-            exempt |= _qmgrs_of(dump for dump in capture.dumps if dump.document.has_footer)
+        # Tonight's options say nothing about a whole dump of the past either.
+        wholly_dumped = set() if capture is history[-1] else _qmgrs_with_whole_dump(capture)
+        exempt = dumped_later | wholly_dumped
         yield replace(
             stated,
-            accepted=set(stated.accepted) - (exempt - lapsed_by_capture[position]),
+            accepted=set(stated.accepted) - (exempt - lapsed),
             retired=set(stated.retired) - exempt,
-            lapsed=lapsed_by_capture[position],
+            lapsed=lapsed,
             returning=dumped_later | came_back,
         )
+
+
+def _last_dump_positions(history: Sequence[Capture], known_names: set[str]) -> dict[str, int]:
+    """Return for each queue manager the position in the history of its last dump.
+
+    A dump without a header may name its queue manager only in its path. Such a path is searched for
+    the `known_names`.
+    """
+    positions: dict[str, int] = {}
+    for position, capture in enumerate(history):
+        unnamed = [dump for dump in capture.dumps if not dump.document.qmgrs]
+        by_path = {qmgr for qmgr in known_names for dump in unnamed if dump.is_about(qmgr)}
+        positions |= dict.fromkeys(_qmgrs_of(capture.dumps) | by_path, position)
+    return positions
+
+
+def _qmgrs_with_whole_dump(capture: Capture) -> set[str]:
+    # Only a whole dump has the footer that dmpmqcfg writes.
+    return _qmgrs_of(dump for dump in capture.dumps if dump.document.has_footer)
 
 
 def _qmgrs_of(dumps: Iterable[Entry]) -> set[str]:
     return {qmgr for dump in dumps for qmgr in dump.document.qmgrs}
 
 
+def _complete_qmgrs(log: Mapping[str, QmgrCapture]) -> set[str]:
+    return {qmgr for qmgr, capture in log.items() if capture.state == CaptureState.COMPLETE}
+
+
+def _wrongly_retired(log: Mapping[str, QmgrCapture], policy: GapPolicy) -> set[str]:
+    """Return the rarely dumped queue managers with a lapsed dump that a snapshot does not define.
+
+    It must define them. Release 1.6 took some of these for retired.
+    """
+    defined = {qmgr for qmgr, capture in log.items() if capture.captured_at}
+    return set(policy.rarely_dumped).intersection(policy.lapsed) - defined
+
+
 def _heads(lake: Lake) -> dict[str, SnapshotHead]:
     """Return the heads of the lake's snapshots by name, in order, except partly written ones."""
     heads = snapshot_catalog(lake).ordered if lake.exists(SNAPSHOTS.name) else ()
     return {head.snapshot_id: head for head in heads if not head.being_written}
+
+
+@dataclass
+class _Backfill:
+    """The progress of one job through the past captures of an archive.
+
+    Attributes:
+        stored: the lake's snapshots from before this job.
+        summaries: those of the captures that it has stored so far.
+        notes: what to report about them with the newest capture.
+        new_log: the log of the previous capture, if this job has stored that as a new snapshot.
+    """
+
+    history: Sequence[Capture]
+    stored: Mapping[str, SnapshotHead]
+    summaries: list[IngestSummary] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    new_log: Mapping[str, QmgrCapture] = field(default_factory=dict)
+
+    def add(self, lake: Lake, summary: IngestSummary) -> None:
+        """Note that a past capture was stored."""
+        self.summaries.append(summary)
+        # Of its notes, only those about lost DISPLAY output are passed on.
+        self.notes += [note for note in summary.notes if note.startswith(KEPT_STATUS)]
+        is_new = summary.snapshot_id not in self.stored
+        self.new_log = read_log(lake, summary.snapshot_id) if is_new else {}
 
 
 @dataclass(frozen=True)
@@ -208,47 +279,47 @@ class _Archive:
 
     def ingest_history(self, history: Sequence[Capture]) -> list[IngestSummary]:
         """Ingest the captures that are new or have changed, in order, as nightly jobs would."""
-        lake = self.context.lake
-        stored_heads = _heads(lake)
-        policies = list(_policies(history, self._policy))
-        summaries = []
-        notes = []
-        # The log of the previous capture, if this job has stored that as a new snapshot.
-        new_log: Mapping[str, QmgrCapture] = {}
-        for position, capture in enumerate(history[:-1]):
-            policy = policies[position]
-            # Skip a capture that is stored already, unless something now changes its gaps.
-            known_snapshot = self._snapshot_of(capture.used, stored_heads)
-            if known_snapshot and not self._is_affected(known_snapshot, policy, new_log):
-                new_log = {}
-                continue
-            # Expired puts cannot be routed again.
-            expired_until = horizon(lake) if stored_heads else None
-            if expired_until and capture.time.replace(tzinfo=UTC) < expired_until:
-                continue
+        backfill = _Backfill(history, stored=_heads(self.context.lake))
+        *past_policies, newest_policy = _policies(history, self._policy)
+        for (capture, following), policy in zip(pairwise(history), past_policies, strict=True):
+            if self._is_up_to_date(capture, policy, backfill):
+                backfill.new_log = {}
+            elif not (backfill.stored and self._has_expired(capture)):
+                self._ingest_past(capture, following, policy, backfill)
 
-            # Store the capture at its own time, in place of any snapshot that it had before.
-            settings = replace(self.request.settings, is_archived=True, has_later_capture=True)
-            sources = self._sources_of(capture, policy)
-            try:
-                stored_as = self._earlier_snapshot(capture, sources, history, stored_heads)
-                settings = replace(settings, stored_as=stored_as)
-                summary = self._ingest(sources, None, settings, policy)
-            except (ArchiveError, IngestError) as error:
-                # Nightly jobs would have failed on that night only.
-                notes.append(f"the capture of {capture.time:%Y-%m-%d} was skipped: {error}")
-                until = self._time_of(history[position + 1])
-                skipped = SkippedCapture(str(error), self._time_of(capture), until)
-                self.index.add_skipped((entry.document for entry in capture.own), skipped)
-                continue
-            self.index.add((entry.document for entry in capture.own), summary.snapshot_id)
-            # Of an earlier capture's notes, only those about lost DISPLAY output are passed on.
-            notes += [note for note in summary.notes if note.startswith(KEPT_STATUS)]
-            is_new = summary.snapshot_id not in stored_heads
-            new_log = read_log(lake, summary.snapshot_id) if is_new else {}
-            summaries.append(summary)
-        newest = self._ingest_newest(history[-1], policies[-1], stored_heads, new_log)
-        return [*summaries, replace(newest, notes=(*notes, *newest.notes))]
+        newest = self._ingest_newest(history[-1], newest_policy, backfill)
+        return [*backfill.summaries, replace(newest, notes=(*backfill.notes, *newest.notes))]
+
+    def _is_up_to_date(self, capture: Capture, policy: GapPolicy, backfill: _Backfill) -> bool:
+        """Return whether a past capture is stored already, and nothing now changes its gaps."""
+        snapshot_id = self._snapshot_of(capture.used, backfill.stored)
+        return bool(snapshot_id) and not self._is_affected(snapshot_id, policy, backfill.new_log)
+
+    def _has_expired(self, capture: Capture) -> bool:
+        """Return whether the puts of a capture's time are deleted, so cannot be routed again."""
+        expired_until = horizon(self.context.lake)
+        return expired_until is not None and capture.time.replace(tzinfo=UTC) < expired_until
+
+    def _ingest_past(
+        self, capture: Capture, following: Capture, policy: GapPolicy, backfill: _Backfill
+    ) -> None:
+        """Store a past capture at its own time, in place of any snapshot that it had before.
+
+        If it is unusable, the time until the `following` one is put in doubt instead.
+        """
+        settings = replace(self.request.settings, is_archived=True, has_later_capture=True)
+        sources = self._sources_of(capture, policy)
+        try:
+            stored_as = self._earlier_snapshot(capture, sources, backfill.history, backfill.stored)
+            summary = self._ingest(sources, None, replace(settings, stored_as=stored_as), policy)
+        except (ArchiveError, IngestError) as error:
+            # Nightly jobs would have failed on that night only.
+            backfill.notes.append(f"the capture of {capture.time:%Y-%m-%d} was skipped: {error}")
+            skipped = SkippedCapture(str(error), self._time_of(capture), self._time_of(following))
+            self.index.add_skipped(_documents(capture.own), skipped)
+            return
+        self.index.add(_documents(capture.own), summary.snapshot_id)
+        backfill.add(self.context.lake, summary)
 
     def _earlier_snapshot(
         self,
@@ -302,42 +373,36 @@ class _Archive:
         return capture.time.replace(tzinfo=self.request.settings.zone or UTC).astimezone(UTC)
 
     def _ingest_newest(
-        self,
-        capture: Capture,
-        policy: GapPolicy,
-        stored: Mapping[str, SnapshotHead],
-        new_log: Mapping[str, QmgrCapture],
+        self, capture: Capture, policy: GapPolicy, backfill: _Backfill
     ) -> IngestSummary:
-        """Store an archive's newest capture, unless the lake has it already without any gap.
-
-        `stored` has the lake's snapshots from before this job. `new_log` is the log of the previous
-        capture if this job has stored that as a new snapshot, and otherwise empty.
-        """
+        """Store an archive's newest capture, unless the lake has it already without any gap."""
         request = self.request
         entries = [*capture.undated, *capture.used]
         sources = self._sources_of(capture, policy)
-        known_snapshot = self._snapshot_of(entries, stored)
+        known_snapshot = self._snapshot_of(entries, backfill.stored)
         is_unchanged = bool(known_snapshot) and not self.index.has_lost_files(known_snapshot)
         # A name that the user has given must be stored, even for known files.
-        if is_unchanged and not request.snapshot:
-            log = read_log(self.context.lake, known_snapshot)
-            is_complete = all(
-                qmgr_capture.state == CaptureState.COMPLETE for qmgr_capture in log.values()
-            )
-            # A queue manager that only the new earlier capture has would be a gap in this one.
-            if is_complete and new_log.keys() <= log.keys():
-                return IngestSummary(
-                    known_snapshot, sources.count, rows={}, replaced={}, rejects=()
-                )
+        may_reuse = is_unchanged and not request.snapshot
+        if may_reuse and self._has_no_gaps(known_snapshot, backfill.new_log):
+            return IngestSummary(known_snapshot, sources.count, rows={}, replaced={}, rejects=())
 
         # A new status next to tonight's known dumps is news, and not a correction of the day. So it
         # must not replace the snapshot of those dumps, as an archived capture would.
         dumps = [entry for entry in entries if entry.subjects]
-        is_news = not is_unchanged and bool(self._snapshot_of(dumps, stored))
+        is_news = not is_unchanged and bool(self._snapshot_of(dumps, backfill.stored))
         settings = replace(request.settings, is_archived=not is_news)
         summary = self._ingest(sources, request.snapshot, settings, policy)
-        self.index.add((entry.document for entry in entries), summary.snapshot_id)
+        self.index.add(_documents(entries), summary.snapshot_id)
         return summary
+
+    def _has_no_gaps(self, snapshot_id: str, new_log: Mapping[str, QmgrCapture]) -> bool:
+        """Return whether a snapshot has all of its queue managers whole, and those of `new_log`.
+
+        That is the log of a new capture before it. A queue manager that only that one has would be
+        a gap in this one.
+        """
+        log = read_log(self.context.lake, snapshot_id)
+        return _complete_qmgrs(log) >= {*log, *new_log}
 
     def _snapshot_of(self, entries: Sequence[Entry], stored: Mapping[str, SnapshotHead]) -> str:
         """Return the snapshot of some documents; '' unless all of them have been ingested.
@@ -366,17 +431,9 @@ class _Archive:
             return False
         log = read_log(lake, snapshot_id)
         gaps = {qmgr for qmgr, qmgr_capture in log.items() if qmgr_capture.is_gap}
-        complete = {
-            qmgr
-            for qmgr, qmgr_capture in log.items()
-            if qmgr_capture.state == CaptureState.COMPLETE
-        }
-        defined = {qmgr for qmgr, qmgr_capture in log.items() if qmgr_capture.captured_at}
-        # The snapshot must define a rarely dumped queue manager although its dump has lapsed.
-        # Release 1.6 took some of these for retired.
-        wrongly_retired = set(policy.rarely_dumped).intersection(policy.lapsed) - defined
-        # The last case is a queue manager of the new capture that this one does not have whole.
-        return bool(gaps & qmgrs_in_options or wrongly_retired or new_log.keys() - complete)
+        decided_gaps = gaps & qmgrs_in_options
+        new_gaps = new_log.keys() - _complete_qmgrs(log)
+        return bool(decided_gaps or new_gaps or _wrongly_retired(log, policy))
 
     @cached_property
     def _disputed(self) -> set[str]:

@@ -16,12 +16,13 @@ from clwl_spark.pipeline.derived import Derived, Inputs, refresh
 from clwl_spark.pipeline.ingest.earlier_puts import drop_outdated_copy
 from clwl_spark.pipeline.ingest.gaps import GapPolicy
 from clwl_spark.pipeline.ingest.ingest import IngestSettings, IngestSummary, ingest
-from clwl_spark.pipeline.ingest.redating import find_misdated
-from clwl_spark.pipeline.ingest.stored_status import find_lost_status
+from clwl_spark.pipeline.ingest.redating import Misdated, find_misdated
+from clwl_spark.pipeline.ingest.stored_status import KeptStatus, find_lost_status
 from clwl_spark.pipeline.ingest.whole_capture import ingest_capture
 from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.snapshots.store_copies import local_copies
+from clwl_spark.store.lake import Lake
 
 KEPT_STATUS: Final = "a capture's files have lost DISPLAY output, so"
 """The start of the note about that."""
@@ -107,14 +108,8 @@ def _ingest_whole_capture(
     lake = context.lake
     zone = settings.zone if settings.from_capture else None
     misdated = find_misdated(lake, sources, zone) if zone else []
-    # The queue managers that the user had accepted or retired in them stay so.
-    for capture in misdated:
-        policy = replace(policy, remembered=policy.remembered | capture.decisions)
-
-    # A name that the user gave must be free before the capture gets its new start.
-    is_renamed = bool(misdated) and settings.is_named_by_content
-    earlier_snapshot = misdated[-1].head if is_renamed else settings.stored_as
-    kept_status = find_lost_status(lake, earlier_snapshot, sources) if earlier_snapshot else None
+    policy = _with_decisions_of(misdated, policy)
+    kept_status = _status_to_keep(lake, sources, settings, misdated)
     if kept_status is None:
         for capture in misdated:
             capture.drop(lake)
@@ -129,3 +124,22 @@ def _ingest_whole_capture(
             capture.drop(lake)
     note = f"{KEPT_STATUS} it keeps that of snapshot {kept_status.snapshot_id}"
     return replace(summary, notes=(*summary.notes, note))
+
+
+def _with_decisions_of(misdated: Sequence[Misdated], policy: GapPolicy) -> GapPolicy:
+    """Return the policy, in which whatever the user had accepted or retired in them stays so."""
+    remembered = policy.remembered
+    for capture in misdated:
+        remembered |= capture.decisions
+    return replace(policy, remembered=remembered)
+
+
+def _status_to_keep(
+    lake: Lake, sources: Sources, settings: IngestSettings, misdated: Sequence[Misdated]
+) -> KeptStatus | None:
+    """Return the status that the capture's earlier snapshot has and its files have lost, if any."""
+    # A name that the user gave must be free before the capture gets its new start. So a misdated
+    # snapshot can stay until then only if the capture gets another name.
+    is_renamed = bool(misdated) and settings.is_named_by_content
+    earlier_snapshot = misdated[-1].head if is_renamed else settings.stored_as
+    return find_lost_status(lake, earlier_snapshot, sources) if earlier_snapshot else None

@@ -215,11 +215,7 @@ def follow_lake(
     options = lake_route_options(context)
     progress = context.progress
     if hops:
-        options = prepare_hops(lake, options, hops)
-        # Add the hops that earlier messages lack. If messages are waiting, the loop below does that
-        # after their run.
-        if count_backlog(lake) == 0:
-            complete_paths(lake, options, progress)
+        options = _prepare_to_follow_hops(context, options, hops)
     poll = context.settings.poll.total_seconds()
 
     def check_snapshots() -> None:
@@ -227,8 +223,7 @@ def follow_lake(
         nonlocal unchecked
         unchecked = require_checked(context, unchecked)
 
-    stale: Sequence[StaleCause] = ()
-    stale_checked_at = -math.inf
+    stale_check = _StaleCheck(context, options)
     for summary in run.follow(lake, options, poll, stop, progress, check_snapshots):
         with queries_released(lake.spark), releasing():
             structlog.get_logger().info("routed", **summary.to_json())
@@ -237,16 +232,47 @@ def follow_lake(
             routed = _with_account(summary, account_of_run(context, summary, is_micro_batch=True))
             reported = warn_of_quarantined(context, reported)
 
-            is_first_batch = stale_checked_at == -math.inf
+            is_first_batch = not stale_check.has_run
             if not hops and is_first_batch:
                 _warn_of_gateways(context)
-            # Looking for stale results is costly, so it is done at intervals, or after late puts.
-            if summary.out_of_order or time.monotonic() - stale_checked_at >= _STALE_CHECK_SECONDS:
-                with suppress(LakeBusyError, UncheckedSnapshotError):  # The next check retries.
-                    complete_paths(lake, options, progress)
-                stale = _warn_if_stale(context, stale)
-                stale_checked_at = time.monotonic()
-        yield RouteResult(routed, reported, stale)
+            stale_check.run_if_due(has_late_puts=bool(summary.out_of_order))
+        yield RouteResult(routed, reported, stale_check.causes)
+
+
+def _prepare_to_follow_hops(context: Context, options: RouteOptions, hops: int) -> RouteOptions:
+    """Return the options for routing with hops, and add the hops that earlier messages lack."""
+    options = prepare_hops(context.lake, options, hops)
+    # If messages are waiting, the missing hops are added after their run.
+    if count_backlog(context.lake) == 0:
+        complete_paths(context.lake, options, context.progress)
+    return options
+
+
+class _StaleCheck:
+    """Adds missing hops and warns of stale results, while a lake is being followed.
+
+    That is costly, so it is done at intervals, or after late puts.
+
+    Attributes:
+        causes: why results were stale at the last check.
+    """
+
+    def __init__(self, context: Context, options: RouteOptions) -> None:
+        self.causes: Sequence[StaleCause] = ()
+        self._context = context
+        self._options = options
+        self._checked_at = -math.inf
+
+    @property
+    def has_run(self) -> bool:
+        return self._checked_at > -math.inf
+
+    def run_if_due(self, *, has_late_puts: bool) -> None:
+        if has_late_puts or time.monotonic() - self._checked_at >= _STALE_CHECK_SECONDS:
+            with suppress(LakeBusyError, UncheckedSnapshotError):  # The next check retries.
+                complete_paths(self._context.lake, self._options, self._context.progress)
+            self.causes = _warn_if_stale(self._context, self.causes)
+            self._checked_at = time.monotonic()
 
 
 def _warn_if_stale(context: Context, reported: Sequence[StaleCause] = ()) -> list[StaleCause]:

@@ -5,9 +5,10 @@ the runs that it is about. A *finder* looks for one kind of doubt, and the LAKE_
 that need no counts of paths.
 """
 
+from collections.abc import Sequence
 from dataclasses import asdict, replace
 from datetime import datetime
-from typing import Any
+from typing import Any, Final
 
 from clwl_spark.pipeline.account.doubt import DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
@@ -27,6 +28,11 @@ from clwl_spark.tables import OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import HOP_LIMIT, NEWEST_PUT_TIME, OLDEST_PUT_TIME, RESTATES
 from clwl_spark.time_options import ALL_TIME, TimeSpan
+
+_SKIPPED_DOUBTS: Final = frozenset({DoubtKind.STALE})
+"""A run's puts were just routed with the current snapshots, whatever is stale around them."""
+_SUCCEEDED: Final = "0"
+"""The reason code of a put that has not failed."""
 
 
 class RoutedRun(RunSummary):
@@ -88,41 +94,63 @@ def account_of_run(
     runs = _batches(context.lake, summary, restated_since)
     if not runs:
         return Account()
+    stores_doubts = not (is_micro_batch or estimates)
+    account = _read_account_of(context, runs, estimates=estimates, stores_doubts=stores_doubts)
+    return _with_totals(account, summary)
+
+
+def _read_account_of(
+    context: Context, runs: list[Row], *, estimates: bool, stores_doubts: bool
+) -> Account:
+    """Read the account of some runs' puts, and store its doubts if asked to."""
     # `runs` counts each run's outcomes in a column that has the name of that table.
     routed = [run for run in runs if run[OUTCOMES.name]]
-    period = CoveredPeriod.spanning(
-        run[bound] for run in routed for bound in (OLDEST_PUT_TIME, NEWEST_PUT_TIME)
-    )
+    period = _period_of(routed)
     context = context.during(TimeSpan.including(period.first_put, period.last_put))
 
     inquiry = Inquiry(context, runs, only_runs=True)
-    stores_doubts = not (is_micro_batch or estimates)
     has_hops = any(run[HOP_LIMIT] for run in routed)
     # Compare the number of puts with earlier weeks. Runs that store no doubts or have no hops do
     # that only if it may resolve a stored doubt about missing puts.
     inquiry = check_volumes(inquiry) if stores_doubts and has_hops else recheck_volumes(inquiry)
 
-    # These puts were just routed with the current snapshots, whatever is stale around them.
-    skipped = {DoubtKind.STALE}
     # How puts end is known only from their later hops, whether routed or estimated.
     if has_hops or (estimates and routed):
-        counts = read_counts(context.lake, run_ids=[run[c.RUN_ID] for run in routed])
-        account = read_account(replace(inquiry, known_counts=counts), FINDERS.keys() - skipped)
+        account = _account_with_endings(context.lake, inquiry, routed)
     else:
-        account = read_account(inquiry, LAKE_FINDERS.keys() - skipped, counts=False)
-        account = replace(account, period=period)
+        account = _account_without_endings(inquiry, period)
 
     if stores_doubts:
         check = DoubtCheck(inquiry, account.doubts)
         refresh(Inputs(context.lake, doubts=check), Derived.DOUBTS)
-    # The period only limited what was read, and is no filter of the user's. The reason code "0"
-    # means that a put has succeeded.
-    return replace(
-        account,
-        period=replace(account.period, span=ALL_TIME),
-        outcomes=summary.outcomes,
-        failed=sum(puts for reason, puts in summary.by_reason.items() if reason != "0"),
+    return account
+
+
+def _period_of(runs: Sequence[Row]) -> CoveredPeriod:
+    """Return the period from the oldest put of some runs to their newest."""
+    return CoveredPeriod.spanning(
+        run[bound] for run in runs for bound in (OLDEST_PUT_TIME, NEWEST_PUT_TIME)
     )
+
+
+def _account_with_endings(lake: Lake, inquiry: Inquiry, runs: Sequence[Row]) -> Account:
+    """Count how the puts of some runs end, and look for all doubts about that."""
+    counts = read_counts(lake, run_ids=[run[c.RUN_ID] for run in runs])
+    return read_account(replace(inquiry, known_counts=counts), FINDERS.keys() - _SKIPPED_DOUBTS)
+
+
+def _account_without_endings(inquiry: Inquiry, period: CoveredPeriod) -> Account:
+    """Look only for the doubts that need no counts of paths."""
+    account = read_account(inquiry, LAKE_FINDERS.keys() - _SKIPPED_DOUBTS, counts=False)
+    return replace(account, period=period)
+
+
+def _with_totals(account: Account, summary: RunSummary) -> Account:
+    """Complete an account with the run's own counts of outcomes and failed puts."""
+    # The period only limited what was read, and is no filter of the user's.
+    period = replace(account.period, span=ALL_TIME)
+    failed = sum(puts for reason, puts in summary.by_reason.items() if reason != _SUCCEEDED)
+    return replace(account, period=period, outcomes=summary.outcomes, failed=failed)
 
 
 def _batches(lake: Lake, summary: RunSummary, restated_since: datetime | None) -> list[Row]:
@@ -140,12 +168,18 @@ def _batches(lake: Lake, summary: RunSummary, restated_since: datetime | None) -
     if last[BATCH] == summary.batch_id and last["messages"] == summary.messages:
         return [last]
 
-    runs = []
-    if summary.batch_id is not None:
-        runs = lake.rows(RUNS.name, BATCH, [summary.batch_id])
-        resumed_a_killed_run = sum(run["messages"] for run in runs) < summary.messages
-        if resumed_a_killed_run:
-            runs += lake.rows(RUNS.name, BATCH, [summary.batch_id - 1])
+    runs = _batches_of_new_messages(lake, summary)
     if restated_since and last[RESTATES] and last["started_at"] >= restated_since:
         runs.append(last)
     return [run for run in runs if run[c.STATUS] == DONE]
+
+
+def _batches_of_new_messages(lake: Lake, summary: RunSummary) -> list[Row]:
+    """Return the rows of `runs` for a summary's batch, and for a killed one that it includes."""
+    if summary.batch_id is None:
+        return []
+    runs = lake.rows(RUNS.name, BATCH, [summary.batch_id])
+    resumed_a_killed_run = sum(run["messages"] for run in runs) < summary.messages
+    if resumed_a_killed_run:
+        runs += lake.rows(RUNS.name, BATCH, [summary.batch_id - 1])
+    return runs

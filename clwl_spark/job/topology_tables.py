@@ -25,6 +25,7 @@ from clwl_spark.pipeline.ingest.table_captures import (
     SnapshotPlan,
     StoredTables,
     TableCapture,
+    TableSnapshot,
 )
 from clwl_spark.pipeline.ledger.horizon import horizon
 from clwl_spark.pipeline.snapshots.clocks import find_clocks
@@ -81,6 +82,21 @@ def find_tables(captures: Captures, options: TableOptions) -> Delivery:
     if not captures.paths:
         return Delivery(options.inputs, "; ".join(dict.fromkeys(source_names)))
 
+    from_files = _tables_in_files(captures)
+    if options.inputs and not from_files.inputs:
+        raise UsageError(
+            f"--topology-table cannot be combined with {from_files.source}, which has no tables. "
+            "Specify either MQ's own output or tables"
+        )
+    repeated = first_names(sorted(from_files.inputs.keys() & options.inputs.keys()))
+    if repeated:
+        raise UsageError(f"both --topology and --topology-table have {repeated}; specify it once")
+    source = "; ".join([from_files.source, *source_names])
+    return Delivery({**from_files.inputs, **options.inputs}, source, from_files.files)
+
+
+def _tables_in_files(captures: Captures) -> Delivery:
+    """Read the tables among the job's files."""
     # Nothing is downloaded yet, because an archive of dumps knows which of its files it needs.
     with local_copies(captures.paths, is_known=lambda *_: True) as copies:
         sources = captures.settings.find_sources(copies.paths)
@@ -88,18 +104,14 @@ def find_tables(captures: Captures, options: TableOptions) -> Delivery:
         inputs = {
             table: read_table_files(parts, sources.encoding) for table, parts in files.items()
         }
-    if options.inputs and not inputs:
-        raise UsageError(
-            f"--topology-table cannot be combined with {sources.named}, which has no tables. "
-            "Specify either MQ's own output or tables"
-        )
-    repeated = first_names(sorted(inputs.keys() & options.inputs.keys()))
-    if repeated:
-        raise UsageError(f"both --topology and --topology-table have {repeated}; specify it once")
-    file_count = sum(map(len, files.values()))
-    return Delivery(
-        {**inputs, **options.inputs}, "; ".join([sources.named, *source_names]), file_count
-    )
+    return Delivery(inputs, sources.named, files=sum(map(len, files.values())))
+
+
+def _own_snapshot(plan: SnapshotPlan, newest_time: datetime) -> TableSnapshot:
+    """Return the last new snapshot, or else the one in force at `newest_time`, or the first."""
+    begun = [snapshot for snapshot in plan.snapshots if snapshot.start <= newest_time]
+    candidates = plan.new or begun
+    return candidates[-1] if candidates else plan.snapshots[0]
 
 
 class TableIngest:
@@ -120,18 +132,8 @@ class TableIngest:
         """Return a summary of each new snapshot. The last is the tables' newest, even if known."""
         tables = open_tables(self._context.lake.spark, delivery.inputs, self._options.fields)
         self._read(tables)
-        # The job's captures are added to the stored ones, and replace those of the same time.
-        histories = {
-            table: self._stored.histories.get(table, {}) | self._given.get(table, {})
-            for table in CONTENT
-        }
-        # Work out which snapshots these histories give, and which of them the lake lacks.
-        newest_time = max(
-            (time for history in self._given.values() for time in history), default=None
-        )
-        expired_until = horizon(self._context.lake) if self._stored.histories else None
-        zones_by_start = {self._now: self._zones()}
-        plan = self._stored.plan(histories, self._names(newest_time), zones_by_start, expired_until)
+        newest_time = max(self._given_times(), default=None)
+        plan = self._plan(newest_time)
         if not (plan.snapshots and newest_time):
             raise InputError(
                 f"no rows were supplied in {delivery.source}, or none for {', '.join(DEFINING)}. "
@@ -143,50 +145,74 @@ class TableIngest:
         # loaded events are then applied to the new snapshots.
         drop_outdated_copy(self._context.lake)
         refresh(Inputs.of(self._context), Derived.TIMELINES)
+        return self._summaries(tables, plan, newest_time, delivery.files)
 
-        # The job's own snapshot is the last new one, or else the one in force at the tables' newest
-        # time, or else the first.
-        begun = [snapshot for snapshot in plan.snapshots if snapshot.start <= newest_time]
-        own_snapshot = (plan.new[-1:] or begun[-1:] or plan.snapshots)[0]
+    def _given_times(self) -> list[datetime]:
+        """Return the times of all captures that this job has read so far."""
+        return [time for history in self._given.values() for time in history]
+
+    def _plan(self, newest_time: datetime | None) -> SnapshotPlan:
+        """Work out which snapshots the stored and the given captures give, and which are new."""
+        # The job's captures replace stored ones of the same time.
+        histories = {
+            table: self._stored.histories.get(table, {}) | self._given.get(table, {})
+            for table in CONTENT
+        }
+        expired_until = horizon(self._context.lake) if self._stored.histories else None
+        zones_by_start = {self._now: self._zones()}
+        return self._stored.plan(histories, self._names(newest_time), zones_by_start, expired_until)
+
+    def _summaries(
+        self, tables: Sequence[UserTable], plan: SnapshotPlan, newest_time: datetime, files: int
+    ) -> list[IngestSummary]:
+        """Summarize the new snapshots. Only the last, the job's own, has the counts and notes."""
         if plan.new:
             self._notes += self._notes_on_new(tables, plan)
-        notes = (*self._notes, *self._notes_on_kept(plan, newest_time))
-        new_row_counts = {table.table.name: self._new_rows(table.table.name) for table in tables}
-        earlier = [IngestSummary(snapshot.snapshot_id, 0, {}, {}, ()) for snapshot in plan.new[:-1]]
-        return [
-            *earlier,
-            IngestSummary(
-                own_snapshot.snapshot_id, delivery.files, new_row_counts, {}, (), notes=notes
-            ),
+        own_summary = IngestSummary(
+            _own_snapshot(plan, newest_time).snapshot_id,
+            files,
+            rows={table.table.name: self._new_rows(table.table.name) for table in tables},
+            replaced={},
+            rejects=(),
+            notes=(*self._notes, *self._notes_on_kept(plan, newest_time)),
+        )
+        earlier = [
+            IngestSummary(snapshot.snapshot_id, files=0, rows={}, replaced={}, rejects=())
+            for snapshot in plan.new[:-1]
         ]
+        return [*earlier, own_summary]
 
     def _read(self, tables: Sequence[UserTable]) -> None:
         """Read and check everything that is new, before anything is written.
 
         The captures are left in `_given`.
         """
-        dated = [table for table in tables if AS_OF in table.columns]
-        for table in dated:
-            self._read_history(table)
+        for table in tables:
+            if AS_OF in table.columns:
+                self._read_history(table)
+        undated = self._read_undated(tables)
+        if self._invalid:
+            raise InvalidRowsError(self._invalid)
+        # Without any definitions nothing is kept, which `store` reports as an error.
+        if self._options.is_history or any(undated[name].num_rows for name in DEFINING):
+            self._add_single_captures(undated)
 
+    def _read_undated(self, tables: Sequence[UserTable]) -> dict[str, pa.Table]:
+        """Return the rows of each table without a time column, and note the invalid ones."""
         undated = {}
         # Without a time column, the tables are the whole configuration, so a missing one is empty.
         if not self._options.is_history:
             undated = {table: as_table(table, ()).drop_columns(c.SNAPSHOT_ID) for table in CONTENT}
         for table in tables:
-            if AS_OF not in table.columns and table.columns:
-                undated[table.table.name], invalid = read_whole(table)
+            if table.columns and AS_OF not in table.columns:
+                rows, invalid = read_whole(table)
+                undated[table.table.name] = rows
                 self._invalid += invalid
-        if self._invalid:
-            raise InvalidRowsError(self._invalid)
-        # Without any definitions nothing is kept, which `store` reports as an error.
-        if not self._options.is_history and not any(undated[name].num_rows for name in DEFINING):
-            return
+        return undated
 
-        # Give each table without a time column a single capture.
-        earliest_time = min(
-            (time for history in self._given.values() for time in history), default=None
-        )
+    def _add_single_captures(self, undated: Mapping[str, pa.Table]) -> None:
+        """Add to `_given` one capture for each table without a time column."""
+        earliest_time = min(self._given_times(), default=None)
         for name, rows in undated.items():
             digest = content_digest(rows)
             time = self._options.valid_from or self._unstated_time(name, digest, earliest_time)
@@ -277,25 +303,40 @@ class TableIngest:
             given = self._given.get(table)
             stored = self._stored.histories.get(table, {})
             if not given:
-                # This is worth a note only if the table's last stored capture has rows.
-                if stored and stored[max(stored)].digest != content_digest(pa.table({})):
-                    time = format_timestamp(max(stored))
-                    yield f"table '{table}' was not supplied, so it keeps its rows of {time}"
+                yield from _notes_on_omitted_table(table, stored)
                 continue
-            # A table without a time column has only its present content, and no fingerprint. It
-            # cannot lack any earlier times.
-            is_history = all(capture.fingerprint for capture in given.values())
-            end = newest if is_history else min(given)
-            gone = [time for time in stored if min(given) < time <= end and time not in given]
-            if gone:
-                names = first_names([stored[time].stored_in for time in gone])
-                yield (
-                    f"table '{table}' no longer has the times of some snapshots, which are kept: "
-                    f"{names}. If one is wrong, delete it with `clwl snapshots --drop`"
-                )
+            yield from _notes_on_lost_times(table, given, stored, newest)
             # No snapshot starts before all defining tables have rows, so earlier times go unused.
-            if sum(time <= start for time in given) > 1 and not stored:
+            has_unused_times = sum(time <= start for time in given) > 1
+            if has_unused_times and not stored:
                 yield (
                     f"the history of table '{table}' is used from {format_timestamp(start)}, when "
                     "all definitions begin"
                 )
+
+
+def _notes_on_omitted_table(table: str, stored: Mapping[datetime, TableCapture]) -> Iterator[str]:
+    """Yield a note if a table that the job lacks has rows in its last stored capture."""
+    if stored and stored[max(stored)].digest != content_digest(pa.table({})):
+        time = format_timestamp(max(stored))
+        yield f"table '{table}' was not supplied, so it keeps its rows of {time}"
+
+
+def _notes_on_lost_times(
+    table: str,
+    given: Mapping[datetime, TableCapture],
+    stored: Mapping[datetime, TableCapture],
+    newest: datetime,
+) -> Iterator[str]:
+    """Yield a note if a table lacks stored times between its own first one and `newest`."""
+    # A table without a time column has only its present content, and no fingerprint. It cannot lack
+    # any earlier times.
+    is_history = all(capture.fingerprint for capture in given.values())
+    first = min(given)
+    end = newest if is_history else first
+    gone = [stored[time].stored_in for time in stored if first < time <= end and time not in given]
+    if gone:
+        yield (
+            f"table '{table}' no longer has the times of some snapshots, which are kept: "
+            f"{first_names(gone)}. If one is wrong, delete it with `clwl snapshots --drop`"
+        )
