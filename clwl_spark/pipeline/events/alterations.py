@@ -8,11 +8,11 @@ an object whose definition differs between them, with its `old` and `new` rows. 
 its definition, and not another queue manager's view of it.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta, timezone
 from functools import cached_property
 from operator import itemgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.pipeline.events.changes import NEW_ROWS, is_own_row
 from clwl_spark.pipeline.events.differences import CapturePair, Difference, group_rows
@@ -29,6 +29,20 @@ _LONGEST_CAPTURE: Final = timedelta(hours=1)
 """An object can change after its own dump, and before the last dump starts the snapshot."""
 _LARGEST_OFFSET: Final = timedelta(hours=14)
 _SAME_CHANGE: Final = timedelta(minutes=1)
+
+
+class _Dating(NamedTuple):
+    """The differences between two captures, sorted by what is known about their times.
+
+    Attributes:
+        reported: those that a configuration event reports, with its time.
+        windows: the others that ALTDATE dates, with their possible times.
+        undated: a gap for each of the rest.
+    """
+
+    reported: dict[Difference, datetime]
+    windows: dict[Difference, Window]
+    undated: list[Gap]
 
 
 class Alterations:
@@ -50,34 +64,41 @@ class Alterations:
 
         A change gets no event if one of the `recorded` configuration events already reports it.
         """
-        identity = itemgetter(c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME)
-        last_event = {identity(event): event[AT] for event in recorded}
-        join_windows = self._windows_of_new_members()
-        # Sort the differences into those that an event reports, those with a window, and the
-        # undated ones.
-        reported = {}
-        windows = {}
-        gaps = []
-        for difference in self._pair.differences:
-            window = self._window_of(difference)
-            if difference.can_be_dated and not (window or difference.old):
-                # A new member brings the objects that it had before it joined.
-                window = join_windows.get(difference.qmgr)
-            reported_at = last_event.get(difference.identity)
-            # An event from before the alteration reports an earlier change of the same object.
-            if reported_at and (not window or reported_at >= window.earliest - _SAME_CHANGE):
-                reported[difference] = reported_at
-            elif window:
-                windows[difference] = window
-            else:
-                gaps.append(self._undated_gap(difference))
-
+        reported, windows, gaps = self._date_differences(recorded)
         # Choose a time in each window that invents no harm. A change that gets none applies only
         # with the next capture.
         placed = Placing(self._pair).place(windows, reported, self._end) if windows else {}
         for difference, window in windows.items():
             gaps += self._open_times(difference, window, placed.get(difference, self._end))
         return [_as_event(difference, time) for difference, time in placed.items()], gaps
+
+    def _date_differences(self, recorded: Sequence[Row]) -> _Dating:
+        """Find each difference's time in the `recorded` events, or else its window."""
+        identity = itemgetter(c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME)
+        last_event = {identity(event): event[AT] for event in recorded}
+        join_windows = self._windows_of_new_members()
+        dating = _Dating(reported={}, windows={}, undated=[])
+        for difference in self._pair.differences:
+            window = self._own_or_join_window(difference, join_windows)
+            reported_at = last_event.get(difference.identity)
+            if reported_at and not _is_earlier_change(reported_at, window):
+                dating.reported[difference] = reported_at
+            elif window:
+                dating.windows[difference] = window
+            else:
+                dating.undated.append(self._undated_gap(difference))
+        return dating
+
+    def _own_or_join_window(
+        self, difference: Difference, join_windows: Mapping[str, Window | None]
+    ) -> Window | None:
+        """Return a difference's window. For a new object, that of its owner's joining may serve."""
+        window = self._window_of(difference)
+        is_new_object = difference.can_be_dated and not difference.old
+        if is_new_object and not window:
+            # A new member brings the objects that it had before it joined.
+            return join_windows.get(difference.qmgr)
+        return window
 
     def _windows_of_new_members(self) -> dict[str, Window | None]:
         """Return when each queue manager that the first capture lacks got its CLUSRCVR.
@@ -184,6 +205,11 @@ class Alterations:
             return False
         others = self._pair.after.snapshot.lookup(QUEUES, c.QUEUE, [difference.name])
         return not any(row[c.CLUSTER] for row in others)
+
+
+def _is_earlier_change(reported_at: datetime, window: Window | None) -> bool:
+    """Return whether an event is from before an object's alteration, so reports another one."""
+    return window is not None and reported_at < window.earliest - _SAME_CHANGE
 
 
 def possible_times(altered: str, zones: Zones) -> list[datetime]:

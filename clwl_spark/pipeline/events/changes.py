@@ -13,6 +13,7 @@ import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
+from itertools import chain
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
@@ -124,14 +125,7 @@ class Definitions:
         `receivers` are the CLUSRCVRs of the timeline's first snapshot. They supply what no event
         does: where a queue manager is suspended, and where it is a full repository.
         """
-        # The default view comes first, so that a queue manager's own display replaces it.
-        own_rows = sorted(
-            filter(is_own_row, receivers), key=lambda row: row[c.OBSERVER] != DEFAULT_OBSERVER
-        )
-        self._memberships = {
-            (row[c.QMGR], row[c.CLUSTER]): {c.QMTYPE: row[c.QMTYPE], c.SUSPENDED: row[c.SUSPENDED]}
-            for row in own_rows
-        }
+        self._memberships = _memberships_of(receivers)
         self.rows: dict[ObjectKey, dict[Key, Row]] = defaultdict(dict)
         # The rows that each changed object had at the last `pop_changes`.
         self._earlier: dict[ObjectKey, dict[Key, Row]] = {}
@@ -145,12 +139,7 @@ class Definitions:
         object_key = _object_of(event)
         rows = self.rows[object_key]
         self._earlier.setdefault(object_key, dict(rows))
-        # The object's own rows are replaced, and so is each view for which the event has new rows.
-        viewers = {row.get(c.OBSERVER) for row in event.get(NEW_ROWS, ())}
-        replaced = [
-            key for key, row in rows.items() if is_own_row(row) or row[c.OBSERVER] in viewers
-        ]
-        old_rows = [rows.pop(key) for key in replaced]
+        old_rows = [rows.pop(key) for key in _replaced_keys(rows, event)]
         # Put in the event's whole rows, or else the old ones with its attributes. A deletion puts
         # in none.
         if NEW_ROWS in event:
@@ -211,6 +200,24 @@ class Definitions:
         name = row.get(_NAME_COLUMN[table], "")
         key = tuple(row[column] for column in TABLES[table].keys if column != c.SNAPSHOT_ID)
         self.rows[ObjectKey(table, row[c.QMGR], name)][key] = row
+
+
+def _memberships_of(receivers: Iterable[Row]) -> dict[tuple[Any, Any], Row]:
+    """Return QMTYPE and the suspension that CLUSRCVRs show, by (queue manager, cluster)."""
+    # The default view comes first, so that a queue manager's own display replaces it.
+    own_rows = sorted(
+        filter(is_own_row, receivers), key=lambda row: row[c.OBSERVER] != DEFAULT_OBSERVER
+    )
+    return {
+        (row[c.QMGR], row[c.CLUSTER]): {c.QMTYPE: row[c.QMTYPE], c.SUSPENDED: row[c.SUSPENDED]}
+        for row in own_rows
+    }
+
+
+def _replaced_keys(rows: Mapping[Key, Row], event: Row) -> list[Key]:
+    """Return the keys of an object's own rows, and of each view for which an event has new rows."""
+    viewers = {row.get(c.OBSERVER) for row in event.get(NEW_ROWS, ())}
+    return [key for key, row in rows.items() if is_own_row(row) or row[c.OBSERVER] in viewers]
 
 
 def _blank_row(object_key: ObjectKey) -> Row:
@@ -433,8 +440,7 @@ class Statuses:
         """Return the `affected_keys` of an event that is not about a known message channel.
 
         Without a channel type, the channel is a CLUSRCVR on its owner and a CLUSSDR elsewhere.
-        Without a remote queue manager, a CLUSRCVR that stopped affects all its instances, and any
-        other status gets a separate row. A deleted channel belongs to its former owners.
+        A deleted channel belongs to its former owners.
         """
         qmgr = event[c.QMGR]
         channel = event[c.CHANNEL]
@@ -445,7 +451,16 @@ class Statuses:
             return []
         if event[c.REMOTE_QMGR]:
             return [StatusKey(qmgr, channel, chltype, event[c.REMOTE_QMGR])]
+        return self._keys_without_partner(event, chltype, owners)
 
+    def _keys_without_partner(self, event: Row, chltype: str, owners: set[str]) -> list[StatusKey]:
+        """Return the keys for a cluster channel's event that names no remote queue manager.
+
+        A CLUSRCVR that stopped affects all its instances, and any other status of it gets a
+        separate row. `owners` define the CLUSRCVR.
+        """
+        qmgr = event[c.QMGR]
+        channel = event[c.CHANNEL]
         existing = [key for key in self._by_channel[qmgr, channel] if key.chltype == chltype]
         if chltype == ChannelType.CLUSSDR:
             return _sender_keys(qmgr, channel, owners, existing)
@@ -485,6 +500,50 @@ def _status_and_backlog(row: Row) -> tuple[str | None, int | None]:
     return row[c.STATUS], row[c.BACKLOG]
 
 
+class _StoredRows(NamedTuple):
+    """Reads a snapshot's tables for some events.
+
+    Attributes:
+        concerned: the queue managers that the events concern.
+        is_needed: false if there are no events. No table is then read.
+    """
+
+    lake: Lake
+    snapshot_id: str
+    concerned: Collection[str]
+    is_needed: bool
+
+    def of_all(self, table: str) -> list[Row]:
+        """Return a table's rows of all queue managers."""
+        return self._read(table, qmgrs=None)
+
+    def of_concerned(self, table: str) -> list[Row]:
+        """Return a table's rows of the queue managers that the events concern."""
+        return self._read(table, list(self.concerned))
+
+    def _read(self, table: str, qmgrs: list[str] | None) -> list[Row]:
+        if not self.is_needed:
+            return []
+        rows = self.lake.in_memory(table, c.SNAPSHOT_ID, [self.snapshot_id])
+        if qmgrs is not None:
+            rows = select_rows(rows, c.QMGR, qmgrs)
+        return list(rows.to_pylist())
+
+
+def _tables_changed_by(events: Iterable[Row]) -> set[str]:
+    """Return the tables of definitions that are needed to apply some events."""
+    tables = {_object_of(event).table for event in events if not is_status_event(event)}
+    # Queues are needed in any case, because a channel that starts resets the GET attribute and
+    # depth of its transmission queue.
+    tables |= {QUEUES.name, CLUSTER_CHANNELS.name}
+    return tables
+
+
+def _depths_by_queue(queue_statuses: Iterable[Row]) -> dict[tuple[str, str], Row]:
+    """Return the status rows of the queues that are not empty, by (queue manager, queue)."""
+    return {(row[c.QMGR], row[c.QUEUE]): row for row in queue_statuses if row[c.CURDEPTH]}
+
+
 class Estate:
     """A snapshot's statuses, and the definitions of the queue managers that some events concern.
 
@@ -500,33 +559,20 @@ class Estate:
         self._emptied: list[RowChange] = []
         # An event can also concern the other members of a queue-sharing group.
         qmgrs = {member for event in events for member in snapshot.groups.members(event[c.QMGR])}
+        stored = _StoredRows(lake, snapshot.snapshot_id, qmgrs, is_needed=bool(events))
 
-        def read(table: str, *, all_qmgrs: bool = False) -> list[Row]:
-            if not events:
-                return []
-            rows = lake.in_memory(table, c.SNAPSHOT_ID, [snapshot.snapshot_id])
-            if not all_qmgrs:
-                rows = select_rows(rows, c.QMGR, list(qmgrs))
-            return list(rows.to_pylist())
-
-        # The statuses and CLUSRCVRs of all queue managers are needed, because an event also affects
-        # its channel's other end.
         channels = snapshot.lookup(MESSAGE_CHANNELS, c.QMGR, qmgrs)
         self._xmitqs = {(row[c.QMGR], row[c.CHANNEL]): row[c.XMITQ] for row in channels}
-        receivers = read(CLUSTER_CHANNELS.name, all_qmgrs=True)
+        # The statuses and CLUSRCVRs of all queue managers are needed, because an event also affects
+        # its channel's other end.
+        receivers = stored.of_all(CLUSTER_CHANNELS.name)
         self._receivers = list(filter(is_own_row, receivers))
-        statuses = (row for table in STATUS_TABLES for row in read(table, all_qmgrs=True))
+        statuses = chain.from_iterable(map(stored.of_all, STATUS_TABLES))
         self.statuses = Statuses(statuses, map(itemgetter(c.QMGR, c.CHANNEL), receivers), channels)
 
-        # Read the definitions that configuration events change. Queues are needed in any case,
-        # because a channel that starts resets the GET attribute and depth of its transmission
-        # queue.
-        tables = {_object_of(event).table for event in events if not is_status_event(event)}
-        tables |= {QUEUES.name, CLUSTER_CHANNELS.name}
-        self._definitions = Definitions({table: read(table) for table in tables}, receivers)
-        self._depths = {
-            (row[c.QMGR], row[c.QUEUE]): row for row in read(QUEUE_STATUS.name) if row[c.CURDEPTH]
-        }
+        definitions = {table: stored.of_concerned(table) for table in _tables_changed_by(events)}
+        self._definitions = Definitions(definitions, receivers)
+        self._depths = _depths_by_queue(stored.of_concerned(QUEUE_STATUS.name))
 
     def apply(self, event: Row) -> bool:
         """Apply an event of either kind; False if it is about an unknown channel."""
@@ -558,16 +604,22 @@ class Estate:
         for qmgr in qmgrs:
             self._definitions.apply(event | {c.QMGR: qmgr})
 
-        # Note since when the object is in a namelist's clusters, which the event does not name.
         rows = self._definitions.rows_of(table, qmgrs[0], name)
+        self._track_clusters((owner, name), rows, event)
+        self._track_channels(table, owner, name, rows)
+
+    def _track_clusters(self, key: tuple[str, str], rows: Iterable[Row], event: Row) -> None:
+        """Note since when an object is in a namelist's clusters, which its event does not name."""
         if any(row.get(c.CLUSTER) for row in rows):
-            self.without_clusters.pop((owner, name), None)
+            self.without_clusters.pop(key, None)
         elif lacks_clusters(event):
-            self.without_clusters.setdefault((owner, name), event[AT])
-        # The statuses need the current definitions to match later events with their channels.
+            self.without_clusters.setdefault(key, event[AT])
+
+    def _track_channels(self, table: str, qmgr: str, name: str, rows: Iterable[Row]) -> None:
+        """Give the statuses a changed channel's definition, to match later events with it."""
         if table == CLUSTER_CHANNELS.name:
-            exists = self._definitions.is_receiver(owner, name)
-            self.statuses.track_receiver(owner, name, exists=exists)
+            exists = self._definitions.is_receiver(qmgr, name)
+            self.statuses.track_receiver(qmgr, name, exists=exists)
         elif table == MESSAGE_CHANNELS.name:
             for row in rows:
                 self.statuses.track_channel(row)
@@ -600,15 +652,21 @@ class Estate:
         """
         for xmitq, is_cluster in self.statuses.drained_queues(start[c.QMGR], start[c.CHANNEL]):
             for qmgr in self._snapshot.hosts(start[c.QMGR], xmitq):
-                rows = self._definitions.rows_of(QUEUES.name, qmgr, xmitq)
                 # MQ disables gets on a stopped sender's queue, and enables them when it starts
                 # (S5).
-                if not is_cluster and any(row[c.QGET] for row in rows):
+                if not is_cluster and self._has_get_attribute(qmgr, xmitq):
                     self._definitions.apply(start | _enabling_gets(qmgr, xmitq))
-                if (qmgr, xmitq) in self._depths and not self.statuses.is_any_down(qmgr, xmitq):
-                    depth = self._depths.pop((qmgr, xmitq))
-                    source = start[c.SOURCE] or ""
-                    self._emptied.append(RowChange(QUEUE_STATUS.name, depth, REMOVED, source))
+                self._remove_depth(qmgr, xmitq, start)
+
+    def _has_get_attribute(self, qmgr: str, queue: str) -> bool:
+        return any(row[c.QGET] for row in self._definitions.rows_of(QUEUES.name, qmgr, queue))
+
+    def _remove_depth(self, qmgr: str, xmitq: str, start: Row) -> None:
+        """Remove a queue's captured depth at a channel's start, if none of its channels is down."""
+        if (qmgr, xmitq) in self._depths and not self.statuses.is_any_down(qmgr, xmitq):
+            depth = self._depths.pop((qmgr, xmitq))
+            source = start[c.SOURCE] or ""
+            self._emptied.append(RowChange(QUEUE_STATUS.name, depth, REMOVED, source))
 
     def pop_changes(self, *, only_if_significant: bool) -> list[RowChange]:
         """Return the rows that have changed since they were last returned.

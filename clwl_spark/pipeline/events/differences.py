@@ -150,23 +150,28 @@ class CapturePair:
         """Return whether an object has changed, and was not merely left out of one capture."""
         qmgr = difference.qmgr
         if difference.table == AUTHORITIES.name:
-            # Even a complete dump can be taken without authority records.
-            sides = (self.before.snapshot, self.after.snapshot)
-            has_records = all(side.lookup(AUTHORITIES, c.QMGR, [qmgr]) for side in sides)
-            return has_records and self._is_listed(difference)
+            return self._have_authority_records(qmgr) and self._is_listed(difference)
         if difference.table == LISTENERS.name:
             # The first capture has no files of this queue manager, so it says nothing about its
             # listeners.
             if not self.before.is_ingested(qmgr):
                 return False
-            # Only LSSTATUS shows a listener that runmqlsr started.
-            was_defined = self.before.is_whole(qmgr, "listener", difference.name)
-            was_running = any(row[c.STATUS] for row in difference.old)
-            if difference.is_deletion and was_running and not was_defined:
+            if difference.is_deletion and self._ran_without_definition(difference):
                 return bool(self.after.captured(qmgr, "LSSTATUS"))
         # A new or altered object is in the next capture, but a missing one may just not have been
         # listed.
         return not difference.is_deletion or self._is_listed(difference)
+
+    def _have_authority_records(self, qmgr: str) -> bool:
+        """Return whether both captures have them. Even a complete dump can be taken without."""
+        sides = (self.before.snapshot, self.after.snapshot)
+        return all(side.lookup(AUTHORITIES, c.QMGR, [qmgr]) for side in sides)
+
+    def _ran_without_definition(self, listener: Difference) -> bool:
+        """Return whether runmqlsr had started a listener, which only LSSTATUS then shows."""
+        was_defined = self.before.is_whole(listener.qmgr, "listener", listener.name)
+        was_running = any(row[c.STATUS] for row in listener.old)
+        return was_running and not was_defined
 
     def _is_listed(self, difference: Difference) -> bool:
         """Return whether the next capture lists all objects of a difference's type and owner.
@@ -192,13 +197,18 @@ class CapturePair:
         old = group_rows(select_rows(before, column, names), column)
         new = group_rows(select_rows(after, column, names), column)
         for qmgr, name in sorted(changed):
-            # An observer that has one cached row for a name sees no other instance of that name. So
-            # new rows are kept only for the observers that already had a view of it.
-            viewers = {row.get(c.OBSERVER) for row in old[name]}
-            shown = (row for row in new[name] if is_own_row(row) or row[c.OBSERVER] in viewers)
-            old_rows = [row for row in old[name] if row[c.QMGR] == qmgr]
-            new_rows = [row for row in shown if row[c.QMGR] == qmgr]
-            yield Difference(table, qmgr, name, old_rows, new_rows)
+            yield _difference(table, qmgr, name, old[name], new[name])
+
+
+def _difference(table: str, qmgr: str, name: str, old: list[Row], new: list[Row]) -> Difference:
+    """Describe a changed object. `old` and `new` have the rows of its name on any queue manager."""
+    # An observer that has one cached row for a name sees no other instance of that name. So new
+    # rows are kept only for the observers that already had a view of it.
+    viewers = {row.get(c.OBSERVER) for row in old}
+    shown = (row for row in new if is_own_row(row) or row[c.OBSERVER] in viewers)
+    old_rows = [row for row in old if row[c.QMGR] == qmgr]
+    new_rows = [row for row in shown if row[c.QMGR] == qmgr]
+    return Difference(table, qmgr, name, old_rows, new_rows)
 
 
 def _changed_objects(table: str, before: pa.Table, after: pa.Table) -> set[tuple[str, str]]:
@@ -223,16 +233,19 @@ def apply_differences(snapshot: Snapshot, differences: Collection[Difference]) -
     snapshot_key = {c.SNAPSHOT_ID: snapshot.snapshot_id}
     for table in sorted({difference.table for difference in differences}):
         changes = [difference for difference in differences if difference.table == table]
-        rows = snapshot.select(table)
-        # Arrow's `is_in` takes one column, so the queue manager and the name are joined.
-        objects = pc.binary_join_element_wise(rows[c.QMGR], rows[_OBJECTS[table].name], "\0")
-        changed_objects = pa.array(f"{change.qmgr}\0{change.name}" for change in changes)
-        unchanged = rows.filter(pc.invert(pc.is_in(objects, changed_objects)))
-
+        unchanged = _other_objects(table, snapshot.select(table), changes)
         new_rows = [row | snapshot_key for change in changes for row in change.resulting_rows]
-        all_rows = pa.concat_tables([unchanged, pa.Table.from_pylist(new_rows, rows.schema)])
+        all_rows = pa.concat_tables([unchanged, pa.Table.from_pylist(new_rows, unchanged.schema)])
         snapshot = snapshot.replacing(table, every_row, all_rows)
     return snapshot
+
+
+def _other_objects(table: str, rows: pa.Table, changes: Collection[Difference]) -> pa.Table:
+    """Return those of a table's rows that belong to none of the changed objects."""
+    # Arrow's `is_in` takes one column, so the queue manager and the name are joined.
+    objects = pc.binary_join_element_wise(rows[c.QMGR], rows[_OBJECTS[table].name], "\0")
+    changed_objects = pa.array(f"{change.qmgr}\0{change.name}" for change in changes)
+    return rows.filter(pc.invert(pc.is_in(objects, changed_objects)))
 
 
 def harmed_shares(flow: Flow) -> tuple[float, float]:

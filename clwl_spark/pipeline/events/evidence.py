@@ -164,11 +164,8 @@ def _inherited_events(lake: Lake, period: Period, events: Events) -> list[Row]:
     They are looked for from `inherited_from` on, which is the start of the first snapshot in the
     chain of bases.
     """
-    undecided = [
-        event
-        for event in events.between(period.inherited_from, period.start)
-        if is_status_event(event)
-    ]
+    earlier_events = events.between(period.inherited_from, period.start)
+    undecided = list(filter(is_status_event, earlier_events))
     heads = {head.snapshot_id: head for head in snapshot_catalog(lake).ordered}
     inherited: list[Row] = []
     head = period.head
@@ -180,15 +177,17 @@ def _inherited_events(lake: Lake, period: Period, events: Events) -> list[Row]:
         undecided = [
             event for event in undecided if (event[c.QMGR], event[c.CHANNEL]) not in captured
         ]
-        # The events are in order of time. Those since the base's start are inherited, and the
-        # earlier ones depend on the base's own base.
-        before_base = sum(
-            to_epoch_micros(event[AT]) < (base.valid_from or 0) for event in undecided
-        )
-        inherited = undecided[before_base:] + inherited
-        undecided = undecided[:before_base]
+        # The events since the base's start are inherited. Earlier ones depend on its own base.
+        undecided, since_base = _split_at(undecided, base.valid_from or 0)
+        inherited = since_base + inherited
         head = base
     return [event | {AT: from_epoch_micros(period.start)} for event in inherited]
+
+
+def _split_at(events: list[Row], time: int) -> tuple[list[Row], list[Row]]:
+    """Split events that are in order of time into those before `time`, and the rest."""
+    earlier_count = sum(to_epoch_micros(event[AT]) < time for event in events)
+    return events[:earlier_count], events[earlier_count:]
 
 
 def _channels_captured_again(lake: Lake, snapshot_id: str, base: str) -> set[tuple[str, str]]:

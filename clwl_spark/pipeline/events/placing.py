@@ -169,14 +169,11 @@ class Placing:
         harm = self._harm(candidate, partly_changed)
         harm_before = self._harm(frozenset(), harm)
         harm_after = self._harm(frozenset(self._pair.differences), harm)
-        invented = set()
-        for put, shares in harm.items():
-            compared = zip(
-                shares, harm_before.get(put, _NO_HARM), harm_after.get(put, _NO_HARM), strict=True
-            )
-            if any(share and not (before or after) for share, before, after in compared):
-                invented.add(put)
-        return invented
+        return {
+            put
+            for put, shares in harm.items()
+            if _is_invented(shares, harm_before.get(put, _NO_HARM), harm_after.get(put, _NO_HARM))
+        }
 
     def _harm(self, state: _State, puts: Collection[Put]) -> dict[Put, tuple[float, float]]:
         """Return the `harmed_shares` of the puts that have any."""
@@ -243,6 +240,14 @@ class Placing:
     @cached_property
     def _changed_qmgrs(self) -> set[str]:
         return {change.qmgr for change in self._pair.differences}
+
+
+def _is_invented(
+    shares: tuple[float, float], before: tuple[float, float], after: tuple[float, float]
+) -> bool:
+    """Return whether a put has a kind of harm that it has under neither capture."""
+    compared = zip(shares, before, after, strict=True)
+    return any(share and not (old or new) for share, old, new in compared)
 
 
 def _times_to_try(

@@ -76,6 +76,17 @@ class Silence(NamedTuple):
     has_failed: bool = False
 
 
+class _SignOfLife(NamedTuple):
+    """A sender's event, or a time at which it can have started without one.
+
+    Attributes:
+        is_start: an event reports a start then.
+    """
+
+    time: datetime
+    is_start: bool
+
+
 def idle_times(
     sender: Sender, events: Sequence[Row], other_starts: Sequence[datetime], last_event: datetime
 ) -> Iterator[Silence]:
@@ -97,9 +108,17 @@ def idle_times(
         until = min([next_event_at, *later_starts]) - _MARGIN
         # The lack of a start event proves nothing unless this sender's starts are reported.
         next_is_start = following is not None and following[c.STATUS] == _RUNNING
-        if since < until and (next_is_start or sender.reports_starts):
-            for qmgr in sender.qmgrs:
-                yield Silence(qmgr, stop[c.CHANNEL], sender.hop_name, stop[AT], since, until)
+        are_starts_reported = next_is_start or sender.reports_starts
+        if since < until and are_starts_reported:
+            yield from _silences_of(sender, stop, since, until, has_failed=False)
+
+
+def _silences_of(
+    sender: Sender, event: Row, since: datetime, until: datetime, *, has_failed: bool
+) -> Iterator[Silence]:
+    """Yield the silence of a stop or a failed start for each queue manager that uses the sender."""
+    for qmgr in sender.qmgrs:
+        yield Silence(qmgr, event[c.CHANNEL], sender.hop_name, event[AT], since, until, has_failed)
 
 
 def silent_times(
@@ -131,34 +150,38 @@ def _failed_times(
 
     `failures` are its rows of `failed_starts`. The other arguments are as in `idle_times`.
     """
-    # Each item is a time, and whether an event reports a start then.
-    history = [(event[AT], event[c.STATUS] == _RUNNING) for event in events]
-    history += [(time, False) for time in other_starts]
+    history = [_SignOfLife(event[AT], event[c.STATUS] == _RUNNING) for event in events]
+    history += [_SignOfLife(time, is_start=False) for time in other_starts]
     history.sort()
+    next_fetch = _SignOfLife(last_event + _FETCH_INTERVAL, is_start=False)
     for failure in failures:
-        failed_at = failure[AT]
-        # Within one second, a stop precedes the failure, and a start follows it.
-        position = bisect_left(history, (failed_at, True))
+        since, until = _time_around_failure(sender, failure[AT], history, next_fetch)
+        if failure[AT] < until:
+            yield from _silences_of(sender, failure, since, until, has_failed=True)
 
-        # The message that caused the attempt was put before it.
-        since = failed_at - _MARGIN
-        if position:
-            previous, _ = history[position - 1]
-            since = max(since, previous)
 
-        # The silence ends at the next item, or else when further events would have been fetched.
-        unseen_end = (last_event + _FETCH_INTERVAL, False)
-        end, is_start = history[position] if position < len(history) else unseen_end
-        until = end - _MARGIN
-        # The sender can have started without an event, so only one retry interval is certain.
-        if not (is_start or sender.reports_starts):
-            until = min(until, failed_at + _RETRY_INTERVAL)
-        if failed_at < until:
-            for qmgr in sender.qmgrs:
-                channel = failure[c.CHANNEL]
-                yield Silence(
-                    qmgr, channel, sender.hop_name, failed_at, since, until, has_failed=True
-                )
+def _time_around_failure(
+    sender: Sender, failed_at: datetime, history: Sequence[_SignOfLife], next_fetch: _SignOfLife
+) -> tuple[datetime, datetime]:
+    """Return since and until when a failed start shows that a sender did not run.
+
+    That ends at the next item of its sorted `history`, or else at `next_fetch`, when further events
+    would have been fetched.
+    """
+    # Within one second, a stop precedes the failure, and a start follows it.
+    position = bisect_left(history, _SignOfLife(failed_at, is_start=True))
+
+    # The message that caused the attempt was put before it.
+    since = failed_at - _MARGIN
+    if position:
+        since = max(since, history[position - 1].time)
+
+    following = history[position] if position < len(history) else next_fetch
+    until = following.time - _MARGIN
+    # The sender can have started without an event, so only one retry interval is certain.
+    if not (following.is_start or sender.reports_starts):
+        until = min(until, failed_at + _RETRY_INTERVAL)
+    return since, until
 
 
 def _join_overlapping(silences: Iterable[Silence]) -> list[Silence]:
@@ -210,9 +233,7 @@ def find_silences(lake: Lake, span: TimeSpan) -> list[Silence]:
     if not captures:
         return []
 
-    by_qmgr: dict[str, list[Row]] = defaultdict(list)
-    for event in _events_around(_without_start_commands(events), span):
-        by_qmgr[event[c.QMGR]].append(event)
+    by_qmgr = _group_by_qmgr(_events_around(_without_start_commands(events), span))
     silences: list[Silence] = []
     for qmgr_events in by_qmgr.values():
         silences += times_of_lost_events(qmgr_events)
@@ -220,6 +241,13 @@ def find_silences(lake: Lake, span: TimeSpan) -> list[Silence]:
     return [
         silence for silence in silences if span.overlaps(TimeSpan(silence.since, silence.until))
     ]
+
+
+def _group_by_qmgr(events: Iterable[Row]) -> dict[str, list[Row]]:
+    by_qmgr: dict[str, list[Row]] = defaultdict(list)
+    for event in events:
+        by_qmgr[event[c.QMGR]].append(event)
+    return by_qmgr
 
 
 def _has_stops_or_qmgr_events(events: pa.Table) -> bool:
@@ -283,18 +311,30 @@ def _silent_senders(
         events = events_of.get(sender, [])
         failed_starts = failures_of.get(sender, [])
         channels = {(event[c.QMGR], event[c.CHANNEL]) for event in (*events, *failed_starts)}
-
         # The sender can have started without an event whenever a capture shows it other than idle.
         other_starts = [time for channel in channels for time in not_idle_at[channel]]
-        # If its starts are never reported, it can have started at any event of its partner.
-        if not any(event[c.STATUS] == _RUNNING for event in events):
-            partner_events = by_qmgr.get(sender.partner, ())
-            other_starts += [event[AT] for event in partner_events if not event[c.CHANNEL]]
-
-        # Nothing is known beyond the latest event of the sender's queue managers.
-        latest = [by_qmgr[qmgr][-1] for qmgr, _ in channels if qmgr in by_qmgr]
-        last_event = max(event[AT] for event in (*latest, *failed_starts))
+        other_starts += _starts_by_partner(events, by_qmgr.get(sender.partner, ()))
+        last_event = _last_event_time(channels, by_qmgr, failed_starts)
         yield from silent_times(sender, events, failed_starts, other_starts, last_event)
+
+
+def _starts_by_partner(events: Sequence[Row], partner_events: Sequence[Row]) -> list[datetime]:
+    """Return when a sender's partner started or ended, if its own `events` report no start.
+
+    The sender can have started at any of these times.
+    """
+    if any(event[c.STATUS] == _RUNNING for event in events):
+        return []
+    return [event[AT] for event in partner_events if not event[c.CHANNEL]]
+
+
+def _last_event_time(
+    channels: Iterable[tuple[str, str]], by_qmgr: dict[str, list[Row]], failures: Sequence[Row]
+) -> datetime:
+    """Return the time up to which the events of some channels' queue managers are known."""
+    latest = [by_qmgr[qmgr][-1] for qmgr, _ in channels if qmgr in by_qmgr]
+    times: list[datetime] = [event[AT] for event in (*latest, *failures)]
+    return max(times)
 
 
 def _group_by_sender(network: Network, events: Iterable[Row]) -> dict[Sender, list[Row]]:
@@ -318,25 +358,26 @@ def _sender(network: Network, qmgr: str, channel: str) -> Sender | None:
     The result is also None for a cluster channel whose name several queue managers receive on,
     because it then has an instance for each of them.
     """
-    # A hop names only the transmission queue of a sender or server channel. Any other channel
-    # counts as a cluster sender if exactly one other queue manager has its CLUSRCVR.
     definition = network.channel(qmgr, channel)
     if definition.get(c.CHLTYPE) in ("SDR", "SVR"):
-        hop_name = definition.get(c.XMITQ) or ""
-        qmgrs = tuple(sorted(network.snapshot.hosts(qmgr, hop_name)))
-        partner = network.other_end(qmgr, hop_name, "") or ""
+        # A hop names only the transmission queue of such a channel.
+        xmitq = definition.get(c.XMITQ) or ""
+        qmgrs = tuple(sorted(network.snapshot.hosts(qmgr, xmitq)))
+        sender = Sender(xmitq, qmgrs, partner=network.other_end(qmgr, xmitq, "") or "")
     else:
+        # Any other channel is a cluster sender if exactly one other queue manager has its CLUSRCVR.
         receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
         owners = {receiver[c.QMGR] for receiver in receivers}
         if len(owners) != 1 or qmgr in owners:
             return None
-        hop_name = channel
-        qmgrs = (qmgr,)
-        partner = owners.pop()
-    # Starts are certain to be reported only if every member that can run the channel has
-    # CHLEV(ENABLED).
-    settings = {network.attribute(member, "qmgr", member, "CHLEV") for member in qmgrs}
-    return Sender(hop_name, qmgrs, partner, settings == {"ENABLED"}) if hop_name else None
+        sender = Sender(channel, (qmgr,), partner=owners.pop())
+    reports_starts = _all_report_starts(network, sender.qmgrs)
+    return sender._replace(reports_starts=reports_starts) if sender.hop_name else None
+
+
+def _all_report_starts(network: Network, qmgrs: Iterable[str]) -> bool:
+    """Return whether every queue manager that can run a channel has CHLEV(ENABLED)."""
+    return {network.attribute(qmgr, "qmgr", qmgr, "CHLEV") for qmgr in qmgrs} == {"ENABLED"}
 
 
 def _times_not_idle(
@@ -350,13 +391,18 @@ def _times_not_idle(
     if captures[-1].next:
         starts[captures[-1].next.snapshot_id] = captures[-1].end
     fact_times = {name: FactTimes.read(lake, name) for name in starts}
-    names = [c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.STATUS]
     times = defaultdict(list)
-    for table in STATUS_TABLES:
-        statuses = lake.in_memory(table, c.SNAPSHOT_ID, list(starts), names=names)
-        for row in statuses.filter(pc.field(c.STATUS) != DEFAULT_STATUS).to_pylist():
-            capture = row[c.SNAPSHOT_ID]
-            channel = (row[c.QMGR], row[c.CHANNEL])
-            taken_at = fact_times[capture].status_time(*channel) or starts[capture]
-            times[channel].append(from_epoch_micros(taken_at))
+    for row in _statuses_not_idle(lake, list(starts)):
+        capture = row[c.SNAPSHOT_ID]
+        channel = (row[c.QMGR], row[c.CHANNEL])
+        taken_at = fact_times[capture].status_time(*channel) or starts[capture]
+        times[channel].append(from_epoch_micros(taken_at))
     return times
+
+
+def _statuses_not_idle(lake: Lake, snapshot_ids: Sequence[str]) -> Iterator[Row]:
+    """Yield the channel statuses other than INACTIVE that some snapshots have."""
+    names = [c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.STATUS]
+    for table in STATUS_TABLES:
+        statuses = lake.in_memory(table, c.SNAPSHOT_ID, snapshot_ids, names=names)
+        yield from statuses.filter(pc.field(c.STATUS) != DEFAULT_STATUS).to_pylist()

@@ -294,27 +294,36 @@ def update_timelines(lake: Lake) -> list[TimelineUpdate]:
 
     The steps that a killed run may be using are left until it has finished.
     """
-    # Even without events, a capture can date changes by ALTDATE, if it has a row in
-    # `capture_times`.
-    has_evidence = lake.exists(CAPTURE_TIMES.name) or any(
-        lake.exists(table) and lake.count(table) for table in EVENT_TABLES
-    )
-    if not (has_evidence and lake.exists(SNAPSHOTS.name)):
+    if not (_has_evidence(lake) and lake.exists(SNAPSHOTS.name)):
         return []
     adopt_earlier_events(lake)
-    updates = []
     # Release 1.5 applied these timelines' changes without checking for harm in between.
     gaps = lake.in_memory(TIMELINE_GAPS.name, c.KIND, [GapKind.ORDER_OF_CHANGES.value])
     unchecked = set(gaps[c.SNAPSHOT_ID].to_pylist())
     # Usually nothing is outdated, so the lock is taken only after a first check.
-    if any(_outdated(lake, stored_events(lake), unchecked)):
-        with exclusively(lake, PATIENCE):
-            events = stored_events(lake)
-            for period, step in _outdated(lake, events, unchecked):
-                update = plan_timeline(lake, period, events, step)
-                if not (update.removed and is_running(lake)):
-                    update.write(lake)
-                    updates.append(update)
+    if not any(_outdated(lake, stored_events(lake), unchecked)):
+        return []
+    with exclusively(lake, PATIENCE):
+        return _rebuild_outdated(lake, unchecked)
+
+
+def _has_evidence(lake: Lake) -> bool:
+    """Return whether a lake has events, or captures that can date their changes by ALTDATE."""
+    return lake.exists(CAPTURE_TIMES.name) or any(
+        lake.exists(table) and lake.count(table) for table in EVENT_TABLES
+    )
+
+
+def _rebuild_outdated(lake: Lake, also: Collection[str]) -> list[TimelineUpdate]:
+    """Write the outdated timelines and those of the snapshots `also`. The caller holds the lock."""
+    events = stored_events(lake)
+    updates = []
+    for period, step in _outdated(lake, events, also):
+        update = plan_timeline(lake, period, events, step)
+        may_remove_steps_in_use = update.removed and is_running(lake)
+        if not may_remove_steps_in_use:
+            update.write(lake)
+            updates.append(update)
     return updates
 
 
@@ -345,13 +354,16 @@ def _outdated(
         # mark.
         step, digest = marks.get(name, (AUTOMATIC, "none"))
         is_up_to_date = digest == period.digest(events) and name not in also
-        # Only an automatic timeline is removed when routing skips its snapshot.
-        is_kept = period.is_skipped and step != AUTOMATIC
-        # `being_written` means that the snapshot's ingest has not finished.
-        if is_up_to_date or is_kept or period.head.being_written:
-            continue
-        if period.is_skipped or not _has_expired(lake, period):
+        if not is_up_to_date and _may_rebuild(lake, period, step):
             yield period, step
+
+
+def _may_rebuild(lake: Lake, period: Period, step: int) -> bool:
+    """Return whether an outdated timeline may be rebuilt or removed now."""
+    if period.head.being_written:  # The snapshot's ingest has not finished.
+        return False
+    # Only an automatic timeline is removed when routing skips its snapshot.
+    return step == AUTOMATIC if period.is_skipped else not _has_expired(lake, period)
 
 
 def _has_expired(lake: Lake, period: Period) -> bool:

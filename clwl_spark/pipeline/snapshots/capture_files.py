@@ -7,7 +7,7 @@ manager, and its *main file* is the one that best shows whether it was captured 
 
 import re
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, tzinfo
 from pathlib import PurePath
@@ -18,7 +18,7 @@ import xxhash
 from clwl_spark.filesystem.locations import source_name
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.deployments import QMGR_NAME
-from clwl_spark.mq.read.dumps import ends_within_command, find_dumps, is_failed_dump
+from clwl_spark.mq.read.dumps import Dump, ends_within_command, find_dumps, is_failed_dump
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.pipeline.snapshots.capture_time import parse_stamp
 from clwl_spark.snapshots.collect.run import LAST_KNOWN
@@ -94,35 +94,23 @@ class CaptureFiles:
     @classmethod
     def of(cls, sources: Sources, readings: Sequence[FileReading], zone: tzinfo | None) -> Self:
         """Describe the files that were parsed into `readings`."""
+        scanned = _scan(sources, zone)
         # A dump's header names its queue manager. For any other file, only parsing it shows which
         # queue managers it defines.
-        scanned = _scan(sources, zone)
         candidates = [_Candidate(qmgr, file) for (_, qmgr), file in scanned.items() if qmgr]
         file_counts: Counter[str] = Counter()
         useless = []
         for reading in readings:
-            # A reading has a state for each queue manager in the file, with its definitions
-            # (`objects`) and the rest of what it displayed (`views`).
-            states = [state for state in reading.states if state.objects or state.views]
-            file_counts.update(state.qmgr for state in states)
-            if not states:
+            qmgrs = _described_qmgrs(reading)
+            file_counts.update(qmgrs)
+            if not qmgrs:
                 useless.append(reading.source)
-            file = scanned.get((reading.source, _NO_QMGR))
-            for state in states:
-                if file and state.objects:
-                    objects = state.objects.values()
-                    # `shown` objects come from DISPLAY output. `implied` ones are MQ's own, and
-                    # only altered.
-                    is_display = all(mq_object.shown or mq_object.implied for mq_object in objects)
-                    candidates.append(_Candidate(state.qmgr, replace(file, is_display=is_display)))
+            candidates += _parsed_candidates(reading, scanned.get((reading.source, _NO_QMGR)))
 
-        # Each queue manager keeps its last candidate, which has the highest rank.
-        candidates.sort(key=lambda candidate: candidate.file.rank)
-        main_files = dict(candidates)
         failures = [
             file.name for file in scanned.values() if file.is_failure and file.name in useless
         ]
-        return cls(main_files, file_counts, useless, failures)
+        return cls(_main_files(candidates), file_counts, useless, failures)
 
     def useless_file_of(self, qmgr: str, earlier_file: str = "") -> str:
         """Return the file without any content that should have been a queue manager's dump, or ''.
@@ -146,19 +134,46 @@ class CaptureFiles:
         The good dumps show how files are named. If that of QM1 is called QM1.mqsc, then a failed
         QM2.mqsc shows that QM2 exists.
         """
-        patterns = set()
-        for qmgr, file in self.main.items():
-            prefix, qmgr_in_name, suffix = PurePath(file.name).name.partition(qmgr)
-            if qmgr_in_name and file.dumped_at:
-                patterns.add(f"{re.escape(prefix)}(?P<qmgr>[A-Z][A-Z0-9._]*){re.escape(suffix)}")
         unexplained = [
             PurePath(name).name
             for name in self.failures
             if not any(_is_named_after(name, qmgr) for qmgr in known)
         ]
+        patterns = self._dump_name_patterns()
         matches = (re.fullmatch(pattern, name) for pattern in patterns for name in unexplained)
         qmgrs = {match["qmgr"] for match in matches if match}
         return set(filter(QMGR_NAME.fullmatch, qmgrs))
+
+    def _dump_name_patterns(self) -> set[str]:
+        """Return the good dumps' file names as regular expressions, with a group `qmgr`."""
+        patterns = set()
+        for qmgr, file in self.main.items():
+            prefix, qmgr_in_name, suffix = PurePath(file.name).name.partition(qmgr)
+            if qmgr_in_name and file.dumped_at:
+                patterns.add(f"{re.escape(prefix)}(?P<qmgr>[A-Z][A-Z0-9._]*){re.escape(suffix)}")
+        return patterns
+
+
+def _described_qmgrs(reading: FileReading) -> list[str]:
+    """Return the queue managers of which a parsed file has definitions or other DISPLAY output."""
+    return [state.qmgr for state in reading.states if state.objects or state.views]
+
+
+def _parsed_candidates(reading: FileReading, file: DefiningFile | None) -> Iterator[_Candidate]:
+    """Yield a scanned file for each queue manager of which its `reading` has definitions."""
+    for state in reading.states:
+        if file and state.objects:
+            objects = state.objects.values()
+            # `shown` objects come from DISPLAY output. `implied` ones are MQ's own, and only
+            # altered.
+            is_display = all(mq_object.shown or mq_object.implied for mq_object in objects)
+            yield _Candidate(state.qmgr, replace(file, is_display=is_display))
+
+
+def _main_files(candidates: Sequence[_Candidate]) -> dict[str, DefiningFile]:
+    """Return each queue manager's file of the highest rank. Of equal ones, the last counts."""
+    by_rank = sorted(candidates, key=lambda candidate: candidate.file.rank)
+    return dict(by_rank)
 
 
 def _is_named_after(file: str, qmgr: str) -> bool:
@@ -180,35 +195,48 @@ def _scan(sources: Sources, zone: tzinfo | None) -> dict[tuple[str, str], Defini
     def scan(text: str, name: str, _observer: str | None) -> FileReading:
         # Only its modification time shows that a script was exported again.
         modified = paths[name].stat().st_mtime if name in paths else ""
-        files[name, _NO_QMGR] = DefiningFile(
-            name,
-            _digest(f"{modified}{text}"),
-            is_damaged=ends_within_command(text),
-            is_failure=is_failed_dump(name, text),
-            is_last_known=text.startswith(LAST_KNOWN),
-        )
+        files[name, _NO_QMGR] = _describe_file(name, text, str(modified))
         for dump in find_dumps(text):
-            file = DefiningFile(
-                name,
-                _digest(dump.text),
-                parse_stamp(dump.generated, zone),
-                has_footer=dump.has_footer,
-                is_damaged=dump.has_unanswered or ends_within_command(dump.text),
-                is_filtered=dump.is_filtered,
-                has_only_authorities=dump.has_only_authorities,
-            )
-            for qmgr in dump.qmgrs or [_NO_QMGR]:
-                # A file can hold several dumps of one queue manager. The best one counts, or else
-                # the last.
-                earlier = files.get((name, qmgr))
-                has_better_dump = earlier and earlier.dumped_at and earlier.rank > file.rank
-                if not has_better_dump:
-                    files[name, qmgr] = file
+            _add_dump(files, dump, _describe_dump(name, dump, zone))
         return FileReading(name, (), ())
 
     # `scan` stands in for the parser, so it gets the text of each file.
     parse_each_file(replace(sources, parse=scan), ignore_progress)
     return files
+
+
+def _describe_file(name: str, text: str, modified: str) -> DefiningFile:
+    return DefiningFile(
+        name,
+        _digest(f"{modified}{text}"),
+        is_damaged=ends_within_command(text),
+        is_failure=is_failed_dump(name, text),
+        is_last_known=text.startswith(LAST_KNOWN),
+    )
+
+
+def _describe_dump(name: str, dump: Dump, zone: tzinfo | None) -> DefiningFile:
+    return DefiningFile(
+        name,
+        _digest(dump.text),
+        parse_stamp(dump.generated, zone),
+        has_footer=dump.has_footer,
+        is_damaged=dump.has_unanswered or ends_within_command(dump.text),
+        is_filtered=dump.is_filtered,
+        has_only_authorities=dump.has_only_authorities,
+    )
+
+
+def _add_dump(files: dict[tuple[str, str], DefiningFile], dump: Dump, file: DefiningFile) -> None:
+    """List a dump's description `file` under each of its queue managers.
+
+    A file can hold several dumps of one queue manager. The best one counts, or else the last.
+    """
+    for qmgr in dump.qmgrs or [_NO_QMGR]:
+        earlier = files.get((file.name, qmgr))
+        has_better_dump = earlier and earlier.dumped_at and earlier.rank > file.rank
+        if not has_better_dump:
+            files[file.name, qmgr] = file
 
 
 def _digest(text: str) -> str:

@@ -104,20 +104,27 @@ def usable_start(
     now = datetime.now(UTC)
     if start is None:
         return Start(now, "which is now, because the input states no capture time")
-    conflict = ""
-    if start.time > now:
-        conflict = "is in the future. Check --time-zone"
-    elif base and start.time <= base:
-        conflict = "is not after the start of --base"
-    # A folder that was not refreshed must not replace the snapshot of the days in between. Only
-    # files that state their own time may start before an existing snapshot.
-    for name, time in earlier.items():
-        if time == start.time or (time > start.time and not start.is_stated):
-            conflict = f"is not after the start of snapshot {name}"
+    conflict = _conflict_of(start, now, earlier, base)
     if conflict:
         captured = format_timestamp(start.time)
         return Start(now, f"which is now, because the files' time {captured} {conflict}")
     return start
+
+
+def _conflict_of(
+    start: Start, now: datetime, earlier: Mapping[str, datetime], base: datetime | None
+) -> str:
+    """Return why a snapshot cannot start at a time; '' if it can."""
+    # A folder that was not refreshed must not replace the snapshot of the days in between. Only
+    # files that state their own time may start before an existing snapshot.
+    for name, time in reversed(list(earlier.items())):
+        if time == start.time or (time > start.time and not start.is_stated):
+            return f"is not after the start of snapshot {name}"
+    if start.time > now:
+        return "is in the future. Check --time-zone"
+    if base and start.time <= base:
+        return "is not after the start of --base"
+    return ""
 
 
 def capture_name(sources: Sources, zone: tzinfo | None) -> str:

@@ -16,7 +16,7 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from clwl_spark.logs import ignore_progress
-from clwl_spark.mq.read.dumps import find_dumps
+from clwl_spark.mq.read.dumps import Dump, find_dumps
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
@@ -123,28 +123,37 @@ class _ClockEvidence:
         """Search one file. This stands in for its parser, so it returns an empty reading."""
         dumps = list(find_dumps(text))
         for dump in dumps:
-            if _ZOS_DUMP.search(dump.text):
-                self.zos_qmgrs.update(dump.qmgrs)
-            if _REMOTE_OPTION.search(dump.command):
-                self.remote.update(dump.qmgrs)
-            with suppress(ValueError):
-                header = datetime.fromisoformat(dump.generated)
-                for qmgr in dump.qmgrs:
-                    self.headers[qmgr] = max(header, self.headers.get(qmgr, header))
+            self._add_dump(dump)
         # Only the other platforms have AMQ84 message numbers in their DISPLAY output.
         if not dumps and _OTHER_DISPLAY not in text and _ZOS_DISPLAY.search(text):
             self.zos_files.add(name)
-
-        # The stamps belong to the queue managers of the file's runmqsc sessions and dumps. If it
-        # has none, its name stands for the queue manager.
-        stamps = _absolute_stamps(text)
-        if stamps:
-            named_qmgrs = set(_SESSION.findall(text))
-            for dump in dumps:
-                named_qmgrs.update(dump.qmgrs)
-            for qmgr in named_qmgrs or [PurePath(name).stem]:
-                self.stamps[qmgr] += stamps
+        self._add_stamps(text, name, dumps)
         return FileReading(name, (), ())
+
+    def _add_dump(self, dump: Dump) -> None:
+        """Note a dump's platform, whether another machine took it, and the time in its header."""
+        if _ZOS_DUMP.search(dump.text):
+            self.zos_qmgrs.update(dump.qmgrs)
+        if _REMOTE_OPTION.search(dump.command):
+            self.remote.update(dump.qmgrs)
+        with suppress(ValueError):
+            header = datetime.fromisoformat(dump.generated)
+            for qmgr in dump.qmgrs:
+                self.headers[qmgr] = max(header, self.headers.get(qmgr, header))
+
+    def _add_stamps(self, text: str, name: str, dumps: Collection[Dump]) -> None:
+        """Note a file's stamps for the queue managers of its runmqsc sessions and dumps.
+
+        If it has none, its name stands for the queue manager.
+        """
+        stamps = _absolute_stamps(text)
+        if not stamps:
+            return
+        named_qmgrs = set(_SESSION.findall(text))
+        for dump in dumps:
+            named_qmgrs.update(dump.qmgrs)
+        for qmgr in named_qmgrs or [PurePath(name).stem]:
+            self.stamps[qmgr] += stamps
 
 
 def _absolute_stamps(text: str) -> list[datetime]:

@@ -6,7 +6,7 @@ A *stamp* is a time that a file states, such as one in a comment above DISPLAY o
 
 import json
 from bisect import bisect_right
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final, NamedTuple, Self
@@ -191,12 +191,7 @@ def _status_times(
 
     A channel is left out if it has the time of OTHER_CHANNELS, which by default is `start`.
     """
-    # A status time without a zone is from the same clock as the headers. If those were read as
-    # UTC to find the start, reading it so too keeps the distance between them.
-    headers = filter(None, (parse_stamp(stamp, UTC) for stamp in stamps.dumps))
-    starts_in_utc = any(abs(start - header) <= _SAME_ZONE for header in headers)
-    status_zone = zone or (UTC if starts_in_utc else None)
-
+    status_zone = zone or _implied_zone(stamps, start)
     # A status counts as taken at the snapshot's start if its file has no time, or a later one.
     times: dict[str, dict[str, int]] = {}
     for status in statuses:
@@ -206,6 +201,17 @@ def _status_times(
         if time != by_channel.get(OTHER_CHANNELS, to_epoch_micros(start)):
             by_channel[status.channel] = time
     return {qmgr: by_channel for qmgr, by_channel in times.items() if by_channel}
+
+
+def _implied_zone(stamps: _Stamps, start: datetime) -> tzinfo | None:
+    """Return UTC if the dumps' headers were read in it to find `start`, and otherwise None.
+
+    A status time without a zone is from the same clock as the headers, so reading it in the same
+    way keeps the distance between them.
+    """
+    headers = filter(None, (parse_stamp(stamp, UTC) for stamp in stamps.dumps))
+    starts_in_utc = any(abs(start - header) <= _SAME_ZONE for header in headers)
+    return UTC if starts_in_utc else None
 
 
 def _is_capture(tables: Tables) -> bool:
@@ -220,17 +226,20 @@ def _zos_qmgrs(clocks: Clocks, tables: Tables) -> set[str]:
     """Return the queue managers that a dump, a queue-sharing group or DISPLAY shows on z/OS."""
     in_groups = tables[QUEUE_MANAGERS.name].filter(pc.field(c.QSGNAME) != "")
     qmgrs = {*clocks.zos_qmgrs, *in_groups[c.QMGR].to_pylist()}
-    if not clocks.zos_files:
-        return qmgrs
-    # Add the queue managers whose definitions were read from a file of z/OS DISPLAY output.
+    if clocks.zos_files:
+        qmgrs.update(_qmgrs_defined_in(clocks.zos_files, tables))
+    return qmgrs
+
+
+def _qmgrs_defined_in(files: set[str], tables: Tables) -> Iterator[str]:
+    """Yield the queue managers whose own definitions were read from one of some files."""
     for table in (QUEUE_MANAGERS, QUEUES):
         definitions = tables[table.name].filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
         for row in definitions.select([c.QMGR, c.SOURCE]).to_pylist():
             file, _, line = (row[c.SOURCE] or "").rpartition(":")
             # A remark after the line marks what a repository shows of another queue manager.
-            if file in clocks.zos_files and line.isdecimal():
-                qmgrs.add(row[c.QMGR])
-    return qmgrs
+            if file in files and line.isdecimal():
+                yield row[c.QMGR]
 
 
 def _status_sources(tables: Tables) -> Iterator[_StatusSource]:
@@ -276,13 +285,17 @@ def _time_of(source: str, stamps: _Stamps, zone: tzinfo | None) -> datetime | No
     if not file_stamps:
         return None
 
-    # A source can have a remark after its line number, or no line number at all.
-    line, _, _remark = position.partition(",")
-    stamps_above = 0
-    if line.isdecimal():
-        stamps_above = bisect_right(file_stamps, int(line), key=lambda stamp: stamp.line)
-    stamp = file_stamps[max(stamps_above - 1, 0)].text
-
+    stamp = file_stamps[_index_of_stamp(file_stamps, position)].text
     time = parse_stamp(stamp, zone)
     has_known_zone = time and (zone or datetime.fromisoformat(stamp).tzinfo)
     return time if has_known_zone else None
+
+
+def _index_of_stamp(file_stamps: Sequence[_Stamp], position: str) -> int:
+    """Return the index of a file's last stamp above a position; 0 if there is none."""
+    # A position can have a remark after its line number, or no line number at all.
+    line, _, _remark = position.partition(",")
+    if not line.isdecimal():
+        return 0
+    stamps_above = bisect_right(file_stamps, int(line), key=lambda stamp: stamp.line)
+    return max(stamps_above - 1, 0)

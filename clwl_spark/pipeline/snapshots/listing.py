@@ -84,31 +84,39 @@ def list_snapshots(lake: Lake) -> list[SnapshotEntry]:
     heads = {head[c.SNAPSHOT_ID]: head for head in lake.in_memory(SNAPSHOTS.name).to_pylist()}
     if not heads:
         return []
+    # The catalog is read separately, so it can have a snapshot that was written meanwhile.
     replaced_by = {head.snapshot_id: head.replaced_by for head in snapshot_catalog(lake).ordered}
+    return [
+        _entry_of(snapshot_id, heads, counts, replacement)
+        for snapshot_id, replacement in replaced_by.items()
+        if snapshot_id in heads
+    ]
 
-    entries = []
-    for snapshot_id, replacement in replaced_by.items():
-        # The catalog is read separately, so it can have a snapshot that was written meanwhile.
-        if snapshot_id not in heads:
-            continue
-        head = heads[snapshot_id]
-        base = heads.get(head[c.BASE], {})
-        entry = SnapshotEntry(
-            snapshot_id=snapshot_id,
-            valid_from=head[c.VALID_FROM],
-            status=head[c.STATUS],
-            being_written=bool(head[c.BEING_WRITTEN]),
-            source=head[c.SOURCE],
-            base=head[c.BASE],
-            base_changed=has_base_changed(
-                head[c.LOADED_AT], head[c.BASE_LOADED_AT], base.get(c.LOADED_AT)
-            ),
-            loaded_at=head[c.LOADED_AT],
-            rows={table: counts.get((snapshot_id, table), 0) for table in WRITABLE},
-            replaced_by=replacement,
-        )
-        entries.append(entry)
-    return entries
+
+def _entry_of(
+    snapshot_id: str,
+    heads: Mapping[str, Row],
+    counts: Mapping[tuple[str, str], int],
+    replaced_by: str | None,
+) -> SnapshotEntry:
+    """Describe a snapshot. `counts` has the number of rows by snapshot and table."""
+    head = heads[snapshot_id]
+    base = heads.get(head[c.BASE], {})
+    base_changed = has_base_changed(
+        head[c.LOADED_AT], head[c.BASE_LOADED_AT], base.get(c.LOADED_AT)
+    )
+    return SnapshotEntry(
+        snapshot_id=snapshot_id,
+        valid_from=head[c.VALID_FROM],
+        status=head[c.STATUS],
+        being_written=bool(head[c.BEING_WRITTEN]),
+        source=head[c.SOURCE],
+        base=head[c.BASE],
+        base_changed=base_changed,
+        loaded_at=head[c.LOADED_AT],
+        rows={table: counts.get((snapshot_id, table), 0) for table in WRITABLE},
+        replaced_by=replaced_by,
+    )
 
 
 def derived_snapshots(lake: Lake, snapshot_id: str) -> tuple[str, ...]:
@@ -351,13 +359,8 @@ def known_snapshots(lake: Lake, first: int = 0) -> list[KnownSnapshots]:
     # and replaces the rest with those that it lists.
     for run in _runs_needed_from(lake, first):
         batch_id = run[_BATCH]
-        omitted_count = run[OMITTED_SNAPSHOTS] or 0
-        listed = run[_LISTED] or []
-        follows_previous_run = batch_id - 1 in counts
-        # If the previous row is missing, the omitted names have to come from the current snapshots.
-        if omitted_count and not follows_previous_run and not omits_start_of(run, names):
-            listed = [*_require_omitted(lake, run), *listed]
-            omitted_count = 0
+        is_consecutive = batch_id - 1 in counts
+        omitted_count, listed = _listed_by(lake, run, names, follows_previous_run=is_consecutive)
 
         # A run that does more than add names at the end starts a new list.
         replaced = names[omitted_count:]
@@ -371,6 +374,18 @@ def known_snapshots(lake: Lake, first: int = 0) -> list[KnownSnapshots]:
     if not counts:
         return []
     return [KnownSnapshots(tuple(names), counts), *reversed(earlier_lists)]
+
+
+def _listed_by(
+    lake: Lake, run: Row, previous_names: Sequence[str], *, follows_previous_run: bool
+) -> tuple[int, list[str]]:
+    """Return how many of the `previous_names` a run's list begins with, and the rest of it."""
+    omitted_count = run[OMITTED_SNAPSHOTS] or 0
+    listed = run[_LISTED] or []
+    if not omitted_count or follows_previous_run or omits_start_of(run, previous_names):
+        return omitted_count, listed
+    # The previous row is missing, so the omitted names have to come from the current snapshots.
+    return 0, [*_require_omitted(lake, run), *listed]
 
 
 def _runs_needed_from(lake: Lake, first_batch: int) -> Iterator[Row]:

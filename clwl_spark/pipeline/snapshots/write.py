@@ -14,7 +14,7 @@ Source: CONTRACT, "Topology"; "What MQ's texts become", 9.
 """
 
 import json
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
@@ -240,15 +240,21 @@ def _write_table(lake: Lake, table: str, inspection: Inspection) -> None:
     # A small frame can carry its rows as an Arrow table. If it does not, this is None.
     rows = rows_at_hand(frame) if is_small_write else None
     if rows is not None:
-        # Spark then needs no job to sort the rows, and none to read a small table back.
-        rows = select_rows(rows, c.SNAPSHOT_ID, sorted(snapshot_ids)).select(TABLES[table].names)
-        rows = rows.sort_by([(key, "ascending") for key in keys])
-        lake.replace(table, rows.cast(lake.arrow_schema(table)), c.SNAPSHOT_ID, snapshot_ids)
+        _replace_from_arrow(lake, table, rows, snapshot_ids, keys)
         return
 
     file_count = 1 + row_count // _ROWS_PER_FILE
     in_order = frame.repartitionByRange(file_count, *keys).sortWithinPartitions(*keys)
     _replace_snapshots(lake, table, in_order, snapshot_ids, row_count)
+
+
+def _replace_from_arrow(
+    lake: Lake, table: str, rows: pa.Table, snapshot_ids: frozenset[str], sort_keys: Sequence[str]
+) -> None:
+    """Replace some snapshots' rows, without a Spark job to sort them or to read the table back."""
+    rows = select_rows(rows, c.SNAPSHOT_ID, sorted(snapshot_ids)).select(TABLES[table].names)
+    rows = rows.sort_by([(key, "ascending") for key in sort_keys])
+    lake.replace(table, rows.cast(lake.arrow_schema(table)), c.SNAPSHOT_ID, snapshot_ids)
 
 
 def _write_differences(lake: Lake, table: str, inspection: Inspection) -> None:
@@ -288,8 +294,17 @@ def _record_replacements(
     # What was recorded for these names applied to their earlier starts, or to dropped snapshots.
     _delete_rows_naming(lake, table, (c.SNAPSHOT_ID, c.REPLACES), sorted(new_starts))
 
+    replacements = list(_replacements(lake, new_starts, stored_heads))
+    if replacements:
+        lake.create([SNAPSHOT_REPLACEMENTS])
+        lake.append(table, lake.arrow_rows(table, sorted(replacements)))
+
+
+def _replacements(
+    lake: Lake, new_starts: Mapping[str, datetime | None], stored_heads: _Heads
+) -> Iterator[tuple[str, str]]:
+    """Yield each pair of a new or moved snapshot, and a stored one that it replaces."""
     steps = lake.steps()
-    replacements = []
     for earlier_id in stored_heads.keys() - new_starts.keys():
         earlier_starts = [stored_heads[earlier_id][c.VALID_FROM]]
         if earlier_id in steps:  # A step is replaced together with the root of its timeline.
@@ -297,11 +312,7 @@ def _record_replacements(
             earlier_starts.append(root.get(c.VALID_FROM))
         for snapshot_id, start in new_starts.items():
             if start is not None and start in earlier_starts:
-                replacements.append((snapshot_id, earlier_id))
-
-    if replacements:
-        lake.create([SNAPSHOT_REPLACEMENTS])
-        lake.append(table, lake.arrow_rows(table, sorted(replacements)))
+                yield snapshot_id, earlier_id
 
 
 def _write_heads(lake: Lake, heads: _Heads, snapshot_ids: set[str]) -> None:

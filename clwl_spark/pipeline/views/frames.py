@@ -134,10 +134,9 @@ def open_views_over(
     """Register some views within a `with` block. `frames` replace tables or other views."""
     queries = [f"SELECT * FROM {name}" for name in names]  # noqa: S608  (our views)
     supplied = frames.keys()
-    tables = sorted(set(required_tables(*queries, supplied=supplied)) - supplied)
-    stored = run_parallel(lake.spark, lake.read_or_empty, tables)
+    stored = _read_tables(lake, set(required_tables(*queries, supplied=supplied)) - supplied)
     with named_frames(lake.spark) as sources:
-        for name, frame in (*frames.items(), *zip(tables, stored, strict=True)):
+        for name, frame in {**frames, **stored}.items():
             sources.add(name, frame)
         needed = required_views("\n".join(queries), supplied)
         views = {view.name: view.sql for view in needed if view.name not in supplied}
@@ -167,8 +166,7 @@ def _register_views(
     needed = {view.name for sql in queries for view in required_views(sql, _SUPPLIED)}
     kept = read_kept_types(lake) if PUTS in needed else {}
     views = _view_queries(needed - _SUPPLIED, kept)
-    inputs = {name for sql in (*queries, *views.values()) for name in sources_of(sql)}
-    inputs -= views.keys()
+    inputs = _inputs_of(queries, views)
 
     # Counts and computed rows take the place of some inputs. The others are read from the lake.
     frames = _counted_frames(counts, inputs)
@@ -179,9 +177,30 @@ def _register_views(
         frames |= {ROUTE_PLANS.name: plans, ROUTE_CANDIDATES.name: candidates}
     if completed and completed.estimated_endings:
         _use_estimates(completed, frames, views)
-    tables = sorted(inputs - frames.keys())
-    frames |= zip(tables, run_parallel(lake.spark, lake.read_or_empty, tables), strict=True)
+    frames |= _read_tables(lake, inputs - frames.keys())
+    _add_all(sources, frames, views, is_lasting=is_lasting)
 
+
+def _inputs_of(queries: Sequence[str], views: Mapping[str, str]) -> set[str]:
+    """Return all that some queries and their `views` read, except those views."""
+    sources = {name for sql in (*queries, *views.values()) for name in sources_of(sql)}
+    return sources - views.keys()
+
+
+def _read_tables(lake: Lake, names: set[str]) -> dict[str, DataFrame]:
+    """Open some of a lake's tables in parallel. A missing one is empty."""
+    tables = sorted(names)
+    return dict(zip(tables, run_parallel(lake.spark, lake.read_or_empty, tables), strict=True))
+
+
+def _add_all(
+    sources: NamedFrames,
+    frames: Mapping[str, DataFrame],
+    views: dict[str, str],
+    *,
+    is_lasting: bool,
+) -> None:
+    """Add frames to `sources`, and then the views over them. Lasting views stay plain queries."""
     for name, frame in frames.items():
         sources.add(name, frame)
     if is_lasting:
