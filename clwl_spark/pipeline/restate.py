@@ -14,7 +14,7 @@ which put time results are stale, and why. Integer times are in microseconds. FI
 times and also stands for an unknown one, and LAST is after all.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -215,16 +215,23 @@ def _period_to_restate(
         return None
     states = state_chains(lake)
     horizon_time = horizon(lake, states)
-    horizon_day = FIRST if horizon_time is None else to_epoch_micros(horizon_time) // DAY * DAY
+    start = _start_to_restate(causes, since, horizon_time)
+    return _period_from(lake, states, start, horizon_time, is_forced=since is not None)
 
+
+def _start_to_restate(
+    causes: Sequence[StaleCause], since: datetime | None, horizon_time: datetime | None
+) -> int:
+    """Return the earliest put time to route again; raise if that is before the horizon's day."""
+    horizon_day = FIRST if horizon_time is None else to_epoch_micros(horizon_time) // DAY * DAY
     times = [to_epoch_micros(cause.since) for cause in causes]
-    if since is not None:  # the user accepts that causes before the horizon cannot be corrected
+    if since is not None:  # The user accepts that causes before the horizon cannot be corrected.
         times = [to_epoch_micros(since), *(time for time in times if time >= horizon_day)]
     start = min(times)
     if horizon_time is not None and start < horizon_day:
         reason = causes[0].reason if since is None else ""
         raise _before_horizon_error(start, horizon_time, reason)
-    return _period_from(lake, states, start, horizon_time, is_forced=since is not None)
+    return start
 
 
 def _period_from(
@@ -254,36 +261,71 @@ def _period_from(
     # States are saved by day, so the period begins at a midnight.
     since = time // DAY * DAY
     kept_from = FIRST if oldest is None else to_epoch_micros(oldest)
-    horizon_day = kept_from // DAY * DAY
-    first_put_seqs = _first_put_seqs(lake, since)
+    restarts = []
+    for restart in _restarts(states, since, _first_put_seqs(lake, since)):
+        if oldest is not None and _needs_deleted_puts(restart, kept_from, is_forced=is_forced):
+            reason = f"{restart.qmgr} has no later saved routing state"
+            raise _before_horizon_error(time, oldest, reason)
+        if restart.earliest_put == FIRST:  # The state does not know which puts followed it.
+            return _whole_period(lake)
+        restarts.append(restart)
+    return _period_of(restarts, since, horizon_day=kept_from // DAY * DAY)
+
+
+class _Restart(NamedTuple):
+    """The saved state from which a sender is routed again.
+
+    Attributes:
+        position: that of the state in the sender's chain.
+        later_positions: the rest of the chain.
+        earliest_put: the earliest time of the puts that it routed after the state.
+        includes_put_dated_ahead: the state includes a put that a wrong clock dated far ahead.
+    """
+
+    qmgr: str
+    position: Position
+    later_positions: Sequence[Position]
+    earliest_put: int
+    includes_put_dated_ahead: bool
+
+
+def _restarts(
+    states: Mapping[str, Chain], since: int, first_put_seqs: "_FirstPutSeqs"
+) -> Iterator[_Restart]:
+    """Yield each sender's last saved state before its puts from `since` on."""
+    ahead = first_put_seqs.ahead
+    for qmgr, chain in sorted(states.items()):
+        index = last_before(chain, since, first_put_seqs.credible.get(qmgr))
+        yield _Restart(
+            qmgr,
+            position=chain[index],
+            later_positions=chain[index + 1 :],
+            earliest_put=earliest_after(chain, index),
+            includes_put_dated_ahead=qmgr in ahead and ahead[qmgr] <= chain[index].put_seq,
+        )
+
+
+def _needs_deleted_puts(restart: _Restart, kept_from: int, *, is_forced: bool) -> bool:
+    """Return whether a sender cannot be routed again without puts from before `kept_from`."""
+    return restart.earliest_put < kept_from and not _may_leave_out(
+        restart.earliest_put, restart.later_positions[0], kept_from, is_forced=is_forced
+    )
+
+
+def _period_of(restarts: Sequence[_Restart], since: int, horizon_day: int) -> Period:
+    """Return the period of the puts that the senders have routed after these states."""
     stragglers = []
     dated_ahead = []
     earliest_straggler = since
-    for qmgr, chain in sorted(states.items()):
-        # The sender is routed again from this state, which includes its puts from `earliest` on.
-        index = last_before(chain, since, first_put_seqs.credible.get(qmgr))
-        state = chain[index]
-        earliest_put = earliest_after(chain, index)
-
-        needs_deleted_puts = earliest_put < kept_from
-        if (
-            oldest is not None
-            and needs_deleted_puts
-            and not _may_leave_out(earliest_put, chain[index + 1], kept_from, is_forced=is_forced)
-        ):
-            raise _before_horizon_error(time, oldest, f"{qmgr} has no later saved routing state")
-        if earliest_put == FIRST:  # The state does not know which puts followed it.
-            return _whole_period(lake)
-        # Some puts after that state are dated before the midnight. They are stragglers, which the
-        # period selects by their put_seq.
-        if earliest_put < since:
-            stragglers.append((qmgr, state.put_seq))
-            earliest_straggler = min(earliest_straggler, max(earliest_put, horizon_day))
-        # The state already includes a put that a wrong clock dated far ahead. Its time is in the
-        # period, but it must keep its result.
-        if qmgr in first_put_seqs.ahead and first_put_seqs.ahead[qmgr] <= state.put_seq:
-            dated_ahead.append((qmgr, state.put_seq))
-
+    for restart in restarts:
+        after_state = (restart.qmgr, restart.position.put_seq)
+        # Stragglers are dated before `since`, so the period selects them by their put_seq.
+        if restart.earliest_put < since:
+            stragglers.append(after_state)
+            earliest_straggler = min(earliest_straggler, max(restart.earliest_put, horizon_day))
+        # Such a put's time is in the period, but it must keep its result.
+        if restart.includes_put_dated_ahead:
+            dated_ahead.append(after_state)
     return Period(
         since,
         stragglers=tuple(stragglers),

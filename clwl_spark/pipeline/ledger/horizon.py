@@ -7,6 +7,7 @@ is before all times and also stands for an unknown one, and LAST is after all.
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from typing import NamedTuple
 
 import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
@@ -38,6 +39,39 @@ def horizon(lake: Lake, states: Mapping[str, Chain] | None = None) -> datetime |
     return None if oldest_kept == FIRST else from_epoch_micros(oldest_kept)
 
 
+class _ExpectedPuts(NamedTuple):
+    """What the saved states know about the puts that must still exist.
+
+    Attributes:
+        first_puts: the time of each sender's first put of each day.
+        has_unknown_times: some puts were routed without saving their times.
+    """
+
+    spans: list[Span]
+    first_puts: set[int]
+    has_unknown_times: bool
+
+
+class _OldestRows(NamedTuple):
+    """The earliest put times that a lake still has; LAST = it has none.
+
+    Attributes:
+        message: that of `messages`, or of a message that clwl itself has unloaded.
+        outcome: that of the outcomes that were routed in order.
+        unloaded_times: the put times from which clwl has unloaded messages.
+    """
+
+    message: int
+    outcome: int
+    unloaded_times: list[int]
+
+    @property
+    def kept_from(self) -> int:
+        """The time from which all puts still exist."""
+        # A message that arrives late does not bring back the deleted ones around it.
+        return max(self.message, self.outcome)
+
+
 def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> int:
     """Return the put time before which a user deleted messages by hand; FIRST if nobody did.
 
@@ -45,43 +79,57 @@ def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> in
     put of each day, so it shows when those puts are missing. `expired` is the time before which
     clwl itself has deleted the messages.
     """
-    # Collect the put times that must still exist. A chain's first item is before any put.
+    expected = _expected_puts(lake, expired, states)
+    if not _may_lack_puts(lake, expected):
+        return FIRST
+    oldest = _oldest_rows(lake, expected)
+    if not _shows_deletion(lake, expected, oldest):
+        return FIRST
+    if oldest.kept_from < LAST:
+        return oldest.kept_from
+    return max(span.newest for span in expected.spans) + 1  # Everything was deleted.
+
+
+def _expected_puts(lake: Lake, expired: int, states: Mapping[str, Chain]) -> _ExpectedPuts:
+    """Collect from the saved states the puts that must still exist, from `expired` on."""
+    # A chain's first item is before any put.
     spans = [state.span for chain in states.values() for state in chain[1:]]
     first_puts = {span.oldest for span in spans if span.oldest > FIRST and span.oldest >= expired}
     if not spans and lake.count(OUTCOMES.name):
         spans = [Span()]  # Outcomes without a state count as one span of unknown times.
     has_unknown_times = expired == FIRST and any(span.oldest == FIRST for span in spans)
-    # If the row count is still right, nothing was deleted, and no message has to be read.
-    if not has_unknown_times and (not first_puts or _are_intact(lake)):
-        return FIRST
+    return _ExpectedPuts(spans, first_puts, has_unknown_times)
 
-    messages = lake.read_or_empty(MESSAGES.name)
+
+def _may_lack_puts(lake: Lake, expected: _ExpectedPuts) -> bool:
+    """Return whether the messages have to be read to rule out a deletion."""
+    # If the row count is still right, nothing was deleted.
+    return expected.has_unknown_times or bool(expected.first_puts and not _are_intact(lake))
+
+
+def _oldest_rows(lake: Lake, expected: _ExpectedPuts) -> _OldestRows:
+    """Find where the lake's messages and outcomes now begin."""
     # Messages that clwl itself has unloaded are recorded as stale, and are no deletion by hand.
     stale_changes = recorded_changes(lake, ChangeKind.STALE)
     unloaded_times = [to_epoch_micros(change.put_time) for change in stale_changes]
-    first_known_put = min(first_puts, default=LAST)
-    first_message = min(
-        [_first_time(lake, MESSAGES.name, F.lit(True), first_known_put), *unloaded_times]
-    )
+    first_known_put = min(expected.first_puts, default=LAST)
+    first_message = _first_time(lake, MESSAGES.name, F.lit(True), first_known_put)
     first_outcome = _first_time(lake, OUTCOMES.name, ~F.col(c.OUT_OF_ORDER), first_known_put)
-    # A message that arrives late does not bring back the deleted ones around it.
-    kept_from = max(first_message, first_outcome)
+    return _OldestRows(min([first_message, *unloaded_times]), first_outcome, unloaded_times)
 
-    # The signs of a deletion are tried in order of their cost.
-    checked_until = min([kept_from, *unloaded_times])
-    earlier_puts = sorted(time for time in first_puts if time < checked_until)
-    is_deleted = (
-        # Outcomes have outlived their messages, or a day's first put is gone, or both tables have
-        # the wrong size where no times are known.
-        first_outcome < first_message
-        or _lacks_any(messages, earlier_puts)
-        or (has_unknown_times and not _are_intact(lake) and not _are_intact(lake, OUTCOMES.name))
+
+def _shows_deletion(lake: Lake, expected: _ExpectedPuts, oldest: _OldestRows) -> bool:
+    """Return whether there is any sign of a deletion by hand. The cheapest is tried first."""
+    have_outcomes_outlived_messages = oldest.outcome < oldest.message
+    checked_until = min([oldest.kept_from, *oldest.unloaded_times])
+    earlier_puts = sorted(time for time in expected.first_puts if time < checked_until)
+    messages = lake.read_or_empty(MESSAGES.name)
+    if have_outcomes_outlived_messages or _lacks_any(messages, earlier_puts):
+        return True
+    # Without put times to look for, the only sign is that both tables have the wrong size.
+    return expected.has_unknown_times and not (
+        _are_intact(lake) or _are_intact(lake, OUTCOMES.name)
     )
-    if not is_deleted:
-        return FIRST
-    if kept_from < LAST:
-        return kept_from
-    return max(span.newest for span in spans) + 1  # Everything was deleted.
 
 
 def _lacks_any(messages: DataFrame, put_times: Sequence[int]) -> bool:

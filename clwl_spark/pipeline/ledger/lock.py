@@ -153,21 +153,25 @@ def exclusively(lake: Lake, patience: float = 0.0) -> Iterator[None]:
     if not lake.exists(RUNS.name):
         yield
         return
-    deadline = time.monotonic() + patience
     with ExitStack() as stack:
-        while True:
-            try:
-                stack.enter_context(one_runner(lake))
-                break
-            except LakeBusyError:
-                if time.monotonic() >= deadline:
-                    raise
-                time.sleep(_RETRY_SECONDS)
-
+        _wait_for_lock(lake, stack, patience)
         # Within the block, `one_runner` sees that this process has the lock already.
         token = _OWNED.set(_OWNED.get() | {lake.path(RUNS.name)})
         stack.callback(_OWNED.reset, token)
         yield
+
+
+def _wait_for_lock(lake: Lake, stack: ExitStack, patience: float) -> None:
+    """Take the routing lock until `stack` closes, trying for up to `patience` seconds."""
+    deadline = time.monotonic() + patience
+    while True:
+        try:
+            stack.enter_context(one_runner(lake))
+            break
+        except LakeBusyError:
+            if time.monotonic() >= deadline:
+                raise
+            time.sleep(_RETRY_SECONDS)
 
 
 @contextmanager

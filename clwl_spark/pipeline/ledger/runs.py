@@ -353,6 +353,8 @@ def _run_from_row(lake: Lake, row: dict[str, Any]) -> Run:
     # A row can omit its oldest snapshots. That stays so only if they are still the same.
     omitted = row.get(OMITTED_SNAPSHOTS) if omits_start_of(row, _snapshot_ids(snapshots)) else None
     memory_version = row["memory_version"]
+    if memory_version is None:  # Early releases recorded none.
+        memory_version = lake.version(ROUTER_MEMORY.name)
     # Only the releases with the earlier rules for hops left `channel_handles` empty.
     has_earlier_hops = bool(row.get(HOP_LIMIT)) and not row.get("channel_handles")
     return Run(
@@ -362,14 +364,12 @@ def _run_from_row(lake: Lake, row: dict[str, Any]) -> Run:
         semantics=replace(run_semantics(row), has_earlier_hops=has_earlier_hops),
         router_id=row["router_id"],
         started_at=row["started_at"],
-        memory_version=lake.version(ROUTER_MEMORY.name)
-        if memory_version is None
-        else memory_version,
+        memory_version=memory_version,
         taken=_mark_in(row, "messages_from"),
         upto=_end_mark(row),
         checkpoint=_checkpoint_name(row),
         outcomes_version=row["outcomes_version"],
-        is_first_here=memory_version is None,
+        is_first_here=row["memory_version"] is None,
         resumed=True,
         written=row["messages"] if row[c.STATUS] == DONE else None,
         exit_function=row.get(_EXIT),
@@ -575,6 +575,14 @@ def outcomes_of_run(lake: Lake, run_id: str) -> DataFrame:
 
 def _outcomes_from_log(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
     """Return a run's outcomes from the files that its Delta commit added; None if gone."""
+    files = _committed_outcome_files(lake, run)
+    if files is None or first_missing([path for path, _ in files]):
+        return None
+    return lake.read_files(OUTCOMES.name, files)
+
+
+def _committed_outcome_files(lake: Lake, run: Mapping[str, Any]) -> list[tuple[str, int]] | None:
+    """Return the path and row count of each file that a run added to `outcomes`; None = unknown."""
     folder = lake.path(OUTCOMES.name)
     transaction = run_of_batch(lake, run[_BATCH]).once(OUTCOMES.name)
     # Find the commit that has the batch's transaction, and added exactly the run's rows.
@@ -583,8 +591,7 @@ def _outcomes_from_log(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
             continue
         added = new_files(folder, version - 1, version)
         if added is not None and sum(rows for _, rows in added.appended) == run["outcomes"]:
-            missing_file = first_missing([path for path, _ in added.appended])
-            return None if missing_file else lake.read_files(OUTCOMES.name, added.appended)
+            return list(added.appended)
     return None
 
 
@@ -687,30 +694,35 @@ def _with_settings_of(runs: Sequence[Row], options: RouteOptions) -> RouteOption
     Warn if a specified setting differs from theirs. Raise if they used an exit or several values,
     and none is specified.
     """
-    for column, setting in _SETTINGS.items():
-        value = getattr(options, column)
-        current_text = format_duration(value) if isinstance(value, timedelta) else value
-        # Compare the setting with the distinct values that the runs recorded for it.
-        earlier_values = list(dict.fromkeys(run[column] for run in runs if run[column] is not None))
-        if not earlier_values or earlier_values == [current_text]:
-            continue
-
-        listed = " and ".join(text or "none" for text in earlier_values)
-        # `given` also has the settings that the user has specified with their default value.
-        is_specified = setting in options.given or value != getattr(_DEFAULTS, column)
-        if is_specified:
-            why = f"{setting} was {listed} in earlier runs and is now {current_text or 'none'}"
-            structlog.get_logger().warning("other setting", why=f"{why}, so outcomes may change")
-        elif column == _TTL and len(earlier_values) == 1:
-            options = replace(options, binding_ttl=parse_duration(earlier_values[0]))
-        else:
-            # An exit is never loaded from here: whoever can write a table could then run code.
-            example = next(filter(None, earlier_values))
-            raise LakeStateError(
-                f"the messages were routed with {setting} {listed}. Specify the value to use now, "
-                f"for example with --set {setting}={example}"
-            )
+    for column in _SETTINGS:
+        recorded = (run[column] for run in runs if run[column] is not None)
+        options = _with_setting(options, column, earlier_values=list(dict.fromkeys(recorded)))
     return options
+
+
+def _with_setting(options: RouteOptions, column: str, earlier_values: list[str]) -> RouteOptions:
+    """Reconcile one setting with the distinct values that a column of `runs` has for it."""
+    setting = _SETTINGS[column]
+    value = getattr(options, column)
+    current_text = format_duration(value) if isinstance(value, timedelta) else value
+    if earlier_values in ([], [current_text]):
+        return options
+
+    listed = " and ".join(text or "none" for text in earlier_values)
+    # `given` also has the settings that the user has specified with their default value.
+    is_specified = setting in options.given or value != getattr(_DEFAULTS, column)
+    if is_specified:
+        why = f"{setting} was {listed} in earlier runs and is now {current_text or 'none'}"
+        structlog.get_logger().warning("other setting", why=f"{why}, so outcomes may change")
+        return options
+    if column == _TTL and len(earlier_values) == 1:
+        return replace(options, binding_ttl=parse_duration(earlier_values[0]))
+    # An exit is never loaded from here: whoever can write a table could then run code.
+    example = next(filter(None, earlier_values))
+    raise LakeStateError(
+        f"the messages were routed with {setting} {listed}. Specify the value to use now, "
+        f"for example with --set {setting}={example}"
+    )
 
 
 def is_running(lake: Lake) -> bool:

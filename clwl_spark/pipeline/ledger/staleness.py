@@ -32,7 +32,7 @@ from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.progress import BATCH
 from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.pipeline.ledger.runs import DONE
-from clwl_spark.pipeline.snapshots.listing import known_snapshots
+from clwl_spark.pipeline.snapshots.listing import KnownSnapshots, known_snapshots
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.store.lake import Lake
@@ -284,18 +284,25 @@ def _audit(lake: Lake, snapshots: Sequence[SnapshotRef]) -> _Audit:
     )
 
     newest = 0
-    stale_times = []
+    stale_times: list[int] = []
     for snapshot_id, first_put, last_put, first_late_put in spans.collect():
         newest = max(newest, last_put)
-        # This is the index of the first snapshot that starts after the first put.
-        following = bisect_right(snapshots, first_put, key=lambda snapshot: snapshot.valid_from)
-        if not following or snapshots[following - 1].snapshot_id != snapshot_id:
-            stale_times.append(first_put)  # Another snapshot, or none, is now in force then.
-        if following < len(snapshots) and snapshots[following].valid_from <= last_put:
-            stale_times.append(snapshots[following].valid_from)  # The next starts among the puts.
+        stale_times += _times_of_other_snapshots(snapshots, snapshot_id, first_put, last_put)
         if first_late_put is not None:
             stale_times.append(first_late_put)
     return _Audit(newest, min(stale_times, default=LAST))
+
+
+def _times_of_other_snapshots(
+    snapshots: Sequence[SnapshotRef], snapshot_id: str, first_put: int, last_put: int
+) -> Iterator[int]:
+    """Yield the times from which puts that were routed under a snapshot no longer belong to it."""
+    # This is the index of the first snapshot that starts after the first put.
+    following = bisect_right(snapshots, first_put, key=lambda snapshot: snapshot.valid_from)
+    if not following or snapshots[following - 1].snapshot_id != snapshot_id:
+        yield first_put  # Another snapshot, or none, is now in force then.
+    if following < len(snapshots) and snapshots[following].valid_from <= last_put:
+        yield snapshots[following].valid_from  # The next starts among the puts.
 
 
 def _late_causes(runs: Sequence[Row], reason: str) -> list[StaleCause]:
@@ -317,29 +324,46 @@ def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
         run[BATCH]: to_epoch_micros(run[NEWEST_PUT_TIME]) for run in runs if run[NEWEST_PUT_TIME]
     }
     for group in known_snapshots(lake, runs[0][BATCH]):
-        # Each run of a group knew only the first n of the group's snapshot names. Item n of this
-        # list is the newest put of the runs that knew exactly n, and item n of `newest_up_to_count`
-        # that of the runs that knew at most n.
-        newest_by_count = [FIRST] * (len(group.names) + 1)
-        for batch_id, count in group.counts.items():
-            newest_by_count[count] = max(
-                newest_by_count[count], newest_by_batch.get(batch_id, FIRST)
-            )
-        newest_up_to_count = list(accumulate(newest_by_count, max))
-
-        positions = {name: position for position, name in enumerate(group.names)}
+        newest_puts = _NewestPuts(group, newest_by_batch)
         for head in catalog.ordered:
-            # A run knew this snapshot only if it knew more names than `position`.
-            position = positions.get(head.snapshot_id, len(group.names))
-            if head.is_valid:  # It outdates the runs that did not know it.
+            if head.is_valid:
                 change = "arrived"
-                newest_put = newest_up_to_count[position]
-            else:  # It outdates the runs that used it.
+                newest_put = newest_puts.routed_without(head.snapshot_id)
+            else:
                 change = "was withdrawn"
-                newest_put = max(newest_by_count[position + 1 :], default=FIRST)
+                newest_put = newest_puts.routed_with(head.snapshot_id)
             if head.valid_from is not None and newest_put > FIRST and head.valid_from <= newest_put:
                 reason = f"snapshot {head.snapshot_id} {change} after later puts were routed"
                 yield StaleCause(from_epoch_micros(head.valid_from), reason)
+
+
+class _NewestPuts:
+    """The newest put times of a group of runs, by the snapshots that they knew; FIRST = none.
+
+    Each run knew only the first n of the group's snapshot names.
+    """
+
+    def __init__(self, group: KnownSnapshots, newest_by_batch: Mapping[int, int]) -> None:
+        self._name_count = len(group.names)
+        self._positions = {name: position for position, name in enumerate(group.names)}
+        # Item n is the newest put of the runs that knew exactly n names.
+        self._by_count = [FIRST] * (self._name_count + 1)
+        for batch_id, count in group.counts.items():
+            self._by_count[count] = max(self._by_count[count], newest_by_batch.get(batch_id, FIRST))
+        # Item n is that of the runs that knew at most n.
+        self._up_to_count = list(accumulate(self._by_count, max))
+
+    def routed_without(self, snapshot_id: str) -> int:
+        """Return the newest put time of the runs that did not know a snapshot."""
+        return self._up_to_count[self._names_before(snapshot_id)]
+
+    def routed_with(self, snapshot_id: str) -> int:
+        """Return the newest put time of the runs that knew a snapshot."""
+        return max(self._by_count[self._names_before(snapshot_id) + 1 :], default=FIRST)
+
+    def _names_before(self, snapshot_id: str) -> int:
+        """Count the group's names before a snapshot. That is all of them if it is not listed."""
+        return self._positions.get(snapshot_id, self._name_count)
 
 
 def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:

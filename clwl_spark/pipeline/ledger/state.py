@@ -66,20 +66,21 @@ def fits_on_driver(size: int) -> bool:
 def has_large_state(lake: Lake) -> bool:
     """Return whether the current routing state must stay in Spark's tasks."""
     # The embedded engine runs no Spark jobs, and has no driver to protect.
-    if not capabilities(lake.spark).runs_jobs:
-        return False
+    return capabilities(lake.spark).runs_jobs and not fits_on_driver(_state_bytes(lake))
 
-    # The size is taken from the cheapest source: the footers, the rows in memory, or a Spark job.
+
+def _state_bytes(lake: Lake) -> int:
+    """Return the routing state's size from the cheapest source: footers, memory, or a Spark job."""
     files = lake.dataset(ROUTER_MEMORY.name)
     if files is not None:
         fragments = files.get_fragments()
         groups = (group for file in fragments for group in getattr(file, "row_groups", ()))
-        return not fits_on_driver(sum(group.total_byte_size for group in groups))
+        return sum(group.total_byte_size for group in groups)
     rows = lake.few_in_memory(ROUTER_MEMORY.name)
     if rows is not None:
-        return not fits_on_driver(rows[PAYLOAD].nbytes)
+        return int(rows[PAYLOAD].nbytes)
     ((size,),) = lake.read(ROUTER_MEMORY.name).agg(F.sum(F.length(PAYLOAD))).collect()
-    return not fits_on_driver(size or 0)
+    return size or 0
 
 
 def state_frame_before(lake: Lake, run: Run) -> DataFrame:
@@ -312,6 +313,16 @@ def states_at(lake: Lake, positions: Mapping[str, Position]) -> dict[str, bytes]
     if not wanted:
         return states
 
+    for qmgr, payload in _saved_payloads(lake, wanted):
+        other_payload = states.setdefault(qmgr, payload)
+        # Late forwarded puts can supersede a state without moving its position.
+        if other_payload != payload:
+            states[qmgr] = max(payload, other_payload, key=_forwarded_arrivals)
+    return states
+
+
+def _saved_payloads(lake: Lake, wanted: set[tuple[str, int, int]]) -> Iterator[tuple[str, bytes]]:
+    """Yield the saved states with a wanted (qmgr, put_seq, put_time), after their queue manager."""
     put_seqs = sorted({put_seq for _, put_seq, _ in wanted})
     names = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, PAYLOAD)
     rows = lake.in_memory(SAVED_STATES.name, c.PUT_SEQ, put_seqs, names=names)
@@ -319,12 +330,7 @@ def states_at(lake: Lake, positions: Mapping[str, Position]) -> dict[str, bytes]
     keys = zip(rows[c.QMGR].to_pylist(), rows[c.PUT_SEQ].to_pylist(), put_times, strict=True)
     for index, (qmgr, put_seq, put_time) in enumerate(keys):
         if (qmgr, put_seq, put_time) in wanted:
-            payload = rows[PAYLOAD][index].as_py()
-            other_payload = states.setdefault(qmgr, payload)
-            # Late forwarded puts can supersede a state without moving its position.
-            if other_payload != payload:
-                states[qmgr] = max(payload, other_payload, key=_forwarded_arrivals)
-    return states
+            yield qmgr, rows[PAYLOAD][index].as_py()
 
 
 def _forwarded_arrivals(payload: bytes) -> int:

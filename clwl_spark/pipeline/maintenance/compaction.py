@@ -365,22 +365,34 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, on_progress: OnProgr
     if not tables:
         raise MissingLakeError(MESSAGES.name, f"lake {lake.root}")
 
-    reports: list[TableUpkeep] = []
-    running = is_running(lake)
-    for done, (owner, name) in enumerate(tables):
-        on_progress("tables", done, len(tables))
-        if not dry_run:
-            running = is_running(lake)
-        allowed = table_permission(owner, name, followers(owner), running=running)
-        reports.append(maintain_table(owner, name, allowed, keep, dry_run=dry_run))
-    on_progress("tables", len(tables), len(tables))
-
+    reports = _maintain_tables(lake, tables, keep, dry_run=dry_run, on_progress=on_progress)
     folders = [] if is_running(lake) else _deletable_checkpoints(lakes, reports, keep)
     freed = sum(map(_folder_bytes, folders))
     if not dry_run:
         for folder in folders:
             lake.remove_folder(str(folder))
     return Upkeep(tuple(reports), tuple(folder.name for folder in folders), freed)
+
+
+def _maintain_tables(
+    lake: Lake,
+    tables: Sequence[tuple[Lake, str]],
+    keep: timedelta,
+    *,
+    dry_run: bool,
+    on_progress: OnProgress,
+) -> list[TableUpkeep]:
+    """Maintain some tables, each given with the lake that owns it, as far as routing allows."""
+    reports = []
+    running = is_running(lake)
+    for done, (owner, name) in enumerate(tables):
+        on_progress("tables", done, len(tables))
+        if not dry_run:  # A run may have started while the previous table was maintained.
+            running = is_running(lake)
+        allowed = table_permission(owner, name, followers(owner), running=running)
+        reports.append(maintain_table(owner, name, allowed, keep, dry_run=dry_run))
+    on_progress("tables", len(tables), len(tables))
+    return reports
 
 
 def _folder_bytes(folder: Path) -> int:

@@ -7,7 +7,7 @@ from typing import Any
 from clwl_spark.store.creation import create_statement
 from clwl_spark.store.lake import Creation, Lake, SchemaGap
 from clwl_spark.store.spark_tables import name_in_catalog, name_of_folder
-from clwl_spark.tables import TABLES
+from clwl_spark.tables import TABLES, Table
 
 
 def create_tables(lake: Lake) -> list[Creation]:
@@ -32,17 +32,22 @@ def upgrade_tables(lakes: Sequence[Lake], *, dry_run: bool) -> list[SchemaGap]:
             for name, table in TABLES.items()
             if lake is lakes[0] or lake.name_of(name) != name
         ]
-        gaps = []
-        for table in tables:
-            gap = lake.behind(table)
-            if gap is not None:  # The table exists.
-                gaps.append((table, gap))
-
-        if not dry_run:
-            # For a table that exists, `create` adds what it lacks.
-            lake.create([table for table, gap in gaps if gap.columns or gap.checks])
-        upgrades += [replace(gap, table=lake.name_of(table.name)) for table, gap in gaps]
+        upgrades += _upgrade(lake, tables, dry_run=dry_run)
     return upgrades
+
+
+def _upgrade(lake: Lake, tables: Sequence[Table], *, dry_run: bool) -> list[SchemaGap]:
+    """Upgrade those of some tables that exist, and return what each lacked."""
+    gaps = []
+    for table in tables:
+        gap = lake.behind(table)
+        if gap is not None:  # The table exists.
+            gaps.append((table, gap))
+
+    if not dry_run:
+        # For a table that exists, `create` adds what it lacks.
+        lake.create([table for table, gap in gaps if gap.columns or gap.checks])
+    return [replace(gap, table=lake.name_of(table.name)) for table, gap in gaps]
 
 
 def create_statements(root: str, *, in_catalog: bool) -> dict[str, str]:

@@ -230,14 +230,7 @@ class ForwardedReplay:
         states = {**before, **replayed.sender_states}
         # The replay saw ranks in place of put_seq, so the real numbers are put back.
         for qmgr, highest_put_seq, arrivals in _put_numbers(puts):
-            start = before[qmgr]
-            states[qmgr] = replace(
-                states[qmgr],
-                highest_put_seq=start.highest_put_seq
-                if highest_put_seq is None
-                else max(start.highest_put_seq, highest_put_seq),
-                forwarded=Forwarded(start.forwarded.arrivals + arrivals),
-            )
+            states[qmgr] = _with_put_numbers(states[qmgr], before[qmgr], highest_put_seq, arrivals)
 
         ranked = puts.select([*_PATH, hop_columns.HOP, *PUT])
         ranked = ranked.append_column(RANK, outcomes.order[c.PUT_SEQ])
@@ -299,20 +292,8 @@ class ForwardedReplay:
         # its first snapshot. `heads` maps each snapshot to that one.
         heads = timeline_heads(self._refs)
         puts = rows.group_by([c.PLAN_ID, *PUT]).aggregate([]).to_pylist()
-        plans = self._lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, [put[c.PLAN_ID] for put in puts])
-        stored_requests = {
-            plan_id: Request(*fields)
-            for plan_id, *fields in as_tuples(plans.select([c.PLAN_ID, *REQUEST]))
-        }
-
-        # Take each put's request from its stored plan, or else from its hop. A plan's ID is the
-        # hash of its request.
-        requests = {}
-        for put in puts:
-            if put[c.SNAPSHOT_ID] in heads:
-                request = stored_requests.get(put[c.PLAN_ID]) or hop_request(put, heads)
-                request = request._replace(snapshot_id=heads[put[c.SNAPSHOT_ID]])
-                requests[spark_hash(request)] = request
+        stored_requests = self._stored_requests([put[c.PLAN_ID] for put in puts])
+        requests = _requests_by_plan(puts, stored_requests, heads)
 
         # Copy the stored plans, and make the rest. `facts` has each sender's plans as JSON.
         self._plans.adopt(self._lake, stored_requests.keys() & requests.keys())
@@ -321,12 +302,47 @@ class ForwardedReplay:
         snapshot_ids = list(heads)
         return AnswerChoices(outcomes.answers, read_facts(documents, snapshot_ids), snapshot_ids)
 
+    def _stored_requests(self, plan_ids: Sequence[int]) -> dict[int, Request]:
+        """Return the requests of those of some plans that the lake has, by plan ID."""
+        plans = self._lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids)
+        return {
+            plan_id: Request(*fields)
+            for plan_id, *fields in as_tuples(plans.select([c.PLAN_ID, *REQUEST]))
+        }
+
 
 def _sort_indices(rows: pa.Table, names: Sequence[str]) -> NDArray[np.uint64]:
     indices: NDArray[np.uint64] = pc.sort_indices(
         rows, [(name, "ascending") for name in names]
     ).to_numpy()
     return indices
+
+
+def _requests_by_plan(
+    puts: Iterable[dict[str, Any]], stored: Mapping[int, Request], heads: Mapping[str, str]
+) -> dict[int, Request]:
+    """Return each put's request, from its `stored` plan or else from its hop, by plan ID.
+
+    `heads` maps each snapshot to the one under which its plans are made.
+    """
+    requests = {}
+    for put in puts:
+        if put[c.SNAPSHOT_ID] in heads:
+            request = stored.get(put[c.PLAN_ID]) or hop_request(put, heads)
+            request = request._replace(snapshot_id=heads[put[c.SNAPSHOT_ID]])
+            requests[spark_hash(request)] = request  # A plan's ID is the hash of its request.
+    return requests
+
+
+def _with_put_numbers(
+    state: RoutingState, start: RoutingState, highest_put_seq: int | None, arrivals: int
+) -> RoutingState:
+    """Give a replayed state the numbers of its `start`, advanced by its `_put_numbers`."""
+    highest = start.highest_put_seq
+    if highest_put_seq is not None:
+        highest = max(highest, highest_put_seq)
+    forwarded = Forwarded(start.forwarded.arrivals + arrivals)
+    return replace(state, highest_put_seq=highest, forwarded=forwarded)
 
 
 def _put_numbers(puts: pa.Table) -> Iterable[tuple[Any, ...]]:

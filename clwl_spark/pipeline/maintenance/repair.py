@@ -8,6 +8,7 @@ which it starts from. The *migration of hops* has merged the states that an earl
 each hop. No batch can recreate a state that was merged, or one that was imported.
 """
 
+from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
@@ -292,16 +293,7 @@ def _require_same_result(lake: Lake, run: Run, again: EmbeddedResult) -> None:
     old_counts = stored_summary(lake, run)
     new_counts = again.summary
     differ = [name for name in _COMPARED if getattr(old_counts, name) != getattr(new_counts, name)]
-
-    # Compare the states that this batch wrote, as far as they still exist undamaged.
-    old_states = {
-        row[c.QMGR]: row[PAYLOAD]
-        for row in _states_after(lake, run).to_pylist()
-        if row[BATCH] == run.batch_id and not is_damaged(row[PAYLOAD])
-    }
-    new_states = again.sender_states
-    comparable = (old_states.keys() & new_states.keys()) - _merged_after(lake, run)
-    if any(parse_state(old_states[qmgr]) != parse_state(new_states[qmgr]) for qmgr in comparable):
+    if _has_other_states(lake, run, again.sender_states):
         differ.append(ROUTER_MEMORY.name)
     if differ:
         raise LakeStateError(
@@ -309,6 +301,19 @@ def _require_same_result(lake: Lake, run: Run, again: EmbeddedResult) -> None:
             f"the first time ({', '.join(differ)} differ). Set binding_ttl, exit and message_exit "
             "to the values that they had then, or restore the tables from a backup"
         )
+
+
+def _has_other_states(lake: Lake, run: Run, new_states: Mapping[str, bytes]) -> bool:
+    """Return whether new states differ from those that a batch wrote, where these are undamaged."""
+    old_states = {
+        row[c.QMGR]: row[PAYLOAD]
+        for row in _states_after(lake, run).to_pylist()
+        if row[BATCH] == run.batch_id and not is_damaged(row[PAYLOAD])
+    }
+    comparable = (old_states.keys() & new_states.keys()) - _merged_after(lake, run)
+    return any(
+        parse_state(old_states[qmgr]) != parse_state(new_states[qmgr]) for qmgr in comparable
+    )
 
 
 def _merged_after(lake: Lake, run: Run) -> set[str]:

@@ -23,6 +23,7 @@ Source: SEMANTICS 5, C1, C2, P21, P25.
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 from typing import Final
 from urllib.parse import unquote
 
@@ -124,18 +125,24 @@ def encode_outcomes(parts: Sequence[tuple[int, pa.Table]]) -> Outcomes:
     batch = np.concatenate([np.full(part.num_rows, batch_id, np.int64) for batch_id, part in parts])
     rows = pa.concat_tables([part for _, part in parts])
 
-    # Number the distinct answers one column at a time, so that the numbers stay small.
+    codes = _number_answers(rows)
+    _, first_rows = np.unique(codes, return_index=True)
+    answers = rows.select(ANSWER).take(pa.array(first_rows))
+
+    # In chunks, a column would be copied whole for each queue manager that takes its rows of it.
+    return Outcomes(codes, answers, batch, rows.select(ORDER).combine_chunks())
+
+
+def _number_answers(rows: pa.Table) -> NDArray[np.int64]:
+    """Return a number for each outcome. Equal answers get the same one, counting from 0."""
+    # The columns are added one at a time, so that the numbers stay small.
     codes = np.zeros(rows.num_rows, np.int64)
     for name in ANSWER:
         column = rows[name].combine_chunks().dictionary_encode(null_encoding="encode")
         pairs = codes * max(len(column.dictionary), 1) + column.indices.to_numpy()
         codes, _ = pd.factorize(pairs)
         codes = codes.astype(np.int64)
-    _, first_rows = np.unique(codes, return_index=True)
-    answers = rows.select(ANSWER).take(pa.array(first_rows))
-
-    # In chunks, a column would be copied whole for each queue manager that takes its rows of it.
-    return Outcomes(codes, answers, batch, rows.select(ORDER).combine_chunks())
+    return codes
 
 
 def replay_outcomes(
@@ -151,36 +158,49 @@ def replay_outcomes(
     The replay starts from the states `before`. `is_whole` means that no result is from before an
     imported state.
     """
-    qmgrs = choices.plans.qmgrs
-    sender = choices.sender[outcomes.answer]
-    # Sort the rows by sender. Those of sender i then run from `sender_starts[i]` to the next start.
-    rows_by_sender = np.argsort(sender, kind="stable")
-    sender_starts = np.searchsorted(sender[rows_by_sender], np.arange(len(qmgrs) + 1))
     # If no snapshot was withdrawn and no put was late, routing in batches gives the same result as
     # routing everything at once.
     may_be_one_batch = is_whole and snapshots_only_grew(batches)
     is_late = outcomes.order[c.OUT_OF_ORDER].to_numpy(zero_copy_only=False)
 
     rebuilt = ReplayResult(unreplayable=dict(choices.unreplayable))
-    for index, qmgr in enumerate(qmgrs):
-        rows = rows_by_sender[sender_starts[index] : sender_starts[index + 1]]
+    for index, rows in enumerate(_rows_by_sender(outcomes, choices)):
+        qmgr = choices.plans.qmgrs[index]
         if qmgr in rebuilt.unreplayable or not len(rows):
             continue
-
-        batch = outcomes.batch[rows]
         is_in_order = may_be_one_batch and not is_late[rows].any()
-        # A batch can begin with the put_seq that the one before ended with, which is not late.
-        if is_in_order and not (_are_known(batch, batches) and _splits_a_tie(outcomes, rows)):
-            # The batches made no difference, so it does not matter if they are unknown.
-            batch = np.full(len(rows), max(batches), np.int64)
+        batch = _batch_of_each(outcomes, rows, batches, is_in_order=is_in_order)
         if not _are_known(batch, batches):
             rebuilt.unreplayable[qmgr] = _NO_BATCH
             continue
 
-        rows = rows[_routing_order(outcomes, choices, rows, batch)]
+        in_order = rows[_routing_order(outcomes, choices, rows, batch)]
         replayer = _QmgrReplay(choices, index, before.get(qmgr, RoutingState()))
-        rebuilt.sender_states[qmgr] = replayer.replay(outcomes, rows, np.sort(batch), batches)
+        rebuilt.sender_states[qmgr] = replayer.replay(outcomes, in_order, np.sort(batch), batches)
     return rebuilt
+
+
+def _rows_by_sender(outcomes: Outcomes, choices: "AnswerChoices") -> list[NDArray[np.int64]]:
+    """Return the row numbers of each queue manager's outcomes, in the order of the plans' qmgrs."""
+    sender = choices.sender[outcomes.answer]
+    rows = np.argsort(sender, kind="stable")
+    starts = np.searchsorted(sender[rows], np.arange(len(choices.plans.qmgrs) + 1))
+    return [rows[start:end] for start, end in pairwise(starts)]
+
+
+def _batch_of_each(
+    outcomes: Outcomes, rows: NDArray[np.int64], batches: Mapping[int, Resets], *, is_in_order: bool
+) -> NDArray[np.int64]:
+    """Return the batch in which to replay each of one sender's rows.
+
+    If its puts were routed in order, the batches made no difference. All rows then count as the
+    newest batch, so it does not matter if their own are unknown.
+    """
+    batch: NDArray[np.int64] = outcomes.batch[rows]
+    # A batch can begin with the put_seq that the one before ended with, which is not late.
+    if is_in_order and not (_are_known(batch, batches) and _splits_a_tie(outcomes, rows)):
+        return np.full(len(rows), max(batches), np.int64)
+    return batch
 
 
 def _are_known(batch_ids: NDArray[np.int64], batches: Mapping[int, Resets]) -> bool:
@@ -427,20 +447,32 @@ class _QmgrReplay:
         snapshots reached are noted, so that each resets it only once (SEMANTICS P21).
         """
         resets = np.zeros(len(batch), np.bool_)
-        qmgr = self._plans.qmgrs[self._sender]
         indexes = {name: index for index, name in enumerate(self._by_answer.snapshots)}
         for batch_id in np.unique(batch).tolist():
             start, end = np.searchsorted(batch, [batch_id, batch_id + 1])
-            # A late message under an older snapshot does not take the queue manager back to it.
-            newest_reached = np.maximum.accumulate(snapshot[start:end])
-            names = [name for name in batches[batch_id].snapshots if name in indexes]
-            pending_resets = set(batches[batch_id].of.get(qmgr, ())) - self._brought
-            for name in names:
-                # A reset comes before the first message under this snapshot or a later one.
-                position = start + np.searchsorted(newest_reached, indexes[name])
-                if name in pending_resets and position < end:
-                    resets[position] = True
-            self._brought.update(name for name in names if indexes[name] <= newest_reached[-1])
+            resets[start:end] = self._resets_in_batch(
+                snapshot[start:end], batches[batch_id], indexes
+            )
+        return resets
+
+    def _resets_in_batch(
+        self, snapshot: NDArray[np.int64], known: Resets, indexes: Mapping[str, int]
+    ) -> NDArray[np.bool_]:
+        """Return the mask of `_mark_resets` for one batch. `indexes` has each snapshot's index."""
+        resets = np.zeros(len(snapshot), np.bool_)
+        qmgr = self._plans.qmgrs[self._sender]
+        # A late message under an older snapshot does not take the queue manager back to it.
+        newest_reached = np.maximum.accumulate(snapshot)
+        reached = [
+            name
+            for name in known.snapshots
+            if name in indexes and indexes[name] <= newest_reached[-1]
+        ]
+        pending = set(known.of.get(qmgr, ())) - self._brought
+        for name in pending.intersection(reached):
+            # A reset comes before the first message under this snapshot or a later one.
+            resets[np.searchsorted(newest_reached, indexes[name])] = True
+        self._brought.update(reached)
         return resets
 
 
@@ -489,21 +521,24 @@ class OutcomeParts:
 
         One that has more is a group by itself.
         """
-        counts: Counter[str] = Counter()
-        for _, file in self._files:
-            for rows in file.to_batches([c.QMGR]):
-                qmgrs, row_counts = rows[c.QMGR].value_counts().flatten()
-                counts.update(dict(zip(qmgrs.to_pylist(), row_counts.to_pylist(), strict=True)))
-
         groups: list[list[str]] = []
         free_rows = 0
-        for qmgr, count in counts.items():
+        for qmgr, count in self._row_counts().items():
             if count > free_rows:
                 groups.append([])
                 free_rows = max_rows
             groups[-1].append(qmgr)
             free_rows -= count
         return groups
+
+    def _row_counts(self) -> Counter[str]:
+        """Count each sending queue manager's routing results."""
+        counts: Counter[str] = Counter()
+        for _, file in self._files:
+            for rows in file.to_batches([c.QMGR]):
+                qmgrs, row_counts = rows[c.QMGR].value_counts().flatten()
+                counts.update(dict(zip(qmgrs.to_pylist(), row_counts.to_pylist(), strict=True)))
+        return counts
 
     def of(self, qmgrs: Sequence[str]) -> Outcomes:
         """Read the stored routing results of these queue managers, as arrays for a replay."""

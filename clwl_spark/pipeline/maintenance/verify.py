@@ -210,13 +210,18 @@ def _verify_states(lake: Lake, on_progress: OnProgress, at_once: int) -> Verific
     verdict.bindings = len(replay.bindings)
     _compare_states(verdict, stored, replay.result, replay.before)
     _compare_history(lake, verdict, stored)
-    for (qmgr, key), routes in replay.bindings.items():
-        # `routes` is None if the binding agrees with its last message.
-        if routes:
-            verdict.differences.append(StateMismatch(qmgr, _describe_key(key), *routes))
+    verdict.differences += _wrong_bindings(replay.bindings)
     verdict.differences += replay.doubled
     verdict.differences.sort(key=lambda mismatch: mismatch.qmgr)
     return verdict
+
+
+def _wrong_bindings(bindings: ComparedBindings) -> Iterator[StateMismatch]:
+    """Yield a verification failure for each binding whose last message took another route."""
+    for (qmgr, key), routes in bindings.items():
+        # `routes` is None if the binding agrees with its last message.
+        if routes:
+            yield StateMismatch(qmgr, _describe_key(key), *routes)
 
 
 class _Ends(NamedTuple):
@@ -243,11 +248,10 @@ def _replay_lake(
     start_positions, saved_states = _saved_before(lake, kept_from)
 
     # A restatement has replaced the outcomes of the runs before it, so those count as its batch.
-    application = run_after(last_run).once(OUTCOMES.name).application
     restated_batch = last_restatement(lake)
-    parts = OutcomeParts(
-        lake, application, {run[BATCH] for run in runs}, restated_batch, start_positions
-    )
+    application = run_after(last_run).once(OUTCOMES.name).application
+    batch_ids = {run[BATCH] for run in runs}
+    parts = OutcomeParts(lake, application, batch_ids, restated_batch, start_positions)
     current_runs = [run for run in runs if run[BATCH] >= restated_batch]
     resets_by_batch, used_snapshots = _resets_by_batch(lake, current_runs)
     replay = _Replay(
@@ -260,16 +264,11 @@ def _replay_lake(
     )
 
     # A sender that needs a saved state and has none cannot be replayed.
-    replay.result.unreplayable |= dict.fromkeys(
-        start_positions.keys() - saved_states.keys(), _EXPIRED
-    )
+    replay.give_up(start_positions.keys() - saved_states.keys(), _EXPIRED)
     for qmgrs in _with_progress(parts.senders(at_once), "queue managers", on_progress):
         replay.add(qmgrs, parts.of(qmgrs))
     replay.add_forwarded(kept_from, at_once)
-    # A null `memory_version` marks a release that did not store the state in a table.
-    if any(run["memory_version"] is None for run in current_runs):
-        without_stored_state = replay.result.sender_states.keys() - states.stored.keys()
-        replay.result.unreplayable |= dict.fromkeys(without_stored_state, _ONLY_IN_CHECKPOINT)
+    replay.excuse_unstored_states(current_runs)
     return replay
 
 
@@ -320,6 +319,18 @@ def _with_progress(
     on_progress(stage, done, total)
 
 
+class _ForwardedStart(NamedTuple):
+    """Where a replay with hops starts.
+
+    Attributes:
+        states: by queue manager. One without a suitable state is left out.
+        first_batch: the batch after these states; None = each is a saved state of its own time.
+    """
+
+    states: dict[str, RoutingState]
+    first_batch: int | None
+
+
 @dataclass
 class _Replay:
     """The states that the outcomes have led to so far, and the bindings that differ.
@@ -342,6 +353,17 @@ class _Replay:
     result: ReplayResult = field(default_factory=ReplayResult)
     bindings: ComparedBindings = field(default_factory=dict)
     doubled: list[StateMismatch] = field(default_factory=list)
+
+    def give_up(self, qmgrs: Collection[str], why: str) -> None:
+        """Note why some queue managers' states cannot be replayed."""
+        self.result.unreplayable |= dict.fromkeys(qmgrs, why)
+
+    def excuse_unstored_states(self, runs: Sequence[Mapping[str, Any]]) -> None:
+        """Give up on the senders without a stored state, if one of the runs did not store any."""
+        # A null `memory_version` marks a release that kept the state only in Spark's checkpoint.
+        if any(run["memory_version"] is None for run in runs):
+            without_stored_state = self.result.sender_states.keys() - self.stored.keys()
+            self.give_up(without_stored_state, _ONLY_IN_CHECKPOINT)
 
     def add(self, qmgrs: Sequence[str], outcomes: Outcomes) -> None:
         """Replay some queue managers' routing results, and keep the rebuilt round-robin states.
@@ -369,30 +391,30 @@ class _Replay:
 
         `kept_from` is the put time from which all outcomes still exist.
         """
-        lake = self.lake
-        is_later_hop = F.col(hop_columns.HOP) > 1
-        # Find those queue managers. A state's `arrivals` counts the puts that were forwarded to it.
+        # A state's `arrivals` counts the puts that were forwarded to it.
         qmgrs = {qmgr for qmgr, state in self.stored.items() if state.forwarded.arrivals}
         # `earlier_limit` is 0 unless an earlier release has routed later hops. Their states are not
         # merged yet if none of the stored ones has arrivals.
-        if earlier_limit(lake) and not qmgrs:
-            if lake.read_or_empty(HOPS.name).where(is_later_hop).head(1):
+        if earlier_limit(self.lake) and not qmgrs:
+            if self.lake.read_or_empty(HOPS.name).where(_is_later_hop()).head(1):
                 self.result.unreplayable[HOPS.name] = _UNFINISHED
             return
         # `hops` may name further ones. After an import, it may also have rows from before that.
-        if lake.exists(HOPS.name) and self.is_whole:
-            reached = lake.read(HOPS.name).where(is_later_hop).select(hop_columns.AT_QMGR)
-            qmgrs.update(qmgr for (qmgr,) in reached.distinct().collect() if qmgr)
-        if not qmgrs:
-            return
+        if self.lake.exists(HOPS.name) and self.is_whole:
+            qmgrs.update(_reached_by_later_hops(self.lake))
+        if qmgrs:
+            self._replay_with_hops(qmgrs, kept_from, at_once)
 
+    def _replay_with_hops(self, qmgrs: set[str], kept_from: int, at_once: int) -> None:
+        """Replace the replay of some queue managers' own puts by one that includes their hops."""
+        lake = self.lake
         outcomes = outcomes_with_runs(lake).where(F.col(BATCH) >= imported_before(lake))
         before, first_batch = self._forwarded_start(outcomes, qmgrs, kept_from)
-        # This replay replaces the one of their first hops, including its reasons for giving up.
+        # The first replay's reasons for giving up no longer apply.
         self.result.unreplayable = {
             qmgr: why for qmgr, why in self.result.unreplayable.items() if qmgr not in qmgrs
         }
-        self.result.unreplayable |= dict.fromkeys(qmgrs - before.keys(), _NO_START)
+        self.give_up(qmgrs - before.keys(), _NO_START)
 
         replay = ForwardedReplay(lake, outcomes, self.batches)
         doubt = self._why_hops_may_differ()
@@ -426,9 +448,8 @@ class _Replay:
         rebuilt, puts = replay.replay(starts, first_batch)
         if puts:
             # `replay.repeated` has those that forwarded messages which cannot be told apart.
-            comparable = (
-                (self.stored.keys() & list(starts)) - rebuilt.unreplayable.keys() - replay.repeated
-            )
+            left_out = rebuilt.unreplayable.keys() | replay.repeated
+            comparable = (self.stored.keys() & list(starts)) - left_out
             states = {qmgr: self.stored[qmgr] for qmgr in comparable}
             self.bindings |= compare_bindings(
                 self.lake, states, puts.outcomes, puts.choices, puts.turns
@@ -443,48 +464,39 @@ class _Replay:
 
     def _forwarded_start(
         self, outcomes: DataFrame, qmgrs: Collection[str], kept_from: int
-    ) -> tuple[dict[str, RoutingState], int | None]:
-        """Return the earliest states from which hops can be replayed, and the batch after them.
-
-        The batch is None if they are saved states. An earlier release had a history for each hop,
-        so in its lakes the replay starts after these were merged. A queue manager without such a
-        state is left out.
+    ) -> _ForwardedStart:
+        """Return the earliest states from which some queue managers' hops can be replayed.
 
         `outcomes` has each row's batch and hop limit. `kept_from` is the put time from which all of
         them still exist, or FIRST if none was deleted.
         """
-        lake = self.lake
-        put_time = F.unix_micros(c.PUT_TIME)
-        # Find the first batch that was routed with hops, and from when its hops still exist.
-        walked = outcomes.where(F.col(HOP_LIMIT).isNotNull())
-        ((first_walk, oldest_walked),) = walked.agg(F.min(BATCH), F.min(put_time)).collect()
-        if first_walk is not None:
-            oldest_hop = first_put_time(lake.read_or_empty(HOPS.name))
-            if oldest_hop > oldest_walked:  # Hops were deleted whose outcomes still exist.
-                kept_from = max(kept_from, oldest_hop)
+        first_with_hops, hops_kept_from = _start_of_hops(self.lake, outcomes, kept_from)
+        if not earlier_limit(self.lake):
+            return self._saved_start(qmgrs, hops_kept_from)
 
-        # An earlier release has routed hops. Start from the merged states before that first batch,
-        # or else from saved states that follow all of the earlier release's puts.
-        if earlier_limit(lake):
-            if first_walk is None:
-                return {}, None
-            merged = (
-                _states_at_batch(lake, first_walk, starting_states) if kept_from == FIRST else None
-            )
+        # An earlier release has routed hops, with a history for each hop. The replay can start only
+        # after these were merged, which was just before the first batch with hops.
+        if first_with_hops is None:
+            return _ForwardedStart({}, first_batch=None)
+        is_nothing_deleted = hops_kept_from == FIRST
+        if is_nothing_deleted:
+            merged = _states_at_batch(self.lake, first_with_hops, starting_states)
             if merged is not None:
-                return {qmgr: merged.get(qmgr, RoutingState()) for qmgr in qmgrs}, first_walk
-            earlier_outcomes = outcomes.where(F.col(BATCH) < first_walk)
-            ((newest_earlier,),) = earlier_outcomes.agg(F.max(put_time)).collect()
-            if newest_earlier is not None:
-                kept_from = max(kept_from, newest_earlier + 1)
+                states = {qmgr: merged.get(qmgr, RoutingState()) for qmgr in qmgrs}
+                return _ForwardedStart(states, first_with_hops)
+        # Without the merged states, take saved ones that follow all of the earlier release's puts.
+        earlier_outcomes = outcomes.where(F.col(BATCH) < first_with_hops)
+        return self._saved_start(qmgrs, _after_newest_put(earlier_outcomes, hops_kept_from))
 
-        # A queue manager that is not in `starts` can be replayed from its very first put.
-        starts, saved = _saved_before(lake, kept_from)
+    def _saved_start(self, qmgrs: Collection[str], kept_from: int) -> _ForwardedStart:
+        """Return the states from which to replay if only the puts from `kept_from` on are used."""
+        positions, saved = _saved_before(self.lake, kept_from)
+        # A queue manager without a position can be replayed from its very first put.
         states = {
-            qmgr: self.before.get(qmgr, RoutingState()) for qmgr in qmgrs if qmgr not in starts
+            qmgr: self.before.get(qmgr, RoutingState()) for qmgr in qmgrs if qmgr not in positions
         }
         states |= {qmgr: saved[qmgr] for qmgr in qmgrs if qmgr in saved}
-        return states, None if starts else 0
+        return _ForwardedStart(states, first_batch=None if positions else 0)
 
     def _add_doubles(self, outcomes: Outcomes) -> None:
         """Note a verification failure for each queue manager with messages routed twice."""
@@ -496,6 +508,37 @@ class _Replay:
             return
         for qmgr, count in doubled.items():
             self.doubled.append(StateMismatch(qmgr, "messages routed twice", "0", str(count)))
+
+
+def _is_later_hop() -> Column:
+    return F.col(hop_columns.HOP) > 1
+
+
+def _reached_by_later_hops(lake: Lake) -> list[str]:
+    """Return the queue managers at which `hops` has forwarded puts."""
+    reached = lake.read(HOPS.name).where(_is_later_hop()).select(hop_columns.AT_QMGR)
+    return [qmgr for (qmgr,) in reached.distinct().collect() if qmgr]
+
+
+def _start_of_hops(lake: Lake, outcomes: DataFrame, kept_from: int) -> tuple[int | None, int]:
+    """Return the first batch that was routed with hops, if any, and from when all hops still exist.
+
+    The second is a put time, and is not before `kept_from`.
+    """
+    with_hops = outcomes.where(F.col(HOP_LIMIT).isNotNull())
+    put_time = F.unix_micros(c.PUT_TIME)
+    ((first_batch, oldest_outcome),) = with_hops.agg(F.min(BATCH), F.min(put_time)).collect()
+    if first_batch is not None:
+        oldest_hop = first_put_time(lake.read_or_empty(HOPS.name))
+        if oldest_hop > oldest_outcome:  # Hops were deleted whose outcomes still exist.
+            kept_from = max(kept_from, oldest_hop)
+    return first_batch, kept_from
+
+
+def _after_newest_put(outcomes: DataFrame, at_least: int) -> int:
+    """Return the first time after all of some outcomes' puts, but not one before `at_least`."""
+    ((newest,),) = outcomes.agg(F.max(F.unix_micros(c.PUT_TIME))).collect()
+    return at_least if newest is None else max(at_least, int(newest) + 1)
 
 
 def _lost_or_surplus(lake: Lake) -> Iterator[StateMismatch]:
@@ -651,11 +694,7 @@ def _describe_counters(balance: Balance, dest_qmgr: str, channel: str) -> str:
 
 def _compare_history(lake: Lake, verdict: Verification, stored: Mapping[str, RoutingState]) -> None:
     """Add the differences between `balance_history` and the stored states to `verdict`."""
-    history: dict[str, dict[tuple[str, str], tuple[int, int]]] = {}
-    for row in to_arrow(lake.read_or_empty(BALANCE_HISTORY.name)).to_pylist():
-        qmgr, dest_qmgr, channel, number, factor = (row[name] for name in BALANCE_HISTORY.names)
-        history.setdefault(qmgr, {})[dest_qmgr, channel] = (number, factor)
-
+    history = _read_balance_history(lake)
     for qmgr, state in stored.items():
         # The table has no row for a channel that was never chosen.
         chosen = {
@@ -667,6 +706,15 @@ def _compare_history(lake: Lake, verdict: Verification, stored: Mapping[str, Rou
             f"{BALANCE_HISTORY.name}: ", history.get(qmgr, {}), chosen
         )
         verdict.differences += [StateMismatch(qmgr, *difference) for difference in differences]
+
+
+def _read_balance_history(lake: Lake) -> Mapping[str, Balance]:
+    """Return each queue manager's round-robin counters according to `balance_history`."""
+    history: dict[str, dict[tuple[str, str], tuple[int, int]]] = {}
+    for row in to_arrow(lake.read_or_empty(BALANCE_HISTORY.name)).to_pylist():
+        qmgr, dest_qmgr, channel, number, factor = (row[name] for name in BALANCE_HISTORY.names)
+        history.setdefault(qmgr, {})[dest_qmgr, channel] = (number, factor)
+    return history
 
 
 _KEY: Final = "key"
@@ -722,11 +770,7 @@ def compare_bindings(
 
     The result has None for a binding that agrees, and otherwise the two routes as text.
     """
-    bindings = [
-        _Binding(qmgr, *key, route)
-        for qmgr, state in states.items()
-        for key, (route, _) in state.bindings.items()
-    ]
+    bindings = _stored_bindings(states)
     if not bindings:
         return {}
     messages = _messages_with_keys(lake, bindings, turns)
@@ -745,6 +789,14 @@ def compare_bindings(
     return compared
 
 
+def _stored_bindings(states: Mapping[str, RoutingState]) -> list[_Binding]:
+    return [
+        _Binding(qmgr, *key, route)
+        for qmgr, state in states.items()
+        for key, (route, _) in state.bindings.items()
+    ]
+
+
 def _messages_with_keys(
     lake: Lake, bindings: Sequence[_Binding], turns: pa.Table | None
 ) -> pa.Table:
@@ -760,14 +812,7 @@ def _messages_with_keys(
     if messages is None:
         return _no_messages_with_keys()
 
-    # Open IDs repeat across queue managers, so only these senders' messages are read. A forwarded
-    # message is stored under the queue manager on which it was first put.
-    senders = (
-        {binding.qmgr for binding in bindings}
-        if turns is None
-        else turns[c.QMGR].unique().to_pylist()
-    )
-    is_theirs = pc.utf8_trim(pc.field(c.QMGR), PADDING).isin(pa.array(senders, pa.string()))
+    is_theirs = _is_from_senders_of(bindings, turns)
     tables = []
     for kind in _BINDING_KINDS:
         of_kind = {
@@ -782,6 +827,18 @@ def _messages_with_keys(
         puts = _puts_with_ids(messages.filter(is_theirs), kind.id_column, ids, turns)
         tables.append(_match_bindings(puts, of_kind, ids, kind))
     return pa.concat_tables(tables)
+
+
+def _is_from_senders_of(bindings: Sequence[_Binding], turns: pa.Table | None) -> pc.Expression:
+    """Select the messages of the queue managers whose puts can have used these bindings.
+
+    The others are not read, because open IDs repeat across queue managers.
+    """
+    if turns is None:
+        senders = list({binding.qmgr for binding in bindings})
+    else:  # A forwarded message is stored under the queue manager on which it was first put.
+        senders = turns[c.QMGR].unique().to_pylist()
+    return pc.utf8_trim(pc.field(c.QMGR), PADDING).isin(pa.array(senders, pa.string()))
 
 
 def _no_messages_with_keys() -> pa.Table:

@@ -192,25 +192,36 @@ def read_uncast(
     """
     metadata = pq.read_metadata(parquet_source(split.path), memory_map=True)
     groups = _row_groups(metadata, split)
-    column_paths = {metadata.schema.column(index).path for index in range(metadata.num_columns)}
     with parquet_file(
         split.path,
         metadata=metadata,
-        read_dictionary=[path for path in column_paths if path.lower() in dictionaries],
+        read_dictionary=_column_paths(metadata, dictionaries),
         coerce_int96_timestamp_unit="us",
     ) as file:
-        fields = {field.name.lower(): field for field in file.schema_arrow}
-        wanted = list(schema.names)
-        if c.BIND in wanted and OPERATION in fields and _holds_text(fields[OPERATION].type):
-            wanted.append(OPERATION)
-        names = [name for name in dict.fromkeys(wanted) if name in fields]
-        names_in_file = [fields[name].name for name in names]
-
+        spellings = _columns_to_read(file.schema_arrow, schema)
+        names = list(spellings)
+        names_in_file = list(spellings.values())
         for batch in file.iter_batches(batch_rows, groups, names_in_file, use_threads=False):
             if names_in_file == names:
                 yield batch
             else:
                 yield batch.select(names_in_file).rename_columns(names)
+
+
+def _column_paths(metadata: Any, names: Sequence[str]) -> list[str]:  # noqa: ANN401  (not exported)
+    """Return how a Parquet file spells those of some lower-case column names that it has."""
+    paths = {metadata.schema.column(index).path for index in range(metadata.num_columns)}
+    return [path for path in paths if path.lower() in names]
+
+
+def _columns_to_read(file_schema: pa.Schema, schema: pa.Schema) -> dict[str, str]:
+    """Map the columns that `read_uncast` reads from a file to the file's spelling of them."""
+    fields = {field.name.lower(): field for field in file_schema}
+    wanted = list(schema.names)
+    is_for_validation = c.BIND in wanted
+    if is_for_validation and OPERATION in fields and _holds_text(fields[OPERATION].type):
+        wanted.append(OPERATION)
+    return {name: fields[name].name for name in wanted if name in fields}
 
 
 def _holds_text(kind: pa.DataType) -> bool:
@@ -387,12 +398,7 @@ class Requests:
             first_broken_rule = np.minimum(first_broken_rule, rule_of_word[column.codes])
             values_by_name[name] = [words[code] for code in column.codes.tolist()]
 
-        # The scope is the last column of a request.
-        *other_columns, scopes = values_by_name.values()
-        effective_scopes = map(_effective_scope, values_by_name[c.OBJECT_TYPE], scopes)
-        rows = zip(*other_columns, effective_scopes, strict=True)
-        requests = list(map(Request._make, rows))
-
+        requests = _as_requests(values_by_name)
         self._requests += requests
         plan_ids = np.array([spark_hash(request) for request in requests], dtype=np.int64)
         self.plan_ids = np.concatenate([self.plan_ids, plan_ids])
@@ -556,6 +562,15 @@ def _validate_batch(
     return requests.plan_ids[numbers][request_of_row], errors
 
 
+def _as_requests(values_by_name: dict[str, list[str | None]]) -> list[Request]:
+    """Turn the columns of REQUEST into requests, each with its effective scope."""
+    # The scope is the last column of a request.
+    *other_columns, scopes = values_by_name.values()
+    effective_scopes = map(_effective_scope, values_by_name[c.OBJECT_TYPE], scopes)
+    rows = zip(*other_columns, effective_scopes, strict=True)
+    return list(map(Request._make, rows))
+
+
 def _rows_breaking(
     rule: RejectRule, batch: pa.RecordBatch, unread: Unreadable
 ) -> Iterator[NDArray[np.bool_]]:
@@ -564,24 +579,35 @@ def _rows_breaking(
     `unread` marks the values that their column's type could not hold.
     """
     for name in rule.columns:
-        if rule.condition is RejectCondition.UNREAD:
-            if name in unread:
-                yield unread[name]
-        elif rule.condition is RejectCondition.INVALID:
-            is_invalid = invalid_values(name, batch)
-            if is_invalid.true_count:
-                yield is_invalid.to_numpy(zero_copy_only=False)
-        elif rule.condition is RejectCondition.ABSENT:
-            if batch[name].null_count:
-                # An unreadable value is null too, but has an error of its own.
-                is_null = batch[name].is_null().to_numpy(zero_copy_only=False)
-                yield is_null & ~unread.get(name, np.False_)
-        else:
-            # The remaining rules depend only on the value, so each distinct one is tested once.
-            codes, words = dictionary_codes(batch[name])
-            rejected = [rule.rejects(word) for word in _with_default(name, words)]
-            if any(rejected):
-                yield np.array(rejected, dtype=np.bool_)[codes]
+        mask = _rows_breaking_in(name, rule, batch, unread)
+        if mask is not None:
+            yield mask
+
+
+def _rows_breaking_in(
+    name: str, rule: RejectRule, batch: pa.RecordBatch, unread: Unreadable
+) -> NDArray[np.bool_] | None:
+    """Return a mask of the messages whose value in one column fails a rule; None if none does."""
+    if rule.condition is RejectCondition.UNREAD:
+        return unread.get(name)
+    if rule.condition is RejectCondition.INVALID:
+        is_invalid = invalid_values(name, batch)
+        return _as_mask(is_invalid) if is_invalid.true_count else None
+    if rule.condition is RejectCondition.ABSENT:
+        if not batch[name].null_count:
+            return None
+        # An unreadable value is null too, but has an error of its own.
+        return _as_mask(batch[name].is_null()) & ~unread.get(name, np.False_)
+
+    # The remaining rules depend only on the value, so each distinct one is tested once.
+    codes, words = dictionary_codes(batch[name])
+    rejected = [rule.rejects(word) for word in _with_default(name, words)]
+    return np.array(rejected, dtype=np.bool_)[codes] if any(rejected) else None
+
+
+def _as_mask(flags: pa.Array) -> NDArray[np.bool_]:
+    mask: NDArray[np.bool_] = flags.to_numpy(zero_copy_only=False)
+    return mask
 
 
 def _bind_codes(column: pa.Array) -> NDArray[np.int8]:

@@ -12,7 +12,7 @@ A message's *key* is (qmgr, put_seq, message_id). A *bucket* is a group of sende
 together, and a *note* a folder through which a Spark batch passes rows to the driver.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
@@ -65,14 +65,18 @@ def routed_in_parts(
         # Keys with similar put_seq are looked up together, so that each lookup reads few outcomes.
         by_put_seq = sorted(suspects, key=lambda part: part.low)
         for parts in group_by_rows(by_put_seq, max_keys):
-            keys = pa.concat_tables(part.read() for part in parts)
-            routed = routed_before(lake, run, keys)
-            for qmgr, serialized in routed_keys_by_qmgr(keys, routed).items():
+            for qmgr, serialized in _look_up(lake, run, parts).items():
                 # A queue manager gets an entry even if it is empty, to show that it was looked up.
                 spills = routed_by_qmgr.setdefault(qmgr, [])
                 if from_ipc(serialized).num_rows:
                     spills.append(SpilledKeys.write(serialized, spill_file))
     return routed_by_qmgr
+
+
+def _look_up(lake: Lake, run: Run, suspects: Iterable[SpilledKeys]) -> Mapping[str, bytes]:
+    """Return the serialized keys of the suspects that were routed before, by queue manager."""
+    keys = pa.concat_tables(part.read() for part in suspects)
+    return routed_keys_by_qmgr(keys, routed_before(lake, run, keys))
 
 
 def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:

@@ -110,24 +110,7 @@ def pending_messages(lake: Lake, run: Run, scratch: Path) -> PendingMessages | N
     if before.version != NOTHING and before.table_id != upto.table_id:
         # The table was recreated. A row of `runs` has one table ID for both versions.
         before = IntakeMark(upto.table_id, UNKNOWN)
-
-    scope = _IntakeScope(lake, run, scratch)
-    newest = newest_mark(lake) or upto
-    # A killed batch that has not finished may take newer messages too, if its version is gone.
-    can_grow = run.resumed and run.written is None and upto != newest
-    try:
-        files = _new_message_files(scope, before, upto)
-    except LostMessagesError:
-        if not can_grow:
-            raise
-        files = None
-
-    if files is None and can_grow:
-        # VACUUM or log clean-up has deleted the version that a killed batch ended with.
-        before = IntakeMark(newest.table_id, UNKNOWN)
-        upto = newest
-        files = _new_message_files(scope, before, upto)
-    return None if files is None else PendingMessages(tuple(_to_splits(files)), before, upto)
+    return _messages_between(_IntakeScope(lake, run, scratch), before, upto)
 
 
 def _period_files(lake: Lake, period: Period, version: int, folder: Path) -> Files:
@@ -188,6 +171,28 @@ class _IntakeScope:
     lake: Lake
     run: Run
     scratch: Path
+
+
+def _messages_between(
+    scope: _IntakeScope, before: IntakeMark, upto: IntakeMark
+) -> PendingMessages | None:
+    """Return the messages added between two Delta versions; None if only Spark can find them."""
+    newest = newest_mark(scope.lake) or upto
+    # A killed batch that has not finished may take newer messages too, if its version is gone.
+    can_grow = scope.run.resumed and scope.run.written is None and upto != newest
+    try:
+        files = _new_message_files(scope, before, upto)
+    except LostMessagesError:
+        if not can_grow:
+            raise
+        files = None
+
+    if files is None and can_grow:
+        # VACUUM or log clean-up has deleted the version that a killed batch ended with.
+        before = IntakeMark(newest.table_id, UNKNOWN)
+        upto = newest
+        files = _new_message_files(scope, before, upto)
+    return None if files is None else PendingMessages(tuple(_to_splits(files)), before, upto)
 
 
 def _new_message_files(scope: _IntakeScope, before: IntakeMark, upto: IntakeMark) -> Files | None:
@@ -334,10 +339,7 @@ def copy_unrouted(
     file_ends = np.cumsum([rows for _, rows in among])
     is_new = np.zeros(file_ends[-1], dtype=np.bool_)
     for keys in _keys_in_parts(among, taken, routed, folder):
-        # Only the keys from `among` have a row number.
-        is_taken = pc.field(_ROW).is_null()
-        searched_keys = keys.filter(~is_taken)
-        new_keys = searched_keys.join(keys.filter(is_taken), _KEYS.names, join_type="left anti")
+        new_keys = _keys_not_taken(keys)
         if rewritten:
             new_keys = _in_first_file(new_keys, file_ends)
         is_new[new_keys[_ROW].to_numpy()] = True
@@ -348,6 +350,12 @@ def copy_unrouted(
             path, _ = among[index]
             copies.append(copy_rows(path, mask, folder / f"{index}.parquet"))
     return copies
+
+
+def _keys_not_taken(keys: pa.Table) -> pa.Table:
+    """Return the keys that have a row number, and no equal among those without one."""
+    is_taken = pc.field(_ROW).is_null()
+    return keys.filter(~is_taken).join(keys.filter(is_taken), _KEYS.names, join_type="left anti")
 
 
 def _keys_in_parts(
@@ -363,13 +371,19 @@ def _keys_in_parts(
     routed_rows = sum(table.count_rows(in_range) for table in routed)
     part_count = (file_rows + routed_rows) // _AT_ONCE + 1
     keys = chain(_numbered_keys(among), _taken_keys(taken, routed, in_range))
+    yield from _regroup_on_disk(_partition_keys(keys, part_count), part_count, folder)
 
+
+def _regroup_on_disk(
+    batches: Iterable[tuple[int, pa.RecordBatch]], part_count: int, folder: Path
+) -> Iterator[pa.Table]:
+    """Spill batches of keys, each with the number of its part, and yield each part as a table."""
     # All batches go to one file, and each part remembers which of them are its own.
     batches_by_part: list[list[int]] = [[] for _ in range(part_count)]
     with TemporaryFile(dir=folder) as file:
         compressed = pa.ipc.IpcWriteOptions(compression="lz4")
         with pa.ipc.new_file(file, _SPILLED, options=compressed) as writer:
-            for index, (part, batch) in enumerate(_partition_keys(keys, part_count)):
+            for index, (part, batch) in enumerate(batches):
                 writer.write_batch(batch)
                 batches_by_part[part].append(index)
 

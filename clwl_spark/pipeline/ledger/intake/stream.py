@@ -155,16 +155,17 @@ def is_fixed_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
     has_lost_files = _GONE.search(str(error)) is not None
     if not (needs_new_stream or has_lost_files) or written_end(lake, run) is not None:
         return False
-    if needs_new_stream:
-        return True
+    return needs_new_stream or _are_lost_rows_elsewhere(lake, run, run.taken.version)
 
-    # Some file is gone. A rescan helps only if its rows are still in the table's current files.
+
+def _are_lost_rows_elsewhere(lake: Lake, run: Run, routed_version: int) -> bool:
+    """Return whether a rescan can find the rows of a lost file in the table's current files."""
     if lake.backend.shows_files:
         # The planning stream of an earlier release can lag behind routing, and so behind a VACUUM.
         has_all_current_files = first_missing_file(_message_files(lake)) is None
         return has_all_current_files or needs_keys(lake, run)
     # This process cannot see the files, so the commits must show whether they were compacted.
-    unread_commits = commits_after(lake, MESSAGES.name, run.taken.version)
+    unread_commits = commits_after(lake, MESSAGES.name, routed_version)
     return needs_keys(lake, run) or _may_be_vacuumed(unread_commits or ())
 
 
