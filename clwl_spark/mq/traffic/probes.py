@@ -32,7 +32,7 @@ _FIELD: Final = re.compile(r"\s*(\w+): ?(?:X?'(.*?)\s*'|(.*?))\s*")
 _REASONS: Final = {text.replace("_", "").upper(): code for code, text in REASON_TEXTS.items()}
 _MQRC: Final = range(2001, 3000)
 _PUT: Final = frozenset({"PUT", "MQPUT"})
-_ARRIVED: Final = frozenset({"NOTDELIVERED", "MQFBNOTDELIVERED"})
+_ARRIVED: Final = frozenset({"NOTDELIVERED", "MQFBNOTDELIVERED", "284"})
 """Feedback of a probe that was discarded at its target queue because it is only a probe."""
 _PARAMETER: Final = re.compile(r"(?:^|\s)--?(\w+)[ =]'?([^\s']+)")
 
@@ -129,6 +129,8 @@ def _route_record(operation: Operation, later: Iterator[Operation]) -> Record | 
     if not operation.qmgr or not (is_put or operation.kind == "DISCARD"):
         return None
     reason = _feedback_reason(operation.feedback)
+    # Any feedback but "not delivered" means a failure, even if it is not a reason code (None).
+    has_failed = reason != 0
     put = {
         "qmgr": operation.qmgr,
         "object_type": "TOPIC" if operation.topic else "QUEUE",
@@ -137,7 +139,7 @@ def _route_record(operation: Operation, later: Iterator[Operation]) -> Record | 
         "message_id": operation.message_id,
         "reason": reason,
         # A put that failed has no destination, and one without a remote queue manager is local.
-        "dest_qmgr": None if reason else operation.remote_qmgr or operation.qmgr,
+        "dest_qmgr": None if has_failed else operation.remote_qmgr or operation.qmgr,
         **(_remote_route(operation, later) if _is_remote(operation) else _local_route(operation)),
     }
     return Record("observed_routes", put, KIND)

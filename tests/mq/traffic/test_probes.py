@@ -79,6 +79,7 @@ def test_a_put_that_names_its_own_queue_manager_stays():
         ("None", 0, "QM1"),
         ("0", 0, "QM1"),
         ("MQFB_NOT_DELIVERED", 0, "QM1"),
+        ("284", 0, "QM1"),
         ("PutInhibited", 2051, None),
         ("2001", 2001, None),
     ],
@@ -91,6 +92,13 @@ def test_feedback_tells_whether_a_probe_arrived(feedback, reason, destination):
 @pytest.mark.parametrize("feedback", ["282", "2000", "3000", "MaxActivities"])
 def test_feedback_that_is_no_mqrc_leaves_the_reason_open(feedback):
     assert routes([operation("Discard", "QM1", Feedback=feedback)], "reason") == [(None,)]
+
+
+@pytest.mark.parametrize("feedback", ["282", "MaxActivities", "NotForwarded", "NewReason"])
+@pytest.mark.parametrize("remote_qmgr", ["", "QM2"])
+def test_a_probe_discarded_for_an_unknown_reason_has_no_destination(feedback, remote_qmgr):
+    discard = operation("Discard", "QM1", RemoteQMgrName=remote_qmgr, Feedback=feedback)
+    assert routes([discard], "reason", "dest_qmgr") == [(None, None)]
 
 
 def test_a_topic_string_is_the_object_of_a_publication():
