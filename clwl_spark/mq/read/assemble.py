@@ -84,28 +84,28 @@ def complete_clusters(states: Sequence[FileState]) -> None:
     """
     for state in states:
         for key, displayed in state.objects.items():
-            if not displayed.shown or displayed.kind not in ("queue", "channel"):
+            if not displayed.shown or not _may_lack_clusters(displayed):
                 continue
-            stated = {
-                keyword: displayed.attributes[keyword]
-                for keyword in _CLUSTERS
-                if keyword in displayed.attributes
-            }
-            # Skip an object that shows a cluster or a namelist. Also skip a queue that shows
-            # neither attribute, because `merge_rows_by_key` applies it to all of the queue's
-            # clusters.
-            if any(stated.values()) or (displayed.kind == "queue" and not stated):
-                continue
-            in_all_files = (file.objects[key].attributes for file in states if key in file.objects)
-            for other in in_all_files:
-                missing = {
-                    keyword: other[keyword]
-                    for keyword in _CLUSTERS
-                    if other.get(keyword) and keyword not in stated
-                }
+            for other in states:
+                missing = _omitted_clusters(displayed, other.objects.get(key))
                 if missing:
                     completed = displayed.attributes | missing
                     state.objects[key] = replace(displayed, attributes=completed)
+
+
+def _may_lack_clusters(displayed: Definition) -> bool:
+    """Return whether a displayed queue or channel shows neither a cluster nor a namelist."""
+    if displayed.kind not in ("queue", "channel") or any(map(displayed.attributes.get, _CLUSTERS)):
+        return False
+    # `merge_rows_by_key` applies a queue that shows neither attribute to all of its clusters.
+    return displayed.kind == "channel" or not displayed.attributes.keys().isdisjoint(_CLUSTERS)
+
+
+def _omitted_clusters(displayed: Definition, other: Definition | None) -> Attributes:
+    """Return another file's CLUSTER or CLUSNL, if the displayed object omits that attribute."""
+    omitted = [keyword for keyword in _CLUSTERS if keyword not in displayed.attributes]
+    stated = other.attributes if other else {}
+    return {keyword: stated[keyword] for keyword in omitted if stated.get(keyword)}
 
 
 def override_base_repositories(states: Sequence[FileState], namelists: Namelists) -> None:
@@ -156,11 +156,8 @@ def apply_to_earlier_files(states: Sequence[FileState]) -> None:
         earlier_files: list[FileState] = []
         for state in files:
             new = state.objects[key]
-            # An ALTER QMGR is merged into each earlier definition, and then needs none of its own.
             if earlier_files and new.is_change:
-                for other in earlier_files:
-                    old = other.objects[key]
-                    other.objects[key] = replace(old, attributes=old.attributes | new.attributes)
+                _alter_in_files(earlier_files, key, new.attributes)
                 del state.objects[key]
                 continue
             if new.replaces and not _altered_at(new):
@@ -168,6 +165,12 @@ def apply_to_earlier_files(states: Sequence[FileState]) -> None:
                     earlier for earlier in earlier_files if not _remove_if_replaced(earlier, new)
                 ]
             earlier_files.append(state)
+
+
+def _alter_in_files(files: Sequence[FileState], key: Key, attributes: Attributes) -> None:
+    for state in files:
+        old = state.objects[key]
+        state.objects[key] = replace(old, attributes=old.attributes | attributes)
 
 
 def _remove_if_replaced(state: FileState, new: Definition) -> bool:
@@ -329,17 +332,11 @@ def build_context(states: Sequence[FileState]) -> tuple[QmgrContext, list[Reject
     These are its namelists, topic strings, suspensions and the clusters that it is a full
     repository of. The rejects are for references to namelists that no file defines.
     """
-    qmgr = states[0].qmgr
-    objects = [definition for state in states for definition in state.objects.values()]
-    topics = {
-        definition.name: definition.attributes["TOPICSTR"]
-        for definition in objects
-        if definition.kind == "topic" and "TOPICSTR" in definition.attributes
-    }
     namelists = _collect_namelists(states)
-    # `_resolve_clusters` needs a context, so start with one that lacks repositories and
-    # suspensions. The queue manager's own topics take precedence over cluster topics.
-    context = QmgrContext(qmgr, namelists, None, {}, _visible_topics(states, namelists) | topics)
+    # The queue manager's own topics take precedence over cluster topics.
+    topics = _visible_topics(states, namelists) | _own_topics(states)
+    # Resolving clusters needs a context, so start with one without repositories and suspensions.
+    context = QmgrContext(states[0].qmgr, namelists, None, {}, topics)
     rejects: list[Reject] = []
     suspended: dict[str, bool] = {}
     for state in states:
@@ -348,6 +345,16 @@ def build_context(states: Sequence[FileState]) -> tuple[QmgrContext, list[Reject
             suspended.update(dict.fromkeys(clusters, is_suspended))
     repositories = _repository_clusters(states, context, rejects)
     return replace(context, repositories=repositories, suspended=suspended), rejects
+
+
+def _own_topics(states: Sequence[FileState]) -> dict[str, str]:
+    """Return the topic strings of the topic objects that a queue manager defines, by name."""
+    return {
+        definition.name: definition.attributes["TOPICSTR"]
+        for state in states
+        for definition in state.objects.values()
+        if definition.kind == "topic" and "TOPICSTR" in definition.attributes
+    }
 
 
 def cluster_topics(state: FileState) -> dict[tuple[str, str], str]:

@@ -104,27 +104,37 @@ def restore_definitions(base: Mapping[str, Iterable[Values]], qmgr: str, source:
         (str(row["kind"]), str(row["object"])): row for row in rows.pop(values.DEFINITIONS_TABLE)
     }
     state.rules.extend(earlier_rules(definition_rows.values()))
-    for (kind, name), row in definition_rows.items():
-        # Objects that have no row in another table, such as namelists and SVRCONN channels.
-        if kind in ("namelist", "process", "channel") and (kind, row["subtype"]) not in TABLE_OF:
-            attributes = values.restore_uninterpreted(row)
-            # A namelist's NAMES is also interpreted, so it is needed under its plain keyword too.
-            if kind == "namelist":
-                attributes["NAMES"] = attributes.get(f"{values.PREFIX}NAMES", "")
-            state.objects[kind, name] = Definition(kind, str(row["subtype"]), name, attributes, 0)
-    # An object has one row for each of its clusters, so group the rows by the object's name.
+    for row in definition_rows.values():
+        _restore_if_only_definition(state, row)
     for table, table_rows in rows.items():
-        rows_by_name: dict[str, list[Values]] = {}
-        for row in table_rows:
-            rows_by_name.setdefault(str(row[OBJECT_TABLES[table].name]), []).append(row)
-        for name, object_rows in rows_by_name.items():
-            uninterpreted = values.restore_uninterpreted(
-                definition_rows.get((OBJECT_TABLES[table].kind, name))
-            )
-            _restore_object(state, table, name, object_rows, uninterpreted)
+        declared = OBJECT_TABLES[table]
+        # An object has one row for each of its clusters.
+        for name, object_rows in _group_rows(table_rows, declared.name).items():
+            kept = values.restore_uninterpreted(definition_rows.get((declared.kind, name)))
+            _restore_object(state, table, name, object_rows, kept)
     _restore_memberships(state, rows["cluster_channels"])
     state.authorities.extend(earlier_authorities(base.get(AUTHORITIES_TABLE, ()), qmgr))
     return state
+
+
+def _group_rows(rows: Iterable[Values], column: str) -> dict[str, list[Values]]:
+    groups: dict[str, list[Values]] = {}
+    for row in rows:
+        groups.setdefault(str(row[column]), []).append(row)
+    return groups
+
+
+def _restore_if_only_definition(state: FileState, row: Values) -> None:
+    """Add an object that only `definitions` holds, such as a namelist or SVRCONN, to `state`."""
+    kind = str(row["kind"])
+    name = str(row["object"])
+    if kind not in ("namelist", "process", "channel") or (kind, row["subtype"]) in TABLE_OF:
+        return
+    attributes = values.restore_uninterpreted(row)
+    # A namelist's NAMES is also interpreted, so it is needed under its plain keyword too.
+    if kind == "namelist":
+        attributes["NAMES"] = attributes.get(f"{values.PREFIX}NAMES", "")
+    state.objects[kind, name] = Definition(kind, str(row["subtype"]), name, attributes, 0)
 
 
 def _restore_object(

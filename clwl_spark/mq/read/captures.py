@@ -15,7 +15,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.read.dumps import has_filter
@@ -77,32 +77,49 @@ def with_refusals(events: Iterable[Event]) -> Iterator[Event]:
 
     A DEFINE or ALTER that failed is not reported: the queue manager does not have that change.
     """
-    # MQ's error message does not repeat the command, so track the latest one. It is known from
-    # runmqsc's echo, from a shell line such as `echo "DIS QC(*)" | runmqsc QM1`, or else from the
-    # objects that were displayed last.
-    table: str | None = ""  # '' = the command is not shown; None = it is not a DISPLAY
-    # True only if the latest MQSC command is a DISPLAY, and not if that was inferred.
-    is_display = False
+    # MQ's error message does not repeat the command, so track the latest one.
+    command = _LastCommand()
     for event in events:
         yield event
         if isinstance(event, CommandFailure):
-            yield from _classify_failure(event, table, is_display=is_display)
-        elif isinstance(event, ScriptCommand):
+            yield from _classify_failure(event, command.table, is_display=command.is_display)
+        else:
+            command.update(event)
+
+
+@dataclass(slots=True)
+class _LastCommand:
+    """The command that a failure would answer.
+
+    Attributes:
+        table: the one that it displays; '' = that is not known, None = it is not a DISPLAY.
+        is_display: the file shows it as an MQSC DISPLAY, so that it was not merely inferred.
+    """
+
+    table: str | None = ""
+    is_display: bool = False
+
+    def update(self, event: Event) -> None:
+        """Take the command from runmqsc's echo, a shell line, or else the last displayed object."""
+        if isinstance(event, ScriptCommand):
             match = _DISPLAY_OBJECT_TYPE.match(event.text)
-            is_display = match is not None
-            table = _TABLES.get(match[1].upper(), "") if match else None
-        # These are lines outside MQSC, such as shell commands and prompts.
-        elif isinstance(event, OtherLine | QmgrHint) and (
-            match := _DISPLAY_OBJECT_TYPE.search(event.text)
-        ):
-            table = _TABLES.get(match[1].upper(), "")
-            is_display = False
-        elif isinstance(event, DisplayObject) and not is_display:
-            table = _TABLES.get(event.kind.upper(), "")
+            self.table = _displayed_table(match[1]) if match else None
+            self.is_display = match is not None
+        elif isinstance(event, OtherLine | QmgrHint):  # As in `echo "DIS QC(*)" | runmqsc QM1`.
+            match = _DISPLAY_OBJECT_TYPE.search(event.text)
+            if match:
+                self.table = _displayed_table(match[1])
+                self.is_display = False
+        elif isinstance(event, DisplayObject) and not self.is_display:
+            self.table = _displayed_table(event.kind)
         # A command on a shell line precedes its session's start, so a start keeps a known table.
-        elif isinstance(event, SessionEnd) or (isinstance(event, SessionStart) and not table):
-            table = ""
-            is_display = False
+        elif isinstance(event, SessionEnd) or (isinstance(event, SessionStart) and not self.table):
+            self.table = ""
+            self.is_display = False
+
+
+def _displayed_table(object_type: str) -> str:
+    return _TABLES.get(object_type.upper(), "")
 
 
 def _classify_failure(
@@ -124,11 +141,9 @@ def _classify_failure(
         # "Not found" can also answer other commands, so there must be some sign of a DISPLAY.
         if is_display or failure.reason or table:
             yield SkippedOutput(failure.line, NOTHING_FOUND)
-    elif (
-        failure.reason
-        or _DENIED.search(failure.text)
-        or (is_display and not _MISTYPED.search(failure.text))
-    ):
+        return
+    is_denied = failure.reason or _DENIED.search(failure.text)
+    if is_denied or (is_display and not _MISTYPED.search(failure.text)):
         yield UnreadableText(failure.line, failure.text[:MAX_REJECT_TEXT], _REFUSED)
         yield RefusedDisplay(failure.line, table)
 
@@ -389,6 +404,14 @@ class _Request(NamedTuple):
     subjects: Sequence[str] = ()
     by_name: bool = False
     by_filter: bool = False
+    in_session: bool = False  # It is an MQSC command, and not part of a shell line.
+
+    @property
+    def lists_all(self) -> bool:
+        return bool(self.subjects) and not (self.by_name or self.by_filter)
+
+    def captures(self, line: int, *, whole: bool) -> list[Captured]:
+        return [Captured(line, subject, whole=whole) for subject in self.subjects]
 
 
 def with_captures(events: Iterable[Event]) -> Iterator[Event]:
@@ -400,27 +423,27 @@ def with_captures(events: Iterable[Event]) -> Iterator[Event]:
     """
     request = _Request()
     awaits_reply = False
-    is_session_command = False
     for event in events:
         yield _mark_if_filtered(event, request) if isinstance(event, DisplayObject) else event
-        if isinstance(event, ScriptCommand | QmgrHint | OtherLine):
-            parsed = _parse_request(event)
-            if parsed is not None:
-                request = parsed
-                is_session_command = isinstance(event, ScriptCommand)
-                awaits_reply = bool(parsed.subjects) and not (parsed.by_name or parsed.by_filter)
+        new_request = _request_after(event, request)
+        if new_request is not None:
+            request = new_request
+            awaits_reply = request.lists_all
         elif isinstance(event, RefusedDisplay):
             awaits_reply = False
-            yield from (Captured(event.line, subject, whole=False) for subject in request.subjects)
-        # A command on a shell line precedes its session's start, so that start does not cancel it.
-        elif isinstance(event, SessionEnd) or (
-            is_session_command and isinstance(event, SessionStart)
-        ):
-            request = _Request()
-            awaits_reply = False
+            yield from request.captures(event.line, whole=False)
         elif awaits_reply and _is_reply(event, request.subjects[0]):
             awaits_reply = False
-            yield from (Captured(event.line, subject, whole=True) for subject in request.subjects)
+            yield from request.captures(event.line, whole=True)
+
+
+def _request_after(event: Event, current: _Request) -> _Request | None:
+    """Return the request that an event starts, an empty one if it ends `current`, or else None."""
+    if isinstance(event, ScriptCommand | QmgrHint | OtherLine):
+        return _parse_request(event)
+    # A command on a shell line precedes its session's start, so that start does not cancel it.
+    is_next_session = current.in_session and isinstance(event, SessionStart)
+    return _Request() if is_next_session or isinstance(event, SessionEnd) else None
 
 
 def _mark_if_filtered(displayed: DisplayObject, request: _Request) -> DisplayObject:
@@ -446,17 +469,23 @@ def _parse_request(event: ScriptCommand | QmgrHint | OtherLine) -> _Request | No
     if display is None:
         return None if isinstance(event, OtherLine) else _Request()
     word, name, filters = display
-    word = _SYNONYMS.get(word, word)
-    subjects: Sequence[str] = (word,) if word in KINDS else ()
+    subjects, is_filtered = _selected_subjects(_SYNONYMS.get(word, word), filters or {})
     # Output that is piped into a program such as grep may have lost objects too.
-    by_filter = filters is None or bool(_PIPED.search(event.text))
-    for keyword, value in (filters or {}).items():
+    by_filter = is_filtered or filters is None or bool(_PIPED.search(event.text))
+    return _Request(subjects, name != "*", by_filter, isinstance(event, ScriptCommand))
+
+
+def _selected_subjects(word: str, parameters: Mapping[str, str]) -> tuple[Sequence[str], bool]:
+    """Return the subjects of a DISPLAY of the type `word`, and whether a parameter filters them."""
+    subjects: Sequence[str] = (word,) if word in KINDS else ()
+    is_filtered = False
+    for keyword, value in parameters.items():
         if (word, keyword, value) in _BY_PARAMETER:
             subjects = _BY_PARAMETER[word, keyword, value]
         # DISTYPE only changes how a subscription is shown, and ALL and LIVE are not restrictions.
         elif keyword != "DISTYPE" and value not in ("ALL", "LIVE"):
-            by_filter = True
-    return _Request(subjects, name != "*", by_filter)
+            is_filtered = True
+    return subjects, is_filtered
 
 
 def _is_reply(event: Event, subject: str) -> bool:
@@ -468,6 +497,16 @@ def _is_reply(event: Event, subject: str) -> bool:
         # The REST API's queue status can look like a queue.
         return event.kind == KINDS[subject] or (subject, event.kind) == ("QSTATUS", "queue")
     return isinstance(event, SkippedOutput) and event.what == NOTHING_FOUND
+
+
+def _subjects_of_dump(state: FileState) -> list[str]:
+    """Return the subjects that an unfiltered dump lists in full."""
+    kinds = {kind for kind, _ in state.objects}
+    # dmpmqcfg writes the channels after the queues, so a dump without any was cut short.
+    if "channel" not in kinds:
+        return []
+    subjects = [DUMP, "QUEUE", "CHANNEL", "TOPIC"]
+    return [*subjects, "LISTENER"] if "listener" in kinds else subjects
 
 
 def capture_rows(
@@ -482,18 +521,8 @@ def capture_rows(
     """
     captured = dict(state.captured)
     dump = captured.pop(DUMP, None)
-    kinds = {kind for kind, _ in state.objects}
-    # dmpmqcfg writes the channels after the queues, so a dump without any was cut short.
-    if dump and dump.whole and "channel" in kinds and not has_rejects:
-        # A complete dump also counts as a complete list of the main types of object.
-        subjects = [
-            DUMP,
-            "QUEUE",
-            "CHANNEL",
-            "TOPIC",
-            *(["LISTENER"] if "listener" in kinds else []),
-        ]
-        captured |= dict.fromkeys(subjects, dump)
+    if dump and dump.whole and not has_rejects:
+        captured |= dict.fromkeys(_subjects_of_dump(state), dump)
     # Do not claim that a list is whole if one of its objects was rejected.
     for subject, event in captured.items():
         if not (event.whole and KINDS.get(subject) in unread):

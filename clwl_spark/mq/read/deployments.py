@@ -19,7 +19,14 @@ import yaml
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.mqsc import Command, changes_definitions, parse_command
-from clwl_spark.mq.read.records import Event, FileState, Reject, ScriptCommand, StatementError
+from clwl_spark.mq.read.records import (
+    Definition,
+    Event,
+    FileState,
+    Reject,
+    ScriptCommand,
+    StatementError,
+)
 from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH
 from clwl_spark.text.cleaning import clean
@@ -92,20 +99,25 @@ def read_deployment(text: str, source: str) -> Deployment | None:
     text = text.replace("\r", "")
     # Names come from text such as `crtmqm QM1` or `MQ_QMGR_NAME=QM1`.
     deployment = Deployment(names=_CREATED.findall(text))
+    if any(sign in text for sign in _SIGNS):
+        _add_yaml(deployment, text, source)
+    return deployment if deployment != Deployment() else None
+
+
+def _add_yaml(deployment: Deployment, text: str, source: str) -> None:
+    """Add each document of a YAML file to a deployment, as far as it can be read."""
     first_line = 0
-    may_be_yaml = any(sign in text for sign in _SIGNS)
-    documents = re.split(r"(?m)^(?=---)", text) if may_be_yaml else []
-    for document in documents:
+    for document in re.split(r"(?m)^(?=---)", text):
         resources_before = len(deployment.resources)
         if _RELEVANT.search(document):
             # A template is often not valid YAML, and any value can have an unexpected type.
             with suppress(YamlError, AttributeError, LookupError, TypeError):
-                _add_document(deployment, *load_yaml(document, as_text=True), source, first_line)
+                node, data = load_yaml(document, as_text=True)
+                _add_document(deployment, node, data, source, first_line)
         # A QueueManager resource whose name could not be read still counts, with a blank name.
         if _RESOURCE.search(document) and len(deployment.resources) == resources_before:
             deployment.resources.append("")
         first_line += document.count("\n")
-    return deployment if deployment != Deployment() else None
 
 
 def _add_document(deployment: Deployment, node: Any, data: Any, source: str, line: int) -> None:  # noqa: ANN401
@@ -115,44 +127,49 @@ def _add_document(deployment: Deployment, node: Any, data: Any, source: str, lin
     `node` is its YAML node, which has line numbers, and `data` is its value. `line` is the number
     of lines before it in the file `source`.
     """
-
-    def path(relative: str) -> str:
-        # A deployment's paths are relative to its own folder.
-        return os.path.normpath(PurePath(source).parent / relative)
-
     if data.get("kind") == "QueueManager":
-        settings = data["spec"].get("queueManager") or {}
-        # The operator's default is the resource's name, without characters that MQ does not allow.
-        # A resource without a license is a patch, and the name can be in its base.
-        default = data["metadata"]["name"].replace("-", "") if "license" in data["spec"] else ""
-        name = settings.get("name") or default
-        # A name such as __QMGR_NAME__ is a placeholder in a template.
-        if is_qmgr_name(name) and not re.search(r"__\w+__", name):
-            deployment.resources.append(name)
-            maps = (
-                mqsc_source["configMap"]
-                for mqsc_source in settings.get("mqsc") or ()
-                if "configMap" in mqsc_source
-            )
-            deployment.mounts += (
-                Mount(name, config_map["name"], str(item_key))
-                for config_map in maps
-                for item_key in config_map["items"]
-            )
+        _add_resource(deployment, data)
     elif data.get("kind") == "ConfigMap":
         name = data["metadata"]["name"]
-        deployment.items += (
-            Item(name, key, source, lines) for key, lines in _config_map_lines(node, line)
-        )
+        for key, lines in _config_map_lines(node, line):
+            deployment.items.append(Item(name, key, source, lines))
     for generator in data.get("configMapGenerator") or ():
-        # An entry is either "path/queues.mqsc" or "key.mqsc=path/queues.mqsc".
-        for key_and_file in generator.get("files") or ():
-            key, _, file = key_and_file.rpartition("=")
-            deployment.items.append(Item(generator["name"], key or PurePath(file).name, path(file)))
+        deployment.items += _generated_items(generator, source)
     for service in (data.get("services") or {}).values():
-        deployment.mounts += (
-            Mount(qmgr, "", path(host_path)) for qmgr, host_path in _mqsc_volumes(service)
-        )
+        for qmgr, host_path in _mqsc_volumes(service):
+            deployment.mounts.append(Mount(qmgr, "", _resolved_path(host_path, source)))
+
+
+def _resolved_path(relative: str, source: str) -> str:
+    """Resolve a path in the deployment file `source`, which is relative to that file's folder."""
+    return os.path.normpath(PurePath(source).parent / relative)
+
+
+def _add_resource(deployment: Deployment, resource: Mapping[str, Any]) -> None:
+    """Add a QueueManager resource, and the ConfigMap items that it runs as MQSC."""
+    spec = resource["spec"]
+    settings = spec.get("queueManager") or {}
+    # The operator's default is the resource's name, without characters that MQ does not allow.
+    # A resource without a license is a patch, and the name can be in its base.
+    default = resource["metadata"]["name"].replace("-", "") if "license" in spec else ""
+    name = settings.get("name") or default
+    # A name such as __QMGR_NAME__ is a placeholder in a template.
+    if not is_qmgr_name(name) or re.search(r"__\w+__", name):
+        return
+    deployment.resources.append(name)
+    for mqsc_source in settings.get("mqsc") or ():
+        if "configMap" in mqsc_source:
+            config_map = mqsc_source["configMap"]
+            for key in config_map["items"]:
+                deployment.mounts.append(Mount(name, config_map["name"], str(key)))
+
+
+def _generated_items(generator: Mapping[str, Any], source: str) -> Iterator[Item]:
+    """Yield the items of a ConfigMap that Kustomize generates from files."""
+    # An entry is either "path/queues.mqsc" or "key.mqsc=path/queues.mqsc".
+    for key_and_file in generator.get("files") or ():
+        key, _, file = key_and_file.rpartition("=")
+        yield Item(generator["name"], key or PurePath(file).name, _resolved_path(file, source))
 
 
 def _mqsc_volumes(service: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401
@@ -161,11 +178,7 @@ def _mqsc_volumes(service: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401
     MQ's container image runs the MQSC files in /etc/mqm, so those volumes have a target there, as
     in `./qm1.mqsc:/etc/mqm/qm1.mqsc`.
     """
-    variables = service.get("environment") or {}
-    if isinstance(variables, list):
-        assignments = (assignment.partition("=") for assignment in variables)
-        variables = {variable: text for variable, _, text in assignments}
-    name = variables.get("MQ_QMGR_NAME", "")
+    name = _service_environment(service).get("MQ_QMGR_NAME", "")
     if not is_qmgr_name(name):
         return
     for volume in service.get("volumes") or ():
@@ -176,6 +189,15 @@ def _mqsc_volumes(service: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401
             target = volume["target"]
         if target.startswith("/etc/mqm"):
             yield name, host
+
+
+def _service_environment(service: Mapping[str, Any]) -> Mapping[str, str]:
+    """Return a Compose service's variables, which are a mapping or a list of NAME=value."""
+    variables = service.get("environment") or {}
+    if not isinstance(variables, list):
+        return variables
+    assignments = (assignment.partition("=") for assignment in variables)
+    return {variable: text for variable, _, text in assignments}
 
 
 def _config_map_lines(node: yaml.MappingNode, offset: int) -> Iterator[tuple[str, range]]:
@@ -232,38 +254,48 @@ def split_ini(text: str, source: str) -> tuple[Ini | None, list[Reject], str | N
         return None, [], text
     lines = clean(text.lstrip("\ufeff").replace("\r", ""), MQ_SYNTAX).split("\n")
     is_plain_ini = _is_ini(lines)
+    stanzas, auto_cluster_line = _extract_stanzas(lines)
+    ini, rejects = _build_ini(stanzas, auto_cluster_line, source)
+    if is_plain_ini:
+        return ini, rejects, None
+    return ini, rejects, "\n".join(lines) if any(stanzas.values()) else text
+
+
+def _extract_stanzas(lines: list[str]) -> tuple[dict[str, dict[str, str]], int]:
+    """Collect the entries of the AutoCluster and Variables stanzas, and blank them in `lines`.
+
+    Also return the line number of the first AutoCluster stanza, or 0 if there is none.
+    """
     stanzas: dict[str, dict[str, str]] = {"AUTOCLUSTER": {}, "VARIABLES": {}}
-    stanza_lines: dict[str, int] = {}
-    rejects: list[Reject] = []
+    first_lines: dict[str, int] = {}
     stanza = ""
-    # Collect the entries of the two stanzas, and blank them in the text.
     for at, line in enumerate(map(str.strip, lines)):
-        match = _STANZA.fullmatch(line)
-        if match:
-            stanza = match[1].upper()
-            stanza_lines.setdefault(stanza, at + 1)
-        elif stanza in stanzas and (match := _ENTRY.fullmatch(line)):
-            key, setting = match.groups()
+        if heading := _STANZA.fullmatch(line):
+            stanza = heading[1].upper()
+            first_lines.setdefault(stanza, at + 1)
+        elif stanza in stanzas and (entry := _ENTRY.fullmatch(line)):
+            key, setting = entry.groups()
             stanzas[stanza][key.upper()] = setting.strip("'\"")
             lines[at] = ""
-        # Any other text ends the stanza.
-        elif line and not line.startswith(_COMMENTS):
+        elif line and not line.startswith(_COMMENTS):  # Any other text ends the stanza.
             stanza = ""
-    # A line number of 0 means that the file has no AutoCluster stanza.
-    auto_cluster_line = stanza_lines.get("AUTOCLUSTER", 0)
-    try:
-        cluster, repositories = (
-            _parse_auto_cluster(stanzas["AUTOCLUSTER"]) if auto_cluster_line else ("", {})
-        )
-    except StatementError as error:
-        rejects.append(
-            Reject(source, auto_cluster_line, "AutoCluster:", f"{error}; the stanza was ignored")
-        )
-        cluster = ""
-        repositories = {}
-    ini = Ini(cluster, repositories, stanzas["VARIABLES"], auto_cluster_line or 1)
-    rest = "\n".join(lines) if any(stanzas.values()) else text
-    return ini if cluster or ini.variables else None, rejects, None if is_plain_ini else rest
+    return stanzas, first_lines.get("AUTOCLUSTER", 0)
+
+
+def _build_ini(
+    stanzas: Mapping[str, Mapping[str, str]], auto_cluster_line: int, source: str
+) -> tuple[Ini | None, list[Reject]]:
+    """Return the stanzas' settings or None, and a reject if the AutoCluster stanza is invalid."""
+    ini = Ini(variables=stanzas["VARIABLES"], line=auto_cluster_line or 1)
+    rejects = []
+    if auto_cluster_line:
+        try:
+            cluster, repositories = _parse_auto_cluster(stanzas["AUTOCLUSTER"])
+            ini = replace(ini, cluster=cluster, repositories=repositories)
+        except StatementError as error:
+            reason = f"{error}; the stanza was ignored"
+            rejects.append(Reject(source, auto_cluster_line, "AutoCluster:", reason))
+    return (ini if ini.cluster or ini.variables else None), rejects
 
 
 def _has_used_stanza(text: str) -> bool:
@@ -292,9 +324,16 @@ def _parse_auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]
     if entries.get("TYPE", "").upper() != "UNIFORM" or not entries.get("CLUSTERNAME"):
         reason = "AutoCluster needs Type=Uniform and a ClusterName"
         raise StatementError(reason)
+    repositories = _parse_repositories(entries)
+    return values.check_name("AutoCluster", "ClusterName", entries["CLUSTERNAME"]), repositories
+
+
+def _parse_repositories(entries: Mapping[str, str]) -> dict[str, str]:
+    """Return the connection name of each full repository in an AutoCluster stanza."""
     repositories = {}
     for name_key, conname_key in _PAIRS:
-        name, conname = (entries.get(key.upper(), "") for key in (name_key, conname_key))
+        name = entries.get(name_key.upper(), "")
+        conname = entries.get(conname_key.upper(), "")
         if bool(name) != bool(conname):
             reason = (
                 f"the AutoCluster stanza has only one of {name_key} and {conname_key}. It needs "
@@ -303,7 +342,7 @@ def _parse_auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]
             raise StatementError(reason)
         if name:
             repositories[values.check_name("AutoCluster", name_key, name)] = conname
-    return values.check_name("AutoCluster", "ClusterName", entries["CLUSTERNAME"]), repositories
+    return repositories
 
 
 INSERT: Final = re.compile(r"\+([A-Z][A-Z0-9_]*)\+", re.IGNORECASE)
@@ -348,32 +387,31 @@ def channel_type(command: Command | None) -> str:
 
 
 def expand_inserts(events: Iterable[Event], member: UniformMember) -> Iterator[Event]:
-    """Yield the events, with variables such as +QMNAME+ filled in for one cluster member.
+    """Yield the events, with variables such as +QMNAME+ filled in for one cluster member."""
+    for event in events:
+        if isinstance(event, ScriptCommand) and INSERT.search(event.text):
+            yield from _expand_command(event, member)
+        else:
+            yield event
+
+
+def _expand_command(script: ScriptCommand, member: UniformMember) -> Iterator[ScriptCommand]:
+    """Yield the commands that one command with variables stands for on a member.
 
     In a CLUSSDR's name, +QMNAME+ stands for a full repository, so the command is repeated for each
     of those. Elsewhere it is the member's own name. A CLUSRCVR that joins the uniform cluster is
     followed by the CLUSSDRs that MQ defines automatically.
     """
-    for event in events:
-        if not isinstance(event, ScriptCommand) or not INSERT.search(event.text):
-            yield event
-            continue
-        command = parse_channel_command(event)
-        # A template is a channel whose name has +QMNAME+.
-        is_template = command is not None and f"+{QMNAME}+" in command.name.upper()
-        if is_template and channel_type(command) == "CLUSSDR" and member.repositories:
-            yield from (
-                _fill_inserts(event, variables) for variables in _repository_inserts(member)
-            )
-            continue
-        filled = _fill_inserts(event, {**member.variables, QMNAME: member.name})
-        yield filled
-        if (
-            command
-            and is_template
-            and _joins_uniform_cluster(parse_channel_command(filled), member)
-        ):
-            yield from _automatic_senders(event, command.name, member)
+    channel = parse_channel_command(script)
+    template = channel.name if channel and f"+{QMNAME}+" in channel.name.upper() else ""
+    if template and channel_type(channel) == "CLUSSDR" and member.repositories:
+        for variables in _repository_inserts(member):
+            yield _fill_inserts(script, variables)
+        return
+    filled = _fill_inserts(script, {**member.variables, QMNAME: member.name})
+    yield filled
+    if template and _joins_uniform_cluster(parse_channel_command(filled), member):
+        yield from _automatic_senders(script, template, member)
 
 
 def _joins_uniform_cluster(command: Command | None, member: UniformMember) -> bool:
@@ -450,22 +488,23 @@ def with_repository_names(
     # The objects are copied only if one may be renamed, so that `state` stays unchanged.
     objects = dict(state.objects) if templates else state.objects
     for sender in templates:
-        # Find the other queue managers' CLUSRCVRs whose names fit the template.
-        addresses_by_receiver = {
-            channel: addresses_without_default_port(conname)
-            for channel, owners in receivers.items()
-            for qmgr, conname in owners.items()
-            if qmgr != state.qmgr
-            and sender.name.replace(f"+{QMNAME}+", qmgr)[:CHANNEL_NAME_LENGTH] == channel
-        }
-        # The right one is at the address that the sender connects to.
-        sender_addresses = addresses_without_default_port(sender.attributes.get(CONNAME, ""))
-        names = [
-            channel
-            for channel, addresses in addresses_by_receiver.items()
-            if addresses & sender_addresses
-        ]
+        names = _matching_receivers(sender, state.qmgr, receivers)
         if len(names) == 1:
             del objects["channel", sender.name]
             objects.setdefault(("channel", names[0]), replace(sender, name=names[0]))
     return replace(state, objects=objects)
+
+
+def _matching_receivers(
+    sender: Definition, own_qmgr: str, receivers: Mapping[str, Mapping[str, str]]
+) -> list[str]:
+    """Return other queue managers' CLUSRCVRs that fit a CLUSSDR's name template and CONNAME."""
+    addresses_by_receiver = {
+        channel: addresses_without_default_port(conname)
+        for channel, owners in receivers.items()
+        for qmgr, conname in owners.items()
+        if qmgr != own_qmgr
+        and sender.name.replace(f"+{QMNAME}+", qmgr)[:CHANNEL_NAME_LENGTH] == channel
+    }
+    targets = addresses_without_default_port(sender.attributes.get(CONNAME, ""))
+    return [channel for channel, addresses in addresses_by_receiver.items() if addresses & targets]

@@ -183,26 +183,27 @@ def read_amq_objects(
     kind = AMQ_KINDS.get(code, "")
     if not kind:
         return [], end
-    # The first attributes can be on the message's own line.
-    attributes_start = _TAIL.search(lines[index]) if "(" in lines[index] else None
-    inline_attributes = lines[index][attributes_start.end() :] if attributes_start else ""
+    block = [_inline_attributes(lines[index]), *lines[index + 1 : end]]
     # Lines from other programs may have interrupted the block, so look for more of it.
-    body, end = _extend_across_interruptions(
-        lines, [inline_attributes, *lines[index + 1 : end]], end, kind
-    )
+    body, end = _extend_across_interruptions(lines, block, end, kind)
     displayed = list(group_into_objects(_parse_attributes(body, index + 1), kind))
-    is_malformed = end < len(lines) and _is_malformed_attribute(lines[end])
-    if not displayed and not is_malformed:
-        # A few lines of other text, such as a pager's prompt, may precede the object.
-        begin = _find_object_start(lines, end, kind)
-        if begin is None:
-            return [DisplayObject(index + 1, kind, {}, unread=lines[index].strip())], end
-        return _objects_at(lines, begin, kind)
     # Keep the attributes before a malformed line, report that line, and skip the rest.
-    if is_malformed:
-        displayed.append(DisplayObject(end + 1, kind, {}, unread=lines[end].strip()))
-        end = _end_of_malformed(lines, end)
-    return displayed, end
+    if end < len(lines) and _is_malformed_attribute(lines[end]):
+        malformed = DisplayObject(end + 1, kind, {}, unread=lines[end].strip())
+        return [*displayed, malformed], _end_of_malformed(lines, end)
+    if displayed:
+        return displayed, end
+    # A few lines of other text, such as a pager's prompt, may precede the object.
+    begin = _find_object_start(lines, end, kind)
+    if begin is None:
+        return [DisplayObject(index + 1, kind, {}, unread=lines[index].strip())], end
+    return _objects_at(lines, begin, kind)
+
+
+def _inline_attributes(message_line: str) -> str:
+    """Return the attributes that follow an AMQ message on its own line, or ''."""
+    message_end = _TAIL.search(message_line) if "(" in message_line else None
+    return message_line[message_end.end() :] if message_end else ""
 
 
 def group_into_objects(
@@ -263,25 +264,23 @@ def _extend_across_interruptions(
     numbers stay right.
     """
     while (start := _find_resumption(lines, end)) is not None:
-        attribute_lines = [line for line in body[-_MAX_OBJECT_LINES:] if KEY.match(line.lstrip())]
-        key = KEY.search(lines[start])
-        is_missing_attribute = (
-            key
-            and key[0] in DISPLAYED_KEYWORDS.get(kind, ())
-            and not _has_keyword(attribute_lines, key[0])
-        )
-        # The output continues the object only if it has an attribute that the object still lacks,
-        # at the same indentation.
-        if not (
-            attribute_lines
-            and is_missing_attribute
-            and _indent(lines[start]) == _indent(attribute_lines[-1])
-        ):
+        if not _continues_object(lines[start], body, kind):
             break
         stop = _end_of_block(lines, start)
-        body += [*[""] * (start - end), *lines[start:stop]]
+        blanks = [""] * (start - end)
+        body += [*blanks, *lines[start:stop]]
         end = stop
     return body, end
+
+
+def _continues_object(line: str, body: Sequence[str], kind: str) -> bool:
+    """Return whether a line has an attribute that an object still lacks, at its indentation."""
+    attribute_lines = [text for text in body[-_MAX_OBJECT_LINES:] if KEY.match(text.lstrip())]
+    key = KEY.search(line)
+    if not attribute_lines or not key or key[0] not in DISPLAYED_KEYWORDS.get(kind, ()):
+        return False
+    is_aligned = _indent(line) == _indent(attribute_lines[-1])
+    return is_aligned and not _has_keyword(attribute_lines, key[0])
 
 
 def _find_resumption(lines: Sequence[str], index: int) -> int | None:
@@ -378,20 +377,18 @@ def _parse_attributes(body: Sequence[str], first: int) -> Iterator[LocatedAttrib
     `first` is the line number of `body[0]`. The attributes are split by column if any line has
     runmqsc's two-column layout, which also works for values with unmatched parentheses.
     """
-    lines = list(
-        _join_wrapped_lines(body) if any(map(ends_inside_value, body)) else enumerate(body)
-    )
+    has_wrapped_values = any(map(ends_inside_value, body))
+    lines = list(_join_wrapped_lines(body) if has_wrapped_values else enumerate(body))
     margin = min((_indent(line) for _, line in lines if line.strip()), default=0)
     second_column = margin + SECOND_COLUMN
     has_two_columns = any(_is_two_column_line(line, second_column) for _, line in lines)
     for index, line in lines:
         # A line break marks a value that was joined from several lines, so columns do not apply.
-        in_columns = has_two_columns and "\n" not in line
-        for key, value in (
-            _parse_columns(line, second_column)
-            if in_columns
-            else parse_attribute_pairs(line.replace("\n", ""))
-        ):
+        if has_two_columns and "\n" not in line:
+            pairs = _parse_columns(line, second_column)
+        else:
+            pairs = parse_attribute_pairs(line.replace("\n", ""))
+        for key, value in pairs:
             yield first + index, key, value
 
 
@@ -499,12 +496,20 @@ def read_zos_objects(
         # The report's own text starts with "Queue", which is no command prefix.
         lacks_prefix = after_id.split()[:1] == ["Queue"]
         return _read_group_members(lines, index, "" if lacks_prefix else system)
+    attributes, end = _read_zos_attributes(lines, index, rest)
+    if end < len(lines) and _END.match(lines[end]):
+        end += 1
+    # A z/OS message's ID does not show the kind, so '' lets the first keyword determine it.
+    return list(group_into_objects(attributes, "", system)), end
+
+
+def _read_zos_attributes(
+    lines: Sequence[str], index: int, rest: str
+) -> tuple[list[LocatedAttribute], int]:
+    """Read the attributes in the `rest` of a message's line and below it; also return their end."""
+    inline_pairs = parse_attribute_pairs(rest) if "(" in rest else ()
+    attributes = [(index + 1, key, value) for key, value in inline_pairs]
     end = index + 1
-    attributes = (
-        [(index + 1, key, value) for key, value in parse_attribute_pairs(rest)]
-        if "(" in rest
-        else []
-    )
     while end < len(lines) and not _ends_zos_message(lines[end]):
         text, next_index = _join_zos_line(lines, end)
         # A line that is neither blank nor an attribute is no longer part of the message.
@@ -512,10 +517,7 @@ def read_zos_objects(
             break
         attributes += ((end + 1, key, value) for key, value in parse_attribute_pairs(text))
         end = next_index
-    # Skip the END line too, if there is one.
-    has_end_line = end < len(lines) and _END.match(lines[end]) is not None
-    # A z/OS message's ID does not show the kind, so '' lets the first keyword determine it.
-    return list(group_into_objects(attributes, "", system)), end + has_end_line
+    return attributes, end
 
 
 def _read_group_members(
@@ -586,9 +588,8 @@ def _join_zos_line(lines: Sequence[str], index: int) -> tuple[str, int]:
         and index < limit
         and not _ends_unbalanced_value(lines[index], parts[-1])
     ):
-        parts.append(
-            (lines[index][text_column:] if has_log_columns else lines[index].lstrip()).rstrip()
-        )
+        continuation = lines[index][text_column:] if has_log_columns else lines[index].lstrip()
+        parts.append(continuation.rstrip())
         index += 1
     return "".join(parts), index
 

@@ -71,17 +71,22 @@ def _group_by_key(rows: Iterable[SourcedRow]) -> Iterable[list[SourcedRow]]:
             rows_without_cluster.append(row)
         else:
             rows_by_key.setdefault(_row_key(row), []).append(row)
-    # Index the keys by object, which is needed only if some rows lack their cluster.
-    object_keys: dict[Key, list[Key]] = {}
-    for key in rows_by_key if rows_without_cluster else ():
-        object_keys.setdefault(key[:_CLUSTER_IN_KEY], []).append(key)
-    for row in rows_without_cluster:
+    if rows_without_cluster:
+        _add_to_each_cluster(rows_without_cluster, rows_by_key)
+    return rows_by_key.values()
+
+
+def _add_to_each_cluster(rows: list[SourcedRow], rows_by_key: dict[Key, list[SourcedRow]]) -> None:
+    """Add rows that lack their cluster to `rows_by_key`, once for each cluster of their object."""
+    keys_by_object: dict[Key, list[Key]] = {}
+    for key in rows_by_key:
+        keys_by_object.setdefault(key[:_CLUSTER_IN_KEY], []).append(key)
+    for row in rows:
         object_key = _row_key(row)[:_CLUSTER_IN_KEY]
         unclustered_key = (*object_key, "")
-        for key in object_keys.get(object_key, [unclustered_key]):
+        for key in keys_by_object.get(object_key, [unclustered_key]):
             placed = replace(row, values={**row.values, "cluster": key[_CLUSTER_IN_KEY]})
             rows_by_key.setdefault(key, []).append(placed)
-    return rows_by_key.values()
 
 
 def _row_key(row: SourcedRow) -> Key:
@@ -138,22 +143,31 @@ def _merge_attributes(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -
     """Merge two rows of one object, where `old` is the earlier one.
 
     Rows that agree fill each other's gaps. If they conflict, the one that was altered later wins.
-    If their times do not decide, `old` is kept and `row` is reported in `rejects`. A receiving
-    channel's status is an exception: it can have several instances, so the best status is kept.
+    If their times do not decide, the conflict is reported in `rejects`.
     """
     column = _conflicting_column(old, row)
     if not column:
         return _with_later_counts(_fill_gaps(old, row), row)
     if old.stamp and row.stamp and old.stamp != row.stamp:
-        newer, older = (row, old) if row.stamp > old.stamp else (old, row)
+        older, newer = sorted((old, row), key=lambda candidate: candidate.stamp)
         # A row that states all columns needs nothing from the older one.
         return newer if newer.known() is None else _overlay_stated(newer, older)
+    return _settle_conflict(old, row, column, rejects)
+
+
+def _settle_conflict(
+    old: SourcedRow, row: SourcedRow, column: str, rejects: list[Reject]
+) -> SourcedRow:
+    """Keep the earlier of two rows that conflict in `column`, and report the other in `rejects`.
+
+    A receiving channel can have several instances, so its best status is kept instead.
+    """
     is_receiver = "status" in row.values and row.values["chltype"] in RECEIVING
-    disputed = _disputed_status(old, row)
-    # Rows that differ in status, or in suspension, get a reject of their own kind, because they put
-    # the capture in doubt.
     # Several instances of a receiver in one DISPLAY are normal, and are not reported.
-    if disputed and not (is_receiver and old.file == row.file):
+    are_instances = is_receiver and old.file == row.file
+    # A disputed status or suspension has its own kind of reject, as it puts the capture in doubt.
+    disputed = _disputed_status(old, row)
+    if disputed and not are_instances:
         rejects.append(_status_reject(old, row, disputed))
     elif not is_receiver:
         rejects.append(_conflict_reject(old, row, column))
@@ -193,24 +207,27 @@ def _merge_definitions(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
 
 def _conflicting_column(old: SourcedRow, new: SourcedRow) -> str:
     """Return the first column in which two rows of one MQ object contradict each other, or ''."""
-    declared = ATTRIBUTES.get(old.table, {})
     for column, old_value in old.values.items():
         new_value = new.values.get(column)
         if old_value == new_value or not (old.knows(column) and new.knows(column)):
             continue
-        role = declared[column].role if column in declared else None
-        # Counts change all the time, and a null delivery attribute was merely not captured.
-        if role is Role.COUNT or (role is Role.DELIVERY and None in (old_value, new_value)):
-            continue
-        # DISPLAY wraps a long selector and drops its quotes, so only its presence can be compared.
-        if column == "selector" and old_value and new_value:
-            continue
-        # A null stands for the default, so it does not contradict a default that is spelled out.
-        if effective_value(old.table, column, old_value) != effective_value(
-            old.table, column, new_value
-        ):
+        if _is_contradiction(old.table, column, old_value, new_value):
             return column
     return ""
+
+
+def _is_contradiction(table: str, column: str, old: object, new: object) -> bool:
+    """Return whether two different values of a column cannot both describe one object."""
+    attribute = ATTRIBUTES.get(table, {}).get(column)
+    role = attribute.role if attribute else None
+    # Counts change all the time, and a null delivery attribute was merely not captured.
+    if role is Role.COUNT or (role is Role.DELIVERY and None in (old, new)):
+        return False
+    # DISPLAY wraps a long selector and drops its quotes, so only its presence can be compared.
+    if column == "selector" and old and new:
+        return False
+    # A null stands for the default, so it does not contradict a default that is spelled out.
+    return effective_value(table, column, old) != effective_value(table, column, new)
 
 
 def _fill_gaps(row: SourcedRow, other: SourcedRow) -> SourcedRow:

@@ -178,45 +178,51 @@ class _ToCommand(Transformer[Token, Command]):
         For `DEFINE QLOCAL(A) CLUSTER(C) REPLACE`, the tokens are the verb, the object `QLOCAL(A)`,
         and one token with all the attributes.
         """
-        pairs: list[tuple[str, str]] = []
-        object_type = ""
-        name_and_parenthesis = ""
-        for token in tokens[1:]:
-            if token.type == "ATTRIBUTES":
-                pairs += _ATTRIBUTE.findall(token)
-            elif token.type == "FLAG":
-                pairs.append((token, ""))
-            else:
-                object_type, _, name_and_parenthesis = token.partition("(")
+        verb_token, *parameter_tokens = tokens
+        object_token, written_values = _split_tokens(parameter_tokens)
+        object_type, _, name_and_parenthesis = object_token.partition("(")
         kind, subtype = OBJECTS[object_type.strip().upper()]
-        verb = VERBS[tokens[0].upper()]
-        name = unquote_value(name_and_parenthesis[:-1])
-        # Each value still has its parentheses here, and that of a bare keyword is ''.
-        written_values = {key.upper(): text for key, text in pairs}
         # `_USED` has the attributes that clwl interprets. The others are only stored, in `kept`.
         used_keywords = written_values.keys() & _USED
         attributes = {
             SYNONYMS.get(key, key): _stored_value(key, written_values[key]) for key in used_keywords
         }
+        if subtype in ("QLOCAL", "QMODEL"):
+            attributes |= normalize_trigger(written_values)
+        stated_type = subtype or attributes.get("CHLTYPE", "")
         return Command(
-            verb,
+            VERBS[verb_token.upper()],
             kind,
             subtype,
-            name,
-            attributes
-            | (normalize_trigger(written_values) if subtype in ("QLOCAL", "QMODEL") else {}),
+            unquote_value(name_and_parenthesis[:-1]),
+            attributes,
             replace="REPLACE" in written_values,
             others=frozenset(written_values.keys() - used_keywords),
-            bare=frozenset(
-                keyword
-                for keyword in written_values
-                if not written_values[keyword]
-                and (keyword in used_keywords or keyword in SECRETS or keyword not in EVERY_KEYWORD)
-            ),
-            kept=values.uninterpreted_from_command(
-                kind, subtype or attributes.get("CHLTYPE", ""), written_values
-            ),
+            bare=_bare_keywords(written_values),
+            kept=values.uninterpreted_from_command(kind, stated_type, written_values),
         )
+
+
+def _split_tokens(tokens: Sequence[Token]) -> tuple[str, Attributes]:
+    """Return a command's object, and its values in parentheses by keyword; '' for a bare one."""
+    object_token = ""
+    pairs: list[tuple[str, str]] = []
+    for token in tokens:
+        if token.type == "ATTRIBUTES":
+            pairs += _ATTRIBUTE.findall(token)
+        elif token.type == "FLAG":
+            pairs.append((token, ""))
+        else:
+            object_token = token
+    return object_token, {key.upper(): text for key, text in pairs}
+
+
+def _bare_keywords(written_values: Attributes) -> frozenset[str]:
+    """Return the keywords without a value that need one, or that MQ does not have."""
+    bare = (keyword for keyword, text in written_values.items() if not text)
+    return frozenset(
+        word for word in bare if word in _USED or word in SECRETS or word not in EVERY_KEYWORD
+    )
 
 
 def _stored_value(key: str, text: str) -> str:
@@ -329,20 +335,7 @@ def parse_command(text: str, *, lenient: bool = False) -> Command:
     try:
         command = _parse_dumped_define(text) or _PARSER.parse(text)
     except UnexpectedInput as error:
-        keywords = [keyword for keyword, _ in split_parameters(text) or ()]
-        if keywords[1:3] == ["SUB", "SUBID"]:  # As in DELETE SUB SUBID(...).
-            reason = "snapshots do not store SUBID. Name the subscription, as in SUB(ORDERS)"
-            raise StatementError(reason) from error
-        # Quote the text at the error with its passwords masked. Masking can change the length, so
-        # the position is recalculated in the masked text.
-        position = getattr(error, "pos_in_stream", None)
-        masked = without_passwords(text)
-        start = (
-            len(without_passwords(text[:position])) if isinstance(position, int) else len(masked)
-        )
-        near = masked[start:][:30] or masked[-30:]
-        reason = f"not a valid MQSC command near '{near}'"
-        raise StatementError(reason) from error
+        raise StatementError(_syntax_error_reason(text, error)) from error
     # Every object except the queue manager needs a name.
     if not isinstance(command, Command) or (command.kind != "qmgr" and not command.name):
         reason = (
@@ -354,6 +347,19 @@ def parse_command(text: str, *, lenient: bool = False) -> Command:
         raise StatementError(f"not a valid MQSC command near '{without_passwords(text)[-30:]}'")
     _check_keywords(command, lenient=lenient)
     return command
+
+
+def _syntax_error_reason(text: str, error: UnexpectedInput) -> str:
+    """Explain why a command does not parse, quoting it at the error with its passwords masked."""
+    keywords = [keyword for keyword, _ in split_parameters(text) or ()]
+    if keywords[1:3] == ["SUB", "SUBID"]:  # As in DELETE SUB SUBID(...).
+        return "snapshots do not store SUBID. Name the subscription, as in SUB(ORDERS)"
+    # Masking can change the length, so the position is recalculated in the masked text.
+    position = getattr(error, "pos_in_stream", None)
+    masked = without_passwords(text)
+    start = len(without_passwords(text[:position])) if isinstance(position, int) else len(masked)
+    near = masked[start:][:30] or masked[-30:]
+    return f"not a valid MQSC command near '{near}'"
 
 
 def _hides_a_secret(command: Command) -> bool:
@@ -414,20 +420,19 @@ def _check_keywords(command: Command, *, lenient: bool) -> None:
         raise StatementError(reason)
     # `DEFINED` has the valid keywords of each type of object.
     unknown = {*command.others, *command.attributes} - DEFINED[group]
-    hint = ""
+    corrections: dict[str, str] = {}
     if lenient and unknown:
-        corrections = {
-            keyword: misspelling_of(keyword, DEFINED[group])
-            for keyword in sorted(unknown - EVERY_KEYWORD)
-        }
-        # Accept those that are no likely misspelling, unless they lack a value.
-        unknown -= {keyword for keyword, word in corrections.items() if not word} - command.bare
-        hint = "".join(
-            f"; {keyword} may be a misspelling of {correct}"
-            for keyword, correct in corrections.items()
-            if correct
-        )
+        corrections = _likely_corrections(unknown - EVERY_KEYWORD, DEFINED[group])
+        maybe_newer = unknown - EVERY_KEYWORD - command.bare - corrections.keys()
+        unknown -= maybe_newer
     if unknown:
+        object_type = command.subtype or command.kind.upper()
+        hints = [f"; {word} may be a misspelling of {right}" for word, right in corrections.items()]
         keywords = ", ".join(sorted(unknown))
-        reason = f"{command.subtype or command.kind.upper()} has no attribute {keywords}{hint}"
-        raise StatementError(reason)
+        raise StatementError(f"{object_type} has no attribute {keywords}{''.join(hints)}")
+
+
+def _likely_corrections(keywords: set[str], valid: frozenset[str]) -> dict[str, str]:
+    """Map the keywords that seem misspelt, in alphabetical order, to those that were meant."""
+    corrections = {keyword: misspelling_of(keyword, valid) for keyword in sorted(keywords)}
+    return {keyword: correct for keyword, correct in corrections.items() if correct}

@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from functools import cached_property
-from itertools import combinations
+from itertools import chain, combinations
 from pathlib import PurePath
 from typing import Final
 
@@ -37,58 +37,71 @@ def confirmed_names(
 ) -> dict[str, str]:
     """Return the queue manager of each script that is evidently named after one, by file.
 
-    QM1.mqsc is taken to be for QM1 in three cases. One of its CLUSRCVRs, or a channel whose other
-    end is also defined, has QM1 in its name. Or other definitions or files refer to a queue manager
-    QM1. Or the file's name is in upper case, and all scripts define members of shared clusters.
-
     `scripts` are the files that name no queue manager, and `others` are the remaining files.
     """
-    objects = [
-        definition
-        for reading in (*scripts.values(), *others)
-        for definition in file_objects(reading)
-    ]
-    # An RQMNAME that is also the name of a QREMOTE is an alias, and not a real queue manager.
-    aliases = {definition.name for definition in objects if definition.subtype == "QREMOTE"}
-    referenced = {definition.attributes.get("RQMNAME") for definition in objects} - aliases
-    referenced |= {name for reading in others for name in reading.qmgrs}
-    clusters = {definition.attributes.get("CLUSTER") for definition in objects}
-    # A channel that is counted more than once has both of its ends in these files.
-    channel_end_counts = Counter(
-        definition.name for definition in objects if definition.subtype in MESSAGE_CHANNEL_TYPES
-    )
-    are_members = _each_shares_a_cluster(scripts.values())
+    evidence = _NameEvidence(scripts.values(), others)
+    names = {file: evidence.qmgr_of(PurePath(file), script) for file, script in scripts.items()}
+    return {file: name for file, name in names.items() if name}
 
-    names = {}
-    for file, reading in scripts.items():
-        stem = PurePath(file).stem
-        defined = file_objects(reading)
-        channel_names = " ".join(
-            definition.name
-            for definition in defined
-            if definition.subtype == "CLUSRCVR" or channel_end_counts[definition.name] > 1
+
+class _NameEvidence:
+    """What all files together show about the names that scripts could be named after."""
+
+    def __init__(self, scripts: Collection[FileReading], others: Sequence[FileReading]) -> None:
+        objects = _all_objects([*scripts, *others])
+        # An RQMNAME that is also the name of a QREMOTE is an alias, and not a real queue manager.
+        aliases = _names_of_type(objects, "QREMOTE")
+        self.referenced = _values_of(objects, "RQMNAME") - aliases
+        self.referenced |= {name for reading in others for name in reading.qmgrs}
+        self.clusters = _values_of(objects, "CLUSTER")
+        self.channel_ends = Counter(
+            definition.name for definition in objects if definition.subtype in MESSAGE_CHANNEL_TYPES
         )
+        self.are_all_members = _each_shares_a_cluster(scripts)
+
+    def qmgr_of(self, path: PurePath, script: FileReading) -> str:
+        """Return the queue manager that a script is named after, or ''.
+
+        QM1.mqsc is for QM1 if its channels have QM1 in their names, or other definitions or files
+        refer to QM1. An upper-case name is enough if all scripts define members of shared clusters.
+        """
+        defined = file_objects(script)
+        channel_names = self._own_channel_names(defined)
         # A script named after the destination of its remote queues is not the destination's.
-        destinations = {
-            definition.attributes.get("RQMNAME")
-            for definition in defined
-            if definition.attributes.get("RNAME")
-        }
-        for name in (stem.upper(), stem):
+        remote_queues = [definition for definition in defined if definition.attributes.get("RNAME")]
+        referenced = self.referenced - _values_of(remote_queues, "RQMNAME")
+        is_member_name = self.are_all_members and path.stem.isupper()
+        for name in (path.stem, path.stem.upper()):
             # A script that is named after a cluster says nothing about its queue manager.
-            if not QMGR_NAME.fullmatch(name) or name in clusters:
+            if not QMGR_NAME.fullmatch(name) or name in self.clusters:
                 continue
-            in_channel = _is_word_of(name, channel_names)
-            if in_channel or name in referenced - destinations or (are_members and stem.isupper()):
-                names[file] = name
-        if file in names:
-            continue
+            if _is_word_of(name, channel_names) or name in referenced or is_member_name:
+                return name
 
         # The name may be only one word of the file's name, as in QM1_queues.mqsc.
         name = name_in_channels(defined)
-        if name in referenced - destinations and name.upper() in file_name_words(PurePath(file)):
-            names[file] = name
-    return names
+        return name if name in referenced and name.upper() in file_name_words(path) else ""
+
+    def _own_channel_names(self, defined: Sequence[Definition]) -> str:
+        """Join the names of a script's CLUSRCVRs, and of channels with both ends in the files."""
+        return " ".join(
+            definition.name
+            for definition in defined
+            if definition.subtype == "CLUSRCVR" or self.channel_ends[definition.name] > 1
+        )
+
+
+def _all_objects(readings: Iterable[FileReading]) -> list[Definition]:
+    return [definition for reading in readings for definition in file_objects(reading)]
+
+
+def _values_of(objects: Iterable[Definition], keyword: str) -> set[str | None]:
+    """Return the objects' values of an attribute, with None for those that lack it."""
+    return {definition.attributes.get(keyword) for definition in objects}
+
+
+def _names_of_type(objects: Iterable[Definition], *subtypes: str) -> set[str]:
+    return {definition.name for definition in objects if definition.subtype in subtypes}
 
 
 def _each_shares_a_cluster(scripts: Iterable[FileReading]) -> bool:
@@ -113,11 +126,9 @@ def unconfirmed_names(readings: Sequence[FileReading]) -> set[str]:
     A name is confirmed if it is part of a channel's name, is an RQMNAME or CLUSQMGR, or is stated
     in a file's contents.
     """
-    objects = [definition for reading in readings for definition in file_objects(reading)]
+    objects = _all_objects(readings)
     channels = " ".join(definition.name for definition in objects if definition.kind == "channel")
-    referenced = {
-        definition.attributes.get(key) for definition in objects for key in ("RQMNAME", "CLUSQMGR")
-    }
+    referenced = _values_of(objects, "RQMNAME") | _values_of(objects, "CLUSQMGR")
     referenced |= {name for reading in readings if reading.is_named for name in reading.qmgrs}
     stems = {
         qmgr
@@ -253,11 +264,10 @@ class Owners:
             self._assign_owners(self._owners_by_resources())
         # This step also collects notes on which shared scripts were applied to which members.
         self.readings, self.member_notes = apply_to_members(self.readings, observer, members)
-        self._assign_owners(
-            {source: known[source] for source in self._nameless_scripts() if source in known}
-            if known
-            else {}
-        )
+        if known:
+            self._assign_owners(
+                {source: known[source] for source in self._nameless_scripts() if source in known}
+            )
         scripts = self._nameless_scripts()
         # A file's name counts only if there are other files to compare it with.
         if scripts and len(self.readings) > 1:
@@ -345,27 +355,13 @@ class Owners:
         RQMNAME.
         """
         defined = file_objects(script)
-        receivers = {
-            definition.name for definition in defined if definition.subtype in ("RCVR", "RQSTR")
-        }
-        names: set[str] = set()
+        receivers = _names_of_type(defined, "RCVR", "RQSTR")
         if not receivers:
             return ""
 
+        names: set[str] = set()
         for reading in self.readings:
-            objects = file_objects(self.trial(reading))
-            xmitqs = {
-                definition.attributes.get("XMITQ")
-                for definition in objects
-                if definition.kind == "channel" and definition.name in receivers
-            } - {None}
-            # A definition without an XMITQ uses the one that is named after its queue manager.
-            names.update(
-                qmgr
-                for definition in objects
-                for qmgr in _addressed_qmgrs([definition])
-                if (definition.attributes.get("XMITQ") or qmgr) in xmitqs
-            )
+            names |= _qmgrs_reached_through(receivers, file_objects(self.trial(reading)))
         # A name that this script defines, as an alias or transmission queue, leads further on.
         names -= {definition.name for definition in defined}
         return names.pop() if len(names) == 1 else ""
@@ -380,6 +376,10 @@ class Owners:
         if reading.source not in self._trials:
             self._trials[reading.source] = parse_file(reading.script, reading.source, "%")
         return self._trials[reading.source]
+
+    def _trial_objects(self) -> list[Definition]:
+        """Return the objects of all files, including scripts whose queue manager is unknown."""
+        return _all_objects(map(self.trial, self.readings))
 
     @cached_property
     def _trials(self) -> dict[str, FileReading]:
@@ -441,68 +441,65 @@ class Owners:
         together, and only if `_could_belong_to` finds no sign that they are for another queue
         manager. Return the owners by file.
         """
-        # Folder -> the queue managers that its QueueManager resources create. A name is '' if it
-        # could not be read, as in a template.
-        qmgrs_by_folder: dict[PurePath, set[str]] = {}
-        for reading in self.readings:
-            if reading.deployment and reading.deployment.resources:
-                qmgrs_by_folder.setdefault(PurePath(reading.source).parent, set()).update(
-                    reading.deployment.resources
-                )
+        qmgrs_by_folder = self._resources_by_folder()
+        if not qmgrs_by_folder:  # Parsing the scripts again would be wasted work.
+            return {}
+        scripts = self._unshared_scripts()
+
         owners: dict[str, Owner] = {}
-        # Parsing the scripts again is wasted work if there is no resource to assign them to.
-        scripts = self._nameless_scripts() if qmgrs_by_folder else {}
-        # A folder with an AutoCluster stanza (`ini.cluster`) describes a uniform cluster. Its
-        # scripts are for all members, so they are left to `apply_to_members`.
+        for folder, (name, *other_names) in qmgrs_by_folder.items():
+            is_only_resource = name and not other_names
+            if not is_only_resource:
+                continue
+            folder_scripts = _scripts_in(folder, scripts)
+            if self._could_belong_to(folder_scripts, name):
+                owners |= dict.fromkeys(folder_scripts, Owner((name,), OwnerEvidence.RESOURCE))
+        return owners
+
+    def _unshared_scripts(self) -> list[FileReading]:
+        """Return the scripts without a queue manager, except those left to `apply_to_members`.
+
+        A uniform cluster may share the scripts in the folder of its AutoCluster stanza, and those
+        in any folder that have a variable such as +QMNAME+.
+        """
         uniform_folders = {
             PurePath(reading.source).parent
             for reading in self.readings
             if reading.ini and reading.ini.cluster
         }
-        for folder, (name, *other_names) in qmgrs_by_folder.items():
-            if folder in uniform_folders:
-                continue
-            # If any folder has a uniform cluster, a script with a variable such as +QMNAME+
-            # (`INSERT`) may be shared by its members, wherever the script is. It is left out too.
-            folder_scripts = {
-                source: script
-                for source, script in scripts.items()
-                if PurePath(source).parent == folder
-                and not (uniform_folders and INSERT.search(script.script))
-            }
-            # The folder must have exactly one resource, and its name must be known.
-            if name and not other_names and self._could_belong_to(folder_scripts, name):
-                owners |= dict.fromkeys(folder_scripts, Owner((name,), OwnerEvidence.RESOURCE))
-        return owners
+        return [
+            script
+            for script in self._nameless_scripts().values()
+            if PurePath(script.source).parent not in uniform_folders
+            and not (uniform_folders and INSERT.search(script.script))
+        ]
+
+    def _resources_by_folder(self) -> dict[PurePath, set[str]]:
+        """Return the names of each folder's QueueManager resources; '' for an unreadable name."""
+        qmgrs_by_folder: dict[PurePath, set[str]] = {}
+        for reading in self.readings:
+            if reading.deployment and reading.deployment.resources:
+                folder = PurePath(reading.source).parent
+                qmgrs_by_folder.setdefault(folder, set()).update(reading.deployment.resources)
+        return qmgrs_by_folder
 
     def _owners_by_channels(self) -> dict[str, Owner]:
         """Assign each script to the queue manager that its channels are named after."""
         scripts = self._nameless_scripts()
         declared = self.declared_names()
-        objects = [
-            definition
-            for reading in self.readings
-            for definition in file_objects(self.trial(reading))
-        ]
-        # A name is confirmed, and not a guess, if a file declares it or an object sends to it.
-        confirmed = declared | {*_addressed_qmgrs(objects)}
-        name_by_source = {}
-        for source, script in scripts.items():
-            name = name_in_channels(file_objects(script))
-            if name:
-                name_by_source[source] = name
         # The one queue manager that a repository creates is more certain than a naming convention.
         if len(declared) == 1 and self._could_belong_to(scripts, *declared):
             return {}
 
+        # A name is confirmed, and not a guess, if a file declares it or an object sends to it.
+        confirmed = declared | {*_addressed_qmgrs(self._trial_objects())}
+        names = {file: name_in_channels(file_objects(script)) for file, script in scripts.items()}
         owners = {}
-        for file, name in name_by_source.items():
+        for file, name in names.items():
+            if not name:
+                continue
             # All scripts that suggest this name must be able to share one queue manager.
-            same_name = {
-                source: scripts[source]
-                for source in name_by_source
-                if name_by_source[source] == name
-            }
+            same_name = {other: scripts[other] for other in names if names[other] == name}
             if self._could_belong_to(same_name, name, by_path=False):
                 is_guess = name not in confirmed
                 owners[file] = Owner((name,), OwnerEvidence.CHANNELS, is_guess=is_guess)
@@ -518,35 +515,31 @@ class Owners:
         guessed = self.guessed_names()
         names = (self.declared_names() | guessed) or other.declared_names()
         # A resource whose name could not be read has the name '', and counts as a queue manager.
-        resources = {
-            qmgr
-            for reading in self.readings
-            if reading.deployment
-            for qmgr in reading.deployment.resources
-        }
+        resources = set[str]().union(*self._resources_by_folder().values())
         if len(names) > 1 or len(resources) > 1 or not scripts:
             return {}
-        if names:
-            (name,) = names
-            owner = Owner((name,), OwnerEvidence.ONLY, is_guess=bool(guessed))
-            # A guessed name comes from one script's channels, which show nothing about the scripts
-            # without channels. Those must then look like parts of a whole, as 20-queues.mqsc does.
-            is_likely = are_named_by_subject(scripts) or not guessed
-            return (
-                dict.fromkeys(scripts, owner)
-                if is_likely and self._could_belong_to(scripts, name)
-                else {}
-            )
-        # No name is known. Several scripts share a stand-in only if they look like parts of a
-        # whole.
-        if len(scripts) > 1 and not (
-            are_named_by_subject(scripts) and self._could_belong_to(scripts, PLACEHOLDER)
-        ):
+        if not names:
+            return self._owners_by_stand_in(scripts, other)
+
+        (name,) = names
+        # A guessed name comes from one script's channels, which show nothing about the scripts
+        # without channels. Those must then look like parts of a whole, as 20-queues.mqsc does.
+        is_likely = are_named_by_subject(scripts) or not guessed
+        if not (is_likely and self._could_belong_to(scripts, name)):
+            return {}
+        return dict.fromkeys(scripts, Owner((name,), OwnerEvidence.ONLY, is_guess=bool(guessed)))
+
+    def _owners_by_stand_in(
+        self, scripts: Mapping[str, FileReading], other: "Owners"
+    ) -> dict[str, Owner]:
+        """Give one made-up queue manager to a single script, or to several parts of a whole."""
+        are_parts = are_named_by_subject(scripts)
+        if len(scripts) > 1 and not (are_parts and self._could_belong_to(scripts, PLACEHOLDER)):
             return {}
         # Reuse the other version's guess, so that both versions can be compared. Otherwise use the
         # file's name if it looks like a queue manager's, as QM1.mqsc does.
         stem = PurePath(min(scripts)).stem
-        is_name = stem.isupper() and is_qmgr_name(stem) and not are_named_by_subject(scripts)
+        is_name = stem.isupper() and is_qmgr_name(stem) and not are_parts
         name = min(other.guessed_names(), default=stem if is_name else PLACEHOLDER)
         return dict.fromkeys(scripts, Owner((name,), OwnerEvidence.PLACEHOLDER, is_guess=True))
 
@@ -559,28 +552,16 @@ class Owners:
         queue managers (see `are_peers`). With `by_path`, they also cannot be if a script's path
         suggests another queue manager.
         """
-        existing = [reading for reading in self.readings if name in reading.qmgrs]
-        defined = [definition for script in scripts.values() for definition in file_objects(script)]
         # A queue manager does not send to itself through a transmission queue.
-        via_xmitq = (definition for definition in defined if definition.attributes.get("XMITQ"))
-        xmitq_names = (
-            definition.name
-            for definition in defined
-            if definition.attributes.get("USAGE") == "XMITQ"
-        )
-        if name in _addressed_qmgrs(via_xmitq) or name in xmitq_names:
+        if _transmits_to(name, _all_objects(scripts.values())):
             return False
-
-        objects = (
-            definition
-            for reading in self.readings
-            for definition in file_objects(self.trial(reading))
-        )
-        addressed_names = {*_addressed_qmgrs(objects)} if by_path else set()
-        if by_path and any(other_qmgr_in(source, name, addressed_names) for source in scripts):
-            return False
+        if by_path:
+            addressed = {*_addressed_qmgrs(self._trial_objects())}
+            if any(other_qmgr_in(source, name, addressed) for source in scripts):
+                return False
         # Compare the scripts with each other, and with the files that are already for `name`. Two
         # of the latter are not compared, because their queue manager is not in question.
+        existing = [reading for reading in self.readings if name in reading.qmgrs]
         pairs = combinations([*scripts.values(), *existing], 2)
         return not any(
             are_peers(first, second) for first, second in pairs if first.source in scripts
@@ -599,34 +580,61 @@ class Owners:
             for state in reading.states
             for definition in state.objects.values()
         ]
-        explained = {qmgr for qmgr, _ in objects}
-        # A QREMOTE without an RNAME is a queue manager alias.
-        explained |= {
-            definition.name
-            for _, definition in objects
-            if definition.subtype == "QREMOTE" and not definition.attributes.get("RNAME")
-        }
-        receivers = {
-            definition.name for _, definition in objects if definition.subtype in ("RCVR", "RQSTR")
-        }
-        # A transmission queue leads outside, unless these files have the receiver for its channel.
-        outbound_xmitqs = {
-            (qmgr, definition.name)
-            for qmgr, definition in objects
-            if definition.attributes.get("USAGE") == "XMITQ"
-        }
-        outbound_xmitqs -= {
-            (qmgr, definition.attributes.get("XMITQ"))
-            for qmgr, definition in objects
-            if definition.name in receivers
-        }
-        # A definition without an XMITQ uses the one that is named after its destination.
+        known = {qmgr for qmgr, _ in objects}
+        known |= {definition.name for _, definition in objects if _is_qmgr_alias(definition)}
+        outbound_xmitqs = _outbound_xmitqs(objects)
         return any(
-            name not in explained
-            and (qmgr, definition.attributes.get("XMITQ") or name) not in outbound_xmitqs
+            name not in known and (qmgr, _xmitq_to(name, definition)) not in outbound_xmitqs
             for qmgr, definition in objects
             for name in _addressed_qmgrs([definition])
         )
+
+
+def _is_qmgr_alias(definition: Definition) -> bool:
+    return definition.subtype == "QREMOTE" and not definition.attributes.get("RNAME")
+
+
+def _is_xmitq(definition: Definition) -> bool:
+    return definition.attributes.get("USAGE") == "XMITQ"
+
+
+def _xmitq_to(destination: str, definition: Definition) -> str:
+    """Return a definition's XMITQ. Without one, MQ uses the queue named after the destination."""
+    return definition.attributes.get("XMITQ") or destination
+
+
+def _outbound_xmitqs(objects: Sequence[tuple[str, Definition]]) -> set[tuple[str, str]]:
+    """Return (queue manager, name) of the XMITQs whose channel has no receiver in the files."""
+    receivers = _names_of_type([definition for _, definition in objects], "RCVR", "RQSTR")
+    xmitqs = {(qmgr, definition.name) for qmgr, definition in objects if _is_xmitq(definition)}
+    return xmitqs - {
+        (qmgr, definition.attributes.get("XMITQ"))
+        for qmgr, definition in objects
+        if definition.name in receivers
+    }
+
+
+def _transmits_to(qmgr: str, objects: Sequence[Definition]) -> bool:
+    """Return whether objects send to a queue manager by an XMITQ, or have one named after it."""
+    via_xmitq = (definition for definition in objects if definition.attributes.get("XMITQ"))
+    xmitq_names = (definition.name for definition in objects if _is_xmitq(definition))
+    return qmgr in _addressed_qmgrs(via_xmitq) or qmgr in xmitq_names
+
+
+def _qmgrs_reached_through(channels: Collection[str], objects: Sequence[Definition]) -> set[str]:
+    """Return the queue managers that one file's objects send to through the channels' XMITQs."""
+    senders = [end for end in objects if end.kind == "channel" and end.name in channels]
+    xmitqs = _values_of(senders, "XMITQ")
+    return {
+        qmgr
+        for definition in objects
+        for qmgr in _addressed_qmgrs([definition])
+        if _xmitq_to(qmgr, definition) in xmitqs
+    }
+
+
+def _scripts_in(folder: PurePath, scripts: Iterable[FileReading]) -> dict[str, FileReading]:
+    return {script.source: script for script in scripts if PurePath(script.source).parent == folder}
 
 
 def _owner_by_mounts(
@@ -639,33 +647,37 @@ def _owner_by_mounts(
     `source` is the script's file, and `items` are the items of all ConfigMaps.
     """
     path = PurePath(os.path.normpath(source))
-    lines = script.script.split("\n")
     # A Compose volume mounts the file itself, or its folder.
     qmgrs = [mount.qmgr for _, mount in mounts if mount.item in (str(path), str(path.parent))]
     # Kubernetes mounts ConfigMap items. An item is a whole file, or a range of its lines.
-    users_by_part: dict[range, list[str]] = {}
-    for item in items:
-        if PurePath(os.path.normpath(item.file)) != path:
-            continue
-        if item.lines is None:  # The item is the whole file.
+    own_items = [item for item in items if PurePath(os.path.normpath(item.file)) == path]
+    for item in own_items:
+        if item.lines is None:
             qmgrs += _item_users(item, mounts)
-        # An item without an MQSC command, such as an ini file, does not matter here.
-        elif _STATEMENT.search("\n".join(lines[item.lines.start : item.lines.stop])):
-            users_by_part[item.lines] = _item_users(item, mounts)
-    for users in users_by_part.values():
-        qmgrs += users
-
-    distinct = tuple(dict.fromkeys(qmgrs))
+    users_by_part = _users_by_part(script, own_items, mounts)
+    distinct = tuple(dict.fromkeys(chain(qmgrs, *users_by_part.values())))
     if len(distinct) <= 1:  # A single user runs the whole file.
         return Owner(distinct, OwnerEvidence.MOUNT) if distinct else None
     if not all(users_by_part.values()):  # A part that nobody mounts could be for any of them.
         return None
-    # Each queue manager skips the lines of the items that it does not mount.
-    hidden = {
-        qmgr: {line for part, users in users_by_part.items() if qmgr not in users for line in part}
-        for qmgr in distinct
-    }
+    hidden = {qmgr: _unmounted_lines(qmgr, users_by_part) for qmgr in distinct}
     return Owner(distinct, OwnerEvidence.MOUNT, hidden=hidden)
+
+
+def _users_by_part(
+    script: FileReading, items: Sequence[Item], mounts: Sequence[tuple[str, Mount]]
+) -> dict[range, list[str]]:
+    """Return the queue managers that mount each item with MQSC in a file, by the item's lines."""
+    lines = script.script.split("\n")
+    return {
+        item.lines: _item_users(item, mounts)
+        for item in items
+        if item.lines and _STATEMENT.search("\n".join(lines[item.lines.start : item.lines.stop]))
+    }
+
+
+def _unmounted_lines(qmgr: str, users_by_part: Mapping[range, Sequence[str]]) -> set[int]:
+    return {line for part, users in users_by_part.items() if qmgr not in users for line in part}
 
 
 def _item_users(item: Item, mounts: Sequence[tuple[str, Mount]]) -> list[str]:

@@ -13,7 +13,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from clwl_spark.mq.attributes import STORED_CHANNEL_TYPES
 from clwl_spark.mq.read.captures import KINDS, find_display, requested_kind, rest_request_as_mqsc
@@ -493,29 +493,34 @@ def _item_events(located: JsonItem, line: int) -> Iterator[Event]:
     item = located.item
     if isinstance(item, UnreadableText):
         yield UnreadableText(line, item.text, item.reason)
-    elif not isinstance(item, dict):
-        return
-    # An entry of MQ's error log in JSON format.
-    elif _LOGGED in item:
+    elif isinstance(item, dict):
+        yield from _object_events(item, located.of, line)
+
+
+def _object_events(item: dict[str, Any], list_name: str, line: int) -> Iterator[Event]:
+    """Yield the events of a JSON object by what it is. `list_name` is the list that it was in."""
+    if _LOGGED in item:  # An entry of MQ's error log in JSON format.
         yield SkippedOutput(line, ERROR_LOG)
-    # A record of `clwl collect`: a failure, or the queue manager and command of the next replies.
-    elif isinstance(item.get("qmgr"), str) and (
-        GAP in item or FAILED in item or item.keys() == {"qmgr", "command"}
-    ):
+    elif _is_collector_record(item):
         yield from _collector_events(item, line)
-    # The body of a request for a DISPLAY.
-    elif requested_kind(rest_request_as_mqsc(item)) is not None:
+    elif requested_kind(rest_request_as_mqsc(item)) is not None:  # A request for a DISPLAY.
         yield ScriptCommand(line, rest_request_as_mqsc(item), "DISPLAY")
-    elif located.of in RESOURCES:
-        yield from resource_objects(located.of, item, line)
+    elif list_name in RESOURCES:
+        yield from resource_objects(list_name, item, line)
     # An HTTP error, or a reply with a completion code other than 0.
-    elif isinstance(item.get("error"), list) or (located.of and _read_code(item, "completionCode")):
+    elif isinstance(item.get("error"), list) or (list_name and _read_code(item, "completionCode")):
         yield _command_failure(item, line)
     # The reply to a plain-text command holds lines of runmqsc output.
     elif isinstance(item.get("text"), list):
-        yield EmbeddedOutput(line, "\n".join(str(part) for part in item["text"]))
+        yield EmbeddedOutput(line, "\n".join(map(str, item["text"])))
     else:
         yield from _displayed_objects(item, line)
+
+
+def _is_collector_record(item: Mapping[str, object]) -> bool:
+    """Return whether `clwl collect` wrote an object, for a failure or to introduce some replies."""
+    has_its_keys = GAP in item or FAILED in item or item.keys() == {"qmgr", "command"}
+    return has_its_keys and isinstance(item.get("qmgr"), str)
 
 
 def _collector_events(record: Mapping[str, object], line: int) -> Iterator[Event]:
@@ -566,6 +571,16 @@ def _command_failure(item: Mapping[str, object], line: int) -> CommandFailure:
     return CommandFailure(line, f"{text} (reason {reason})" if reason > 0 else text, reason)
 
 
+def _attributes_by_object(parameters: dict[str, Any]) -> Iterator[Attributes]:
+    """Yield a reply's attributes, once for each of its "objects" if it lists any."""
+    parts = parameters.get("objects")
+    if not isinstance(parts, list):
+        yield _to_attributes(parameters)
+        return
+    for part in parts:
+        yield _to_attributes(parameters | part if isinstance(part, dict) else parameters)
+
+
 def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
     """Yield the objects in a reply such as {"parameters": {"queue": "A", "type": "QLOCAL"}}.
 
@@ -578,10 +593,7 @@ def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]
     parameters = item.get("parameters", item)
     if not isinstance(parameters, dict):
         return
-    # A reply may list several "objects", which share its other parameters.
-    parts = parameters.get("objects")
-    for part in parts if isinstance(parts, list) else [{}]:
-        attributes = _to_attributes({**parameters, **(part if isinstance(part, dict) else {})})
+    for attributes in _attributes_by_object(parameters):
         kind = _kind_from_keys(attributes)
         if kind is not None:
             yield DisplayObject(line, kind, attributes)

@@ -242,26 +242,32 @@ def _subscription_rows(definition: Definition, context: QmgrContext) -> BuiltRow
     """
     table = "subscriptions"
     row = values.convert_attributes(table, definition.attributes)
-    topic = definition.attributes.get("TOPICOBJ")
     # DISPLAY SUB shows the whole topic string, unless it is asked for DISTYPE(DEFINED).
-    if topic and not (definition.attributes.get("DISTYPE") == "RESOLVED" and row["topicstr"]):
-        # Two of MQ's own topic objects have a blank string, and need no definition in the files.
-        topic_string = context.topics.get(topic, _BLANK_TOPICS.get(topic))
-        if topic_string is None:
-            reason = (
-                f"the subscription's TOPICOBJ({topic}) is not defined in any file for "
-                f"{context.qmgr}, nor in its clusters. Add its DEFINE TOPIC command"
-            )
-            raise StatementError(reason)
-        suffix = str(row["topicstr"] or "")
-        # If the output omits DISTYPE, a string that already starts with the topic's is complete.
-        may_be_resolved = definition.shown and "DISTYPE" not in definition.attributes
-        if not (may_be_resolved and f"{suffix}/".startswith(f"{topic_string}/")):
-            row["topicstr"] = "/".join(filter(None, (topic_string, suffix)))
+    is_resolved = definition.attributes.get("DISTYPE") == "RESOLVED" and row["topicstr"]
+    if definition.attributes.get("TOPICOBJ") and not is_resolved:
+        row["topicstr"] = _whole_topic_string(definition, row["topicstr"], context)
     # A subscription that a script defines is a user's, and never a proxy subscription.
     if row["subtype"] is None and not definition.shown:
         row["subtype"] = "USER"
     yield table, {"qmgr": context.qmgr, "sub_name": definition.name, **row}
+
+
+def _whole_topic_string(subscription: Definition, topicstr: object, context: QmgrContext) -> object:
+    """Put the string of a subscription's TOPICOBJ before its `topicstr`; raise if it is unknown."""
+    topic = subscription.attributes["TOPICOBJ"]
+    # Two of MQ's own topic objects have a blank string, and need no definition in the files.
+    prefix = context.topics.get(topic, _BLANK_TOPICS.get(topic))
+    if prefix is None:
+        raise StatementError(
+            f"the subscription's TOPICOBJ({topic}) is not defined in any file for "
+            f"{context.qmgr}, nor in its clusters. Add its DEFINE TOPIC command"
+        )
+    suffix = str(topicstr or "")
+    # If the output omits DISTYPE, a string that already starts with the topic's is complete.
+    may_be_resolved = subscription.shown and "DISTYPE" not in subscription.attributes
+    if may_be_resolved and f"{suffix}/".startswith(f"{prefix}/"):
+        return topicstr
+    return "/".join(filter(None, (prefix, suffix)))
 
 
 def _listener_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
@@ -300,16 +306,11 @@ def with_current_qmids(views: Sequence[DisplayObject]) -> Iterator[DisplayObject
     current one. An old record is dropped if the current queue manager has the same object. The
     records that remain also list the older QMIDs.
     """
-    qmids: dict[str, set[str]] = defaultdict(set)
-    for displayed in views:
-        if displayed.attributes.get("QMID"):
-            qmids[displayed.attributes.get("CLUSQMGR", "")].add(displayed.attributes["QMID"])
-    recreated = {name: sorted(ids) for name, ids in qmids.items() if name and len(ids) > 1}
-    objects_with_qmid = (
-        {(_object_identity(view), view.attributes.get("QMID")) for view in views}
-        if recreated
-        else set()
-    )
+    recreated = _recreated_qmgrs(views)
+    if not recreated:
+        yield from views
+        return
+    objects_with_qmid = {(_object_identity(view), view.attributes.get("QMID")) for view in views}
     for displayed in views:
         qmid = displayed.attributes.get("QMID")
         name = displayed.attributes.get("CLUSQMGR", "")
@@ -321,6 +322,15 @@ def with_current_qmids(views: Sequence[DisplayObject]) -> Iterator[DisplayObject
         if qmid == current or (_object_identity(displayed), current) not in objects_with_qmid:
             resolved = {"QMID": current, _OTHER_QMIDS: ",".join(older)}
             yield replace(displayed, attributes=displayed.attributes | resolved)
+
+
+def _recreated_qmgrs(views: Sequence[DisplayObject]) -> dict[str, list[str]]:
+    """Return the sorted QMIDs of each queue manager that is displayed with more than one."""
+    qmids: dict[str, set[str]] = defaultdict(set)
+    for displayed in views:
+        if displayed.attributes.get("QMID"):
+            qmids[displayed.attributes.get("CLUSQMGR", "")].add(displayed.attributes["QMID"])
+    return {name: sorted(ids) for name, ids in qmids.items() if name and len(ids) > 1}
 
 
 def _object_identity(displayed: DisplayObject) -> tuple[str | None, ...]:

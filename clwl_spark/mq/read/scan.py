@@ -115,17 +115,21 @@ def piped_scripts(lines: Sequence[str], index: int) -> tuple[list[tuple[str, str
         line = _ROOT_PROMPT.sub("", lines[at]) if at == index else lines[at]
         text += line[:-1] if line.endswith("\\") else f"{line}\n"
         # Give up if the command is too long, or if another echo starts before it has ended.
-        if len(text) > _MAX_COMMAND_LENGTH or (at > index and _PRINTS.search(line)):
+        starts_another = at > index and _PRINTS.search(line)
+        if len(text) > _MAX_COMMAND_LENGTH or starts_another:
             break
         # The command may be complete once runmqsc appears, or if its first line is not continued.
-        if "runmqsc" in line or (at == index and not line.rstrip().endswith(("\\", "|"))):
-            lexer = shlex.shlex(text, posix=True, punctuation_chars=True)
-            lexer.whitespace_split = True
-            try:
-                return _runmqsc_pipelines([*lexer]), at + 1
-            except ValueError:  # A quote is still open.
-                continue
+        is_single_line = at == index and not line.rstrip().endswith(("\\", "|"))
+        if "runmqsc" in line or is_single_line:
+            with suppress(ValueError):  # A quote is still open, so read on.
+                return _runmqsc_pipelines(_shell_tokens(text)), at + 1
     return [], index + 1
+
+
+def _shell_tokens(command: str) -> list[str]:
+    lexer = shlex.shlex(command, posix=True, punctuation_chars=True)
+    lexer.whitespace_split = True
+    return list(lexer)
 
 
 def _runmqsc_pipelines(tokens: Sequence[str]) -> list[tuple[str, str]]:
@@ -134,27 +138,11 @@ def _runmqsc_pipelines(tokens: Sequence[str]) -> list[tuple[str, str]]:
     It understands `echo "..." | runmqsc QM1` and `runmqsc QM1 <<< "..."`. The result is empty if
     any call of runmqsc is not understood.
     """
-    # Split the tokens into pipelines, each of which is a list of stages, each a list of words.
-    pipelines: list[list[list[str]]] = [[[]]]
-    for word in tokens:
-        if word in (";", "&&", "||"):
-            pipelines.append([[]])
-        elif word == "|":
-            pipelines[-1].append([])
-        else:
-            pipelines[-1][-1].append(word)
     scripts = []
-    for pipeline in pipelines:
-        if not any("runmqsc" in token for stage in pipeline for token in stage):
+    for stages in _split_pipelines(tokens):
+        if not any("runmqsc" in word for stage in stages for word in stage):
             continue
-        first_stage, *later_stages = pipeline
-        if "<<<" in first_stage[:-1]:
-            at = first_stage.index("<<<")
-            mqsc = first_stage[at + 1]
-            command = first_stage[:at] + first_stage[at + 2 :]
-        else:
-            mqsc = _echo_output(first_stage)
-            command = next(iter(later_stages), [])
+        mqsc, command = _input_and_command(stages)
         # The lexer splits a redirection such as 2>&1 after the digit, so join that again.
         call = _CALL.search(re.sub(r" (\d) >", r" \1>", " ".join(command)))
         # With -v, runmqsc only checks the syntax.
@@ -162,6 +150,29 @@ def _runmqsc_pipelines(tokens: Sequence[str]) -> list[tuple[str, str]]:
             return []
         scripts.append((call["qmgr"], mqsc))
     return scripts
+
+
+def _split_pipelines(tokens: Sequence[str]) -> list[list[list[str]]]:
+    """Split a shell command into pipelines, each a list of stages, each a list of words."""
+    pipelines: list[list[list[str]]] = [[[]]]
+    for word in tokens:
+        stages = pipelines[-1]
+        if word in (";", "&&", "||"):
+            pipelines.append([[]])
+        elif word == "|":
+            stages.append([])
+        else:
+            stages[-1].append(word)
+    return pipelines
+
+
+def _input_and_command(stages: Sequence[list[str]]) -> tuple[str, list[str]]:
+    """Return the text of a pipeline's here-string or echo, and the command that reads it."""
+    first_stage, *later_stages = stages
+    if "<<<" in first_stage[:-1]:
+        at = first_stage.index("<<<")
+        return first_stage[at + 1], first_stage[:at] + first_stage[at + 2 :]
+    return _echo_output(first_stage), next(iter(later_stages), [])
 
 
 def _echo_output(tokens: Sequence[str]) -> str:
@@ -201,60 +212,68 @@ def unfold_yaml_scalars(text: str) -> tuple[list[str], list[int]] | None:
     scalars = [*_mqsc_scalars(text)] if may_be_yaml and _NOT_LITERAL.search(f"\n{text}") else []
     if not scalars:
         return None
-    lines: list[str] = []
-    line_numbers: list[int] = []
+    numbered: list[tuple[int, str]] = []
     position = 0
     line_number = 1
     # The empty scalar at the end makes the loop copy the text after the last real one.
-    for start, end, value in [*scalars, (len(text), len(text), "")]:
-        lines_before = text[position:start].split("\n")
-        lines += lines_before
-        line_numbers += range(line_number, line_number + len(lines_before))
-        position = start
-        line_number = line_numbers[-1]
-        for line in value.splitlines():
-            # Locate the line by its first word, which folding leaves intact.
-            word = next(iter(line.split()), "")
-            word_start = text.find(word, position, min(end, position + 10_000))
-            if word_start >= 0:
-                line_number += text.count("\n", position, word_start)
-                position = word_start + len(word)
-            lines.append(line)
-            line_numbers.append(line_number)
-        line_number += text.count("\n", position, end)
-        position = end
-    return lines, line_numbers
+    for scalar in [*scalars, _Scalar(len(text), len(text), "")]:
+        numbered += enumerate(text[position : scalar.start].split("\n"), line_number)
+        line_number += text.count("\n", position, scalar.start)
+        numbered += _locate_lines(text, scalar, line_number)
+        line_number += text.count("\n", scalar.start, scalar.end)
+        position = scalar.end
+    numbers, lines = zip(*numbered, strict=True)
+    return list(lines), list(numbers)
 
 
-def _mqsc_scalars(text: str) -> Iterator[tuple[int, int, str]]:
-    """Yield (start offset, end offset, value) for each YAML value that needs to be unfolded.
+class _Scalar(NamedTuple):
+    """A YAML value, with its offsets in the file."""
 
-    Such a value has an MQSC command, and is not a literal block. It must also be folded, be quoted
-    with line breaks in it, or have a key with "mqsc" in it. Scanning stops at the first error.
-    """
+    start: int
+    end: int
+    value: str
+
+
+def _locate_lines(text: str, scalar: _Scalar, line_number: int) -> Iterator[tuple[int, str]]:
+    """Yield (line number in the file, line) for a YAML value that starts on line `line_number`."""
+    position = scalar.start
+    for line in scalar.value.splitlines():
+        # Locate the line by its first word, which folding leaves intact.
+        word = next(iter(line.split()), "")
+        word_start = text.find(word, position, min(scalar.end, position + 10_000))
+        if word_start >= 0:
+            line_number += text.count("\n", position, word_start)
+            position = word_start + len(word)
+        yield line_number, line
+
+
+def _mqsc_scalars(text: str) -> Iterator[_Scalar]:
+    """Yield the YAML values that need to be unfolded. Scanning stops at the first error."""
     key = ""
     depth = 0
     is_value = False
     text = re.sub(r"(?m)^\t+", lambda tabs: " " * len(tabs[0]), text)  # YAML forbids tabs.
     with suppress(yaml.YAMLError, ValueError):
         for token in yaml.scan(text, _LOADER):
-            # scanning.
             depth += isinstance(token, yaml.FlowMappingStartToken | yaml.FlowSequenceStartToken)
             depth -= isinstance(token, yaml.FlowMappingEndToken | yaml.FlowSequenceEndToken)
-            # Give up on deeply nested brackets, which untrusted input can use to slow down
-            if depth > limits.NESTING:
+            if depth > limits.NESTING:  # Untrusted input can use deep nesting to slow the scan.
                 return
             if isinstance(token, yaml.ScalarToken):
-                # Only a plain scalar has no `style`. That of a folded block is ">".
-                is_script = (
-                    "mqsc" in key or token.style == ">" or (token.style and "\n" in token.value)
-                )
-                if is_value and is_script and token.style != "|" and _STATEMENT.search(token.value):
-                    yield token.start_mark.index, token.end_mark.index, token.value
+                if is_value and _is_folded_mqsc(key, token):
+                    yield _Scalar(token.start_mark.index, token.end_mark.index, token.value)
                 # When a value is reached, the previous scalar was its key.
                 key = token.value
             # The next token is a value if this one is a colon or an anchor.
             is_value = isinstance(token, yaml.ValueToken | yaml.AnchorToken)
+
+
+def _is_folded_mqsc(key: str, token: yaml.ScalarToken) -> bool:
+    """Return whether a YAML value has an MQSC command, and is not a literal block (`|`)."""
+    # Only a plain scalar has no `style`. That of a folded block is ">".
+    is_multiline = token.style == ">" or (token.style and "\n" in token.value)
+    may_be_script = "mqsc" in key or bool(is_multiline)
+    return may_be_script and token.style != "|" and bool(_STATEMENT.search(token.value))
 
 
 _LINE: Final = re.compile(
@@ -291,6 +310,7 @@ _FAILED: Final = re.compile(
 _FAILED_CODES: Final = frozenset({"8148", "8151", "8242", "8405", "8427"})
 """Failures whose text does not say so. Old releases print no severity."""
 _ZOS_FAILED: Final = re.compile(r"CSQ[9MNU]\d{3}E")
+_CHANGING_VERBS: Final = frozenset({*VERBS, "SET", "STOP", "START", "STA", "REFRESH", "RESET"})
 _NUMBERED: Final = re.compile(r"(.{72})\d{8}\s*$")
 
 ScanResult = tuple[list[Event], int]
@@ -309,16 +329,7 @@ def scan_events(text: str) -> Iterator[Event]:
         yield UnreadableText(1, ascii(text[:20]), _binary_file_reason(text))
         return
     text = clean(text, MQ_SYNTAX).replace("\x07", "")
-    # Try JSON first, then MQSC inside YAML values. Otherwise `events` stays None, and the text is
-    # scanned line by line.
-    events = read_rest_json(text)
-    # Unfolding adds lines, so each event's line is mapped back to the one in the file.
-    if events is None and (scalars := unfold_yaml_scalars(text)):
-        lines, numbers = scalars
-        events = [replace(event, line=numbers[event.line - 1]) for event in _scan_lines(lines)]
-    for event in _without_split_secrets(
-        _scan_lines(_significant_lines(text)) if events is None else events
-    ):
+    for event in _without_split_secrets(_scan_by_format(text)):
         if isinstance(event, EmbeddedOutput):
             # Output inside a JSON reply has no lines of its own in the file, so it gets the
             # reply's.
@@ -326,6 +337,19 @@ def scan_events(text: str) -> Iterator[Event]:
             yield from (replace(part, line=event.line) for part in inner)
         else:
             yield event
+
+
+def _scan_by_format(text: str) -> Iterable[Event]:
+    """Scan a text as JSON, as MQSC inside YAML values, or else line by line."""
+    json_events = read_rest_json(text)
+    if json_events is not None:
+        return json_events
+    unfolded = unfold_yaml_scalars(text)
+    if not unfolded:
+        return _scan_lines(_significant_lines(text))
+    # Unfolding adds lines, so each event's line is mapped back to the one in the file.
+    lines, numbers = unfolded
+    return [replace(event, line=numbers[event.line - 1]) for event in _scan_lines(lines)]
 
 
 def _without_split_secrets(events: Iterable[Event]) -> Iterator[Event]:
@@ -439,12 +463,11 @@ def _read_piped(lines: Lines, index: int) -> ScanResult | None:
         if re.match(r"\s*AMQ\d{4}E", next_line):
             events.append(CommandFailure(end + 1, next_line.strip()))
         events.append(SessionEnd(end))
-    verbs = {event.verb for event in events if isinstance(event, ScriptCommand)}
-    return (
-        (events, end)
-        if verbs & {*VERBS, "SET", "STOP", "START", "STA", "REFRESH", "RESET"}
-        else None
-    )
+    return (events, end) if any(map(_has_changing_verb, events)) else None
+
+
+def _has_changing_verb(event: Event) -> bool:
+    return isinstance(event, ScriptCommand) and event.verb in _CHANGING_VERBS
 
 
 def _read_log_entry(lines: Lines, index: int) -> ScanResult | None:
@@ -470,14 +493,18 @@ def _read_other_line(lines: Lines, index: int) -> list[Event]:
     url = _URL.search(line)
     if url:
         return [QmgrHint(index + 1, url[1], line)]
-    # Below the copyright line, runmqsc names the queue manager in the user's language, as in "MQSC
-    # für QM7 wird gestartet.". The name is the last word with a capital or a digit.
+    # Below the copyright line, runmqsc names the queue manager in the user's language.
     before = lines[max(0, index - 2) : index]
     if "MQSC" in line and _LOCAL_SESSION.match(line) and any(map(_BANNER.search, before)):
-        words = [word.rstrip(".") for word in line.split() if word != "MQSC"]
-        names = [word for word in words if re.search(r"[A-Z0-9]", word)]
-        return [SessionStart(index + 1, names[-1], "session")] if names else []
+        return _translated_session_start(line, index + 1)
     return [OtherLine(index + 1, line)]
+
+
+def _translated_session_start(line: str, number: int) -> list[Event]:
+    """Read "MQSC für QM7 wird gestartet.". The name is the last word with a capital or a digit."""
+    words = [word.rstrip(".") for word in line.split() if word != "MQSC"]
+    names = [word for word in words if re.search(r"[A-Z0-9]", word)]
+    return [SessionStart(number, names[-1], "session")] if names else []
 
 
 def _skip_line(_lines: Lines, index: int, _match: Match) -> ScanResult:

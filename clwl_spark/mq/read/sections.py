@@ -9,9 +9,9 @@ Source: CONTRACT, 1, 6 and 8.
 """
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, TypeGuard
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
@@ -73,19 +73,7 @@ def assign_qmgrs(sections: Sequence[Section], source: str, observer: str | None)
     start of the file, it gets the first name in the file. `observer` is used if the file names
     none. Raise `IngestError` if the file has objects to store, but no name can be found.
     """
-    names = [section.qmgr or _qmgr_from_clusrcvr(section.events) for section in sections]
-    # If the only name in the file is a shell variable, `observer` supplies its value.
-    variables = {name for name in names if "$" in name}
-    if observer and len(variables) == 1 and variables == {*names} - {""}:  # runmqsc $QMGR
-        names = [""] * len(names)
-    # `observer` normally overrides hints, but it cannot stand for several queue managers that the
-    # user opened one after another.
-    are_several = (
-        any(section.follows_end for section in sections)
-        and len({section.hint for section in sections} - {""}) > 1
-    )
-    if any(names) or not observer or are_several:
-        names = [name or part.hint for name, part in zip(names, sections, strict=True)]
+    names = _section_names(sections, observer)
     current_qmgr = next(filter(None, names), "") or observer or _qmgr_from_output(sections)
     if not current_qmgr:
         _fail_if_qmgr_needed(sections, source)
@@ -95,6 +83,26 @@ def assign_qmgrs(sections: Sequence[Section], source: str, observer: str | None)
         current_qmgr = name or current_qmgr
         assigned.append(replace(section, qmgr=current_qmgr))
     return list(filter(_has_content, assigned))
+
+
+def _section_names(sections: Sequence[Section], observer: str | None) -> list[str]:
+    """Return the queue manager that each section states or hints at; '' if there is none."""
+    names = [section.qmgr or _qmgr_from_clusrcvr(section.events) for section in sections]
+    stated = set(names) - {""}
+    # `observer` is used if there is no name, or only a shell variable, as in `runmqsc $QMGR`.
+    is_one_variable = len(stated) == 1 and "$" in min(stated)
+    if observer and (not stated or is_one_variable):
+        names = [""] * len(names)
+        # It overrides hints too, but it cannot stand for several queue managers.
+        if not _opens_several_qmgrs(sections):
+            return names
+    return [name or section.hint for name, section in zip(names, sections, strict=True)]
+
+
+def _opens_several_qmgrs(sections: Sequence[Section]) -> bool:
+    """Return whether the user ended runmqsc, and started it for different queue managers."""
+    hints = {section.hint for section in sections} - {""}
+    return len(hints) > 1 and any(section.follows_end for section in sections)
 
 
 def _has_content(section: Section) -> bool:
@@ -196,6 +204,7 @@ _MEANINGFUL: Final = USED - {"QMNAME", "STATUS", "LISTENER", "PORT", "IPADDR", "
 """Attributes that rows are made of. Those left out are also in the output of other programs."""
 _ENDS_IN_VALUE: Final = re.compile(r'\)(?:\s++[A-Z]++)*+[\s+;|"-]*+$')
 _COMMENT: Final = re.compile(r"\s*+(?:#|//\*|:\s*+\*)")
+_SURROUNDED_COMMAND: Final = "the command has other text around it; put it on a line of its own"
 
 
 def reject_unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
@@ -224,37 +233,43 @@ def reject_unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
     A command that runmqsc echoes elsewhere in the file was read there. The syntax help that
     follows a failed command, and comments, are not reported.
     """
-    echoed_changes = {
-        _normalized_change(event.text)
-        for event in events
-        if isinstance(event, ScriptCommand) and event.number
-    }
     rejects: list[Reject] = []
-    # True while the lines belong to a command that runmqsc echoes, or to its help after a failure.
-    is_explained = False
+    for line in _unexplained_lines(events):
+        has_command = _CHANGE.search(line.text)
+        reason = _SURROUNDED_COMMAND if has_command else _stray_attribute_reason(line.text)
+        if reason:
+            rejects.append(_line_reject(source, line, reason))
+    return rejects
+
+
+def _unexplained_lines(events: Sequence[Event]) -> Iterator[OtherLine | QmgrHint]:
+    """Yield the lines outside MQSC, except comments, syntax help, and copies of echoed commands."""
+    echoed_changes = {_normalized_change(event.text) for event in events if _is_echo(event)}
+    is_explained = False  # This holds until the next statement, to cover continuation lines.
     for event in events:
-        if isinstance(event, OtherLine | QmgrHint):
-            if _COMMENT.match(event.text):
-                continue
+        if isinstance(event, CommandFailure):
+            is_explained = True  # MQ's syntax help follows.
+        elif _starts_statement(event, has_echoes=bool(echoed_changes)):
+            is_explained = False
+        elif isinstance(event, OtherLine | QmgrHint) and not _COMMENT.match(event.text):
             change = _normalized_change(event.text)
-            # A line with a command is harmless if runmqsc echoes that command. Otherwise it is
-            # lost.
             if change:
                 is_explained = change in echoed_changes
-                reason = "the command has other text around it; put it on a line of its own"
-            else:
-                reason = _stray_attribute_reason(event.text)
-            if reason and not is_explained:
-                rejects.append(_line_reject(source, event, reason))
-        elif isinstance(event, CommandFailure):
-            is_explained = True
-        # Anything that starts a new statement ends the explained lines. In a file with echoes, only
-        # an echoed command does, because MQ's syntax help has lines that look like commands.
-        elif isinstance(event, DisplayObject | SessionStart | SessionEnd) or (
-            isinstance(event, ScriptCommand) and (event.number or not echoed_changes)
-        ):
-            is_explained = False
-    return rejects
+            if not is_explained:
+                yield event
+
+
+def _is_echo(event: Event) -> TypeGuard[ScriptCommand]:
+    """Return whether an event is runmqsc's echo of a command, which it numbers."""
+    return isinstance(event, ScriptCommand) and bool(event.number)
+
+
+def _starts_statement(event: Event, *, has_echoes: bool) -> bool:
+    """Return whether an event is a new command, a displayed object or the boundary of a session."""
+    if isinstance(event, ScriptCommand):
+        # MQ's syntax help has lines that look like commands, so among echoes only those count.
+        return bool(event.number) or not has_echoes
+    return isinstance(event, DisplayObject | SessionStart | SessionEnd)
 
 
 def _normalized_change(line: str) -> str:
@@ -345,15 +360,7 @@ def read_sections(
     # Commands in assigned sections are checked later, when they are applied.
     bad_types = [] if assigned else reject_unknown_types(events, source)
     if after_end:
-        reason = (
-            f"{len(after_end):,} command(s) or object(s) after END were ignored; remove the END to "
-            "include them"
-        )
-        first = after_end[0]
-        text = (
-            first.text if isinstance(first, ScriptCommand) else format_attributes(first.attributes)
-        )
-        rejects.append(Reject(source, first.line, text[:MAX_REJECT_TEXT], reason))
+        rejects.append(_after_end_reject(after_end, source))
     # A file without any section needs no further rejects if it already has one. Otherwise report
     # the MQSC that was not picked up, once per line.
     if assigned or not rejects:
@@ -364,32 +371,69 @@ def read_sections(
     return assigned, [*unreadable, *rejects, *bad_types]
 
 
+def _after_end_reject(ignored: Sequence[ScriptCommand | DisplayObject], source: str) -> Reject:
+    """Build one reject for everything that follows an END, at the first ignored line."""
+    reason = (
+        f"{len(ignored):,} command(s) or object(s) after END were ignored; remove the END to "
+        "include them"
+    )
+    first = ignored[0]
+    text = first.text if isinstance(first, ScriptCommand) else format_attributes(first.attributes)
+    return Reject(source, first.line, text[:MAX_REJECT_TEXT], reason)
+
+
+def _is_end(command: ScriptCommand) -> bool:
+    return command.verb.rstrip(";") in ENDS
+
+
+def _restarts_runmqsc(section: Section) -> bool:
+    """Return whether a section is a new run of runmqsc, which cancels an earlier END."""
+    return section.follows_end or section.origin in RUNS
+
+
 def _split_into_sections(events: Iterable[Event]) -> list[Section]:
     """Split parsed MQSC and output at runmqsc session boundaries and changes of queue manager."""
-    sections: list[Section] = []
-    current = Section("", "", ())
-    current_events: list[Event] = []
-    last_echo_number = 0
-    is_ended = False
+    splitter = _Splitter()
     for event in events:
-        next_section = _section_after_end(current, event) if is_ended else None
-        next_section = next_section or _section_started_by(current, event, last_echo_number)
-        if next_section is not None:
-            sections.append(replace(current, events=tuple(current_events)))
-            current = next_section
-            current_events = []
-            last_echo_number = 0
-            # An END that was typed, and not echoed, holds until runmqsc is started again.
-            is_ended = is_ended and not (next_section.follows_end or next_section.origin in RUNS)
+        splitter.add(event)
+    splitter.close_section()
+    return [section for section in splitter.sections if section.events]
+
+
+class _Splitter:
+    """Collects events into `sections`. The `current` section gets its events when it is closed."""
+
+    def __init__(self) -> None:
+        self.sections: list[Section] = []
+        self.current = Section("", "", ())
+        self.events: list[Event] = []
+        self.last_echo_number = 0
+        self.is_ended = False  # A typed END, unlike an echoed one, holds until runmqsc restarts.
+
+    def add(self, event: Event) -> None:
+        self._open_section_if_new(event)
+        self.events.append(event)
         if isinstance(event, ScriptCommand):
-            last_echo_number = event.number or last_echo_number
-            is_ended = is_ended or (event.verb.rstrip(";") in ENDS and not event.number)
+            if event.number:
+                self.last_echo_number = event.number
+            elif _is_end(event):
+                self.is_ended = True
         # DISPLAY QMGR names the queue manager of a section that has none yet.
-        if isinstance(event, DisplayObject) and event.kind == "qmgr" and not current.qmgr:
-            current = replace(current, qmgr=event.attributes.get("QMNAME", ""))
-        current_events.append(event)
-    sections.append(replace(current, events=tuple(current_events)))
-    return [section for section in sections if section.events]
+        elif isinstance(event, DisplayObject) and event.kind == "qmgr" and not self.current.qmgr:
+            self.current = replace(self.current, qmgr=event.attributes.get("QMNAME", ""))
+
+    def close_section(self) -> None:
+        self.sections.append(replace(self.current, events=tuple(self.events)))
+        self.events = []
+        self.last_echo_number = 0
+
+    def _open_section_if_new(self, event: Event) -> None:
+        section = _section_after_end(self.current, event) if self.is_ended else None
+        section = section or _section_started_by(self.current, event, self.last_echo_number)
+        if section:
+            self.close_section()
+            self.current = section
+            self.is_ended = self.is_ended and not _restarts_runmqsc(section)
 
 
 def _section_after_end(current: Section, event: Event) -> Section | None:
@@ -447,8 +491,7 @@ def _without_prose(sections: list[Section], source: str) -> tuple[list[Section],
     counts. Return the sections, and rejects for MQSC that is misspelt or outside any session.
     """
     events = [event for section in sections for event in section.events]
-    # runmqsc numbers the commands that it echoes.
-    has_echoes = any(isinstance(event, ScriptCommand) and event.number for event in events)
+    has_echoes = any(map(_is_echo, events))
     if not (has_echoes or _is_transcript(sections, events)):
         return sections, reject_unknown_lines(events, source)
     cleaned: list[Section] = []
@@ -521,23 +564,26 @@ def _cut_after_end(
     dropped_events: list[Event] = []
     ended = False
     for section in sections:
-        # A new run of runmqsc cancels an END in an earlier section.
-        ended = ended and section.origin not in RUNS and not section.follows_end
-        if ended:
+        if ended and not _restarts_runmqsc(section):
             dropped_events += section.events
             continue
-        events = list(section.events)
-        for index, event in enumerate(events):
-            if isinstance(event, ScriptCommand) and event.verb.rstrip(";") in ENDS:
-                dropped_events += events[index:]
-                del events[index:]
-                # An echoed END ends only its own section. One in a script also covers later ones.
-                ended = not event.number
-                break
-        trimmed.append(replace(section, events=tuple(events)))
-    return trimmed, [
-        event
-        for event in dropped_events
-        if isinstance(event, DisplayObject)
-        or (isinstance(event, ScriptCommand) and is_mqsc_command(event.text, changing=True))
-    ]
+        kept, from_end = _split_at_end(section.events)
+        trimmed.append(replace(section, events=kept))
+        dropped_events += from_end
+        # An echoed END ends only its own section. One in a script also covers later ones.
+        ended = bool(from_end) and not _is_echo(from_end[0])
+    return trimmed, list(filter(_is_change_or_object, dropped_events))
+
+
+def _split_at_end(events: tuple[Event, ...]) -> tuple[tuple[Event, ...], tuple[Event, ...]]:
+    """Return the events before the first END, and those from it onwards."""
+    for index, event in enumerate(events):
+        if isinstance(event, ScriptCommand) and _is_end(event):
+            return events[:index], events[index:]
+    return events, ()
+
+
+def _is_change_or_object(event: Event) -> TypeGuard[ScriptCommand | DisplayObject]:
+    """Return whether an event is a command that changes definitions, or a displayed object."""
+    is_change = isinstance(event, ScriptCommand) and is_mqsc_command(event.text, changing=True)
+    return is_change or isinstance(event, DisplayObject)

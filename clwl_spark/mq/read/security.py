@@ -142,50 +142,57 @@ def authority_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
     records: dict[AuthorityKey, _AuthorityRecord] = {}
     for state in states:
         for change in state.authorities:
-            key = change.key
-            if not key.entity:  # The records of all entities are deleted.
-                records = {
-                    other: record
-                    for other, record in records.items()
-                    if (other.profile, other.objtype) != (key.profile, key.objtype)
-                }
-                continue
-            # The profile @class is about creating objects of a type, and is a record of its own.
-            if key.objtype == "QMGR" and key.profile.lower() != _CLASS:
-                # A dump names the queue manager's profile 'self', and scripts often omit it.
-                # So use the existing record of this entity, whatever its profile is called.
-                same = (
-                    other
-                    for other in records
-                    if _but_for_profile(other) == _but_for_profile(key)
-                    and other.profile.lower() != _CLASS
-                )
-                key = next(same, key)
-            if change.gone:
-                records.pop(key, None)
-                continue
-            # A `whole` change, such as a displayed record, replaces the earlier authorities.
-            before = records.get(key)
-            kept = before.authorities if before and not change.whole else frozenset[str]()
-            authorities = kept | change.added
-            if change.removed:
-                # Expand groups such as ALL first, so that one authority can be removed from a
-                # group.
-                granted = expanded_authorities(key.objtype, authorities)
-                authorities = granted - expanded_authorities(key.objtype, change.removed)
-            records[key] = _AuthorityRecord(authorities, state.source, change.line)
-    for key, (authorities, source, line) in records.items():
+            _apply_authority_change(records, change, state.source)
+    for key, record in records.items():
         row: dict[str, object] = {
             "qmgr": states[0].qmgr,
             **key._asdict(),
-            "authorities": ",".join(sorted(authorities)),
+            "authorities": ",".join(sorted(record.authorities)),
         }
-        yield SourcedRow(AUTHORITIES_TABLE, row, source, line)
+        yield SourcedRow(AUTHORITIES_TABLE, row, record.source, record.line)
 
 
-def _but_for_profile(key: AuthorityKey) -> tuple[str, str, str]:
-    """Return an authority record's key without its profile."""
-    return key.objtype, key.entity_type, key.entity
+def _apply_authority_change(
+    records: dict[AuthorityKey, _AuthorityRecord], change: AuthorityChange, source: str
+) -> None:
+    """Set or delete authority records in place. `source` is the file that has the change."""
+    if not change.key.entity:  # The records of all entities are deleted.
+        for other in list(records):
+            if (other.profile, other.objtype) == (change.key.profile, change.key.objtype):
+                del records[other]
+        return
+    key = _existing_key(change.key, records)
+    if change.gone:
+        records.pop(key, None)
+        return
+    # A `whole` change, such as a displayed record, replaces the earlier authorities.
+    before = records.get(key)
+    kept = before.authorities if before and not change.whole else frozenset[str]()
+    authorities = kept | change.added
+    if change.removed:
+        # Expand groups such as ALL first, so that one authority can be removed from a group.
+        granted = expanded_authorities(key.objtype, authorities)
+        authorities = granted - expanded_authorities(key.objtype, change.removed)
+    records[key] = _AuthorityRecord(authorities, source, change.line)
+
+
+def _existing_key(key: AuthorityKey, existing: Iterable[AuthorityKey]) -> AuthorityKey:
+    """Return the key of the record that a change applies to, which is normally its own.
+
+    A dump names the queue manager's profile 'self', and scripts often omit it. So for the queue
+    manager, the entity's existing record is used, whatever its profile is called.
+    """
+    if _is_for_qmgr(key):
+        for other in existing:
+            is_same_entity = (other.entity_type, other.entity) == (key.entity_type, key.entity)
+            if is_same_entity and _is_for_qmgr(other):
+                return other
+    return key
+
+
+def _is_for_qmgr(key: AuthorityKey) -> bool:
+    # The profile @class is about creating objects of a type, and is a record of its own.
+    return key.objtype == "QMGR" and key.profile.lower() != _CLASS
 
 
 def _parse_authorities(objtype: str, text: str) -> frozenset[str]:
@@ -254,18 +261,23 @@ def _build_rule_change(line: int, action: str, attributes: Attributes) -> RuleCh
     if not (attributes.get("CHLAUTH") and attributes.get("TYPE")):
         raise StatementError("a CHLAUTH rule needs a channel profile and a TYPE")
     kept = {}
-    for keyword, value in attributes.items():
-        if keyword in _CHLAUTH_VALUES:
-            allowed_words = _CHLAUTH_VALUES[keyword]
-            default_word = allowed_words[0]
-            word = _enumerated_value(attributes, keyword, allowed_words)
-            if word != default_word:
-                kept[keyword] = word
-        elif keyword in _LISTS.values():
-            kept[keyword] = _format_list(element.strip() for element in value.split(","))
-        elif value and keyword not in _NOT_KEPT:
-            kept[keyword] = quote_value(value)
+    for keyword in attributes:
+        normalized = _normalized_value(attributes, keyword)
+        if normalized is not None:
+            kept[keyword] = normalized
     return RuleChange(line, action, _enumerated_value(attributes, "TYPE", RULE_TYPES), kept)
+
+
+def _normalized_value(attributes: Attributes, keyword: str) -> str | None:
+    """Return a CHLAUTH attribute as it is stored, or None if it is left out."""
+    value = attributes[keyword]
+    if keyword in _CHLAUTH_VALUES:
+        default_word, *_ = _CHLAUTH_VALUES[keyword]
+        word = _enumerated_value(attributes, keyword, _CHLAUTH_VALUES[keyword])
+        return None if word == default_word else word
+    if keyword in _LISTS.values():
+        return _format_list(map(str.strip, value.split(",")))
+    return quote_value(value) if value and keyword not in _NOT_KEPT else None
 
 
 def _enumerated_value(attributes: Attributes, keyword: str, allowed: Sequence[str]) -> str:
@@ -347,28 +359,10 @@ def rule_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
     # Rule name -> the rule, and the file that set it.
     rules: dict[str, tuple[RuleChange, str]] = {}
     for state in states:
-        # A file lists all rules if it has an unfiltered DISPLAY CHLAUTH, or is a complete dump with
-        # rules in it. The base snapshot's rules, which have line 0, are then dropped.
-        captures = (
-            state.captured.get(subject) for subject in ("CHLAUTH", DUMP if state.rules else "")
-        )
-        if any(capture and capture.whole for capture in captures):
+        if _lists_all_rules(state):  # Drop the base snapshot's rules, which have line 0.
             rules = {name: (rule, source) for name, (rule, source) in rules.items() if rule.line}
         for change in state.rules:
-            name = rule_name(change)
-            if change.action == "REMOVEALL":
-                rules = {
-                    other_name: rule
-                    for other_name, rule in rules.items()
-                    if not applies_to_rule(change, other_name)
-                }
-                continue
-            old_rule, _ = rules.get(name, (None, ""))
-            new_rule = _apply_rule_change(change, old_rule)
-            if new_rule is None:
-                rules.pop(name, None)
-            elif new_rule.line == change.line:  # Otherwise an ADD left the old rule as it was.
-                rules[name] = (new_rule, state.source)
+            _update_rules(rules, change, state.source)
     for name, (rule, source) in rules.items():
         row: dict[str, object] = {
             "qmgr": states[0].qmgr,
@@ -379,6 +373,30 @@ def rule_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
             "whole": True,
         }
         yield SourcedRow(values.DEFINITIONS_TABLE, row, source, rule.line)
+
+
+def _lists_all_rules(state: FileState) -> bool:
+    """Return whether a file has an unfiltered DISPLAY CHLAUTH, or is a complete dump with rules."""
+    subjects = ["CHLAUTH", DUMP] if state.rules else ["CHLAUTH"]
+    return any(capture and capture.whole for capture in map(state.captured.get, subjects))
+
+
+def _update_rules(
+    rules: dict[str, tuple[RuleChange, str]], change: RuleChange, source: str
+) -> None:
+    """Apply a SET CHLAUTH from the file `source` to the rules, in place."""
+    if change.action == "REMOVEALL":
+        for name in list(rules):
+            if applies_to_rule(change, name):
+                del rules[name]
+        return
+    name = rule_name(change)
+    old_rule, _ = rules.get(name, (None, ""))
+    new_rule = _apply_rule_change(change, old_rule)
+    if new_rule is None:
+        rules.pop(name, None)
+    elif new_rule.line == change.line:  # Otherwise an ADD left the old rule as it was.
+        rules[name] = (new_rule, source)
 
 
 def _apply_rule_change(change: RuleChange, old: RuleChange | None) -> RuleChange | None:

@@ -183,12 +183,11 @@ def _alter_earlier_system_objects(
             continue
         altered = state.objects.pop((kind, name))
         command = Command("ALTER", kind, altered.subtype, name, altered.attributes, replace=False)
+        script = ScriptCommand(altered.line, "", "ALTER")
         try:
             _check_namelist(command, defined, state.qmgr)
             for owner in owners:
-                _define_or_alter(
-                    owner, command, ScriptCommand(altered.line, "", "ALTER"), dump=False
-                )
+                _define_or_alter(owner, command, script, dump=False)
         except StatementError as error:
             text = f"ALTER {altered.subtype or kind}({name})"
             state.rejects.append(Reject(state.source, altered.line, text, str(error)))
@@ -206,19 +205,18 @@ def _apply_deferred(
     _check_namelist(command, defined, state.qmgr)
     like = command.attributes.get("LIKE", "")
     key = (command.kind, like or command.name)
-    # The object can be in earlier files, or this file may have created it by a deferred DEFINE.
     owners = [other for other in before if key in other.objects]
-    creators = [state] if key in state.pending and key in state.objects else []
+    if key in state.pending and key in state.objects:  # A deferred DEFINE in this file created it.
+        owners.append(state)
     if command.verb == "DEFINE":
-        _apply_deferred_define(state, [*owners, *creators], command, script)
+        _apply_deferred_define(state, owners, command, script)
         return
-    for owner in (*owners, *creators):
+    for owner in owners:
         _apply_parsed(owner, command, script, dump=False)
     # A DELETE of an unknown object is harmless. So is an ALTER of an unknown listener or process,
     # because snapshots of earlier releases lack these kinds.
-    if not (
-        owners or creators or command.verb == "DELETE" or command.kind in ("listener", "process")
-    ):
+    may_be_unknown = command.verb == "DELETE" or command.kind in ("listener", "process")
+    if not owners and not may_be_unknown:
         raise _undefined_object_error(f"{command.verb} of {command.name}", command.kind)
 
 
@@ -272,6 +270,22 @@ def _define_like(
             state.objects[key] = own_version
 
 
+def _check_inserts_filled(text: str) -> None:
+    """Raise `StatementError` if a command still has a variable such as +CONNAME+."""
+    # A description may mention a variable without needing its value.
+    insert = _INSERT.search(_DESCRIPTION.sub("", text)) if "+" in text else None
+    if not insert:
+        return
+    stanza = "AutoCluster" if insert[0] == "+AUTOCL+" else "Variables"
+    reason = (
+        f"the variable {insert[0]} has no value; ingest the script together with the ini file "
+        f"whose {stanza} stanza sets it"
+    )
+    if insert[0] in ("+AUTOCL+", "+CONNAME+"):
+        reason += ", or name the members with --member"
+    raise StatementError(reason)
+
+
 def _parse_for_qmgr(state: FileState, script: ScriptCommand) -> Command:
     """Parse a command as the queue manager of `state` would run it, with +QMNAME+ filled in.
 
@@ -280,17 +294,7 @@ def _parse_for_qmgr(state: FileState, script: ScriptCommand) -> Command:
     """
     check_complete(script)
     text = script.text.replace("+QMNAME+", state.qmgr)
-    # A description may mention a variable without needing its value.
-    insert = _INSERT.search(_DESCRIPTION.sub("", text)) if "+" in text else None
-    if insert:
-        stanza = "AutoCluster" if insert[0] == "+AUTOCL+" else "Variables"
-        reason = (
-            f"the variable {insert[0]} has no value; ingest the script together with the ini file "
-            f"whose {stanza} stanza sets it"
-        )
-        if stanza == "AutoCluster" or insert[0] == "+CONNAME+":
-            reason += ", or name the members with --member"
-        raise StatementError(reason)
+    _check_inserts_filled(text)
     command = parse_command(text, lenient=True)
     if text != script.text and command.attributes.get("CHLTYPE", "").upper() == "CLUSSDR":
         # In a CLUSSDR's name, +QMNAME+ stands for the full repository and not for this queue
@@ -326,18 +330,11 @@ def _change_qmgr(state: FileState, command: Command, script: ScriptCommand) -> N
     if command.verb == "ALTER":
         _check_values("qmgr", "", command.attributes)
         key = ("qmgr", state.qmgr)
-        old = state.objects.get(key)
+        old = state.objects.get(key) or Definition("qmgr", "", state.qmgr, {}, script.line)
         # `kept` has the attributes that are stored without being interpreted. `notes` has those in
         # the command's comment lines, such as ALTDATE.
-        attributes = {
-            **(old.attributes if old else {}),
-            **command.attributes,
-            **command.kept,
-            **script.notes,
-        }
-        line = old.line if old else script.line
-        shown = old.shown if old else False
-        state.objects[key] = Definition("qmgr", "", state.qmgr, attributes, line, shown)
+        attributes = {**old.attributes, **command.attributes, **command.kept, **script.notes}
+        state.objects[key] = Definition("qmgr", "", state.qmgr, attributes, old.line, old.shown)
     elif command.verb in ("SUSPEND", "RESUME"):
         for word in ("CLUSTER", "CLUSNL"):
             name = command.attributes.get(word)
@@ -643,35 +640,39 @@ def apply_sections(
             )
             rejects.append(Reject(source, section.events[0].line, section.qmgr, reason))
             continue
-        state = states.setdefault(section.qmgr, FileState(section.qmgr, source))
-        dump = section.origin == "dump"
-        # Record which DISPLAY commands MQ refused, and which types of object it listed in full.
-        # These distinguish an object that does not exist from one that was not captured.
-        refusals = (
-            event for event in section.events if isinstance(event, RefusedDisplay) and event.table
-        )
-        state.refused.update({refusal.table: refusal.line for refusal in refusals})
-        state.captured.update(
-            {event.subject: event for event in section.events if isinstance(event, Captured)}
-        )
-        for event in _without_failed_commands(section.events):
-            try:
-                if isinstance(event, ScriptCommand):
-                    _apply_or_record(state, event, dump=dump)
-                elif event.kind == GROUP_MEMBER:
-                    # A line of DISPLAY GROUP describes a member, which may be another queue
-                    # manager.
-                    name = event.attributes["QMNAME"]
-                    member = states.setdefault(name, FileState(name, source))
-                    _add_local_definition(member, replace(event, kind="qmgr"))
-                else:
-                    _add_displayed(state, event)
-            except StatementError as error:
-                state.rejects.append(statement_reject(state.source, event, str(error)))
-                if isinstance(event, DisplayObject):
-                    # The file's list of this kind of object can no longer count as complete.
-                    state.unread.add(event.kind)
+        _apply_section(section, states, source)
     return list(states.values()), rejects
+
+
+def _apply_section(section: Section, states: dict[str, FileState], source: str) -> None:
+    """Apply a section to its queue manager's state, which is added to `states` if it is new."""
+    state = states.setdefault(section.qmgr, FileState(section.qmgr, source))
+    _record_captures(state, section.events)
+    for event in _without_failed_commands(section.events):
+        try:
+            if isinstance(event, ScriptCommand):
+                _apply_or_record(state, event, dump=section.origin == "dump")
+            elif event.kind == GROUP_MEMBER:
+                # A line of DISPLAY GROUP describes a member, which may be another queue manager.
+                name = event.attributes["QMNAME"]
+                member = states.setdefault(name, FileState(name, source))
+                _add_local_definition(member, replace(event, kind="qmgr"))
+            else:
+                _add_displayed(state, event)
+        except StatementError as error:
+            state.rejects.append(statement_reject(state.source, event, str(error)))
+            if isinstance(event, DisplayObject):
+                # The file's list of this kind of object can no longer count as complete.
+                state.unread.add(event.kind)
+
+
+def _record_captures(state: FileState, events: Iterable[Event]) -> None:
+    """Record which DISPLAY commands MQ refused, and which types of object it listed in full."""
+    for event in events:
+        if isinstance(event, RefusedDisplay) and event.table:
+            state.refused[event.table] = event.line
+        elif isinstance(event, Captured):
+            state.captured[event.subject] = event
 
 
 def _apply_or_record(state: FileState, script: ScriptCommand, *, dump: bool) -> None:
@@ -723,9 +724,7 @@ _NO_ATTRIBUTES: Final = "this DISPLAY message is not followed by the object's at
 def _add_displayed(state: FileState, record: DisplayObject) -> None:
     """Add one object from DISPLAY output to the part of a file's state where it belongs.
 
-    Status, and cluster objects with a CLUSQMGR, go to `views`. The queue manager's own objects
-    become definitions. Security records have their own lists. Raise `StatementError` if the object
-    could not be read.
+    Raise `StatementError` if the object could not be read.
     """
     # `unread` is a line that could not be parsed: either an AMQ message that no object follows, or
     # a malformed attribute.
@@ -741,13 +740,16 @@ def _add_displayed(state: FileState, record: DisplayObject) -> None:
     _note_unknown_attributes(state, record)
     if record.kind == "authrec":
         state.authorities.append(parse_displayed_authority(record.attributes, record.line))
-        return
-    if record.kind == "chlauth":
+    elif record.kind == "chlauth":
         state.rules.append(displayed_rule(record.attributes, record.line))
-        return
-    if record.kind == "apstatus":
+    elif record.kind == "apstatus":
         _add_application_status(state, record)
-        return
+    else:
+        _add_view_or_definition(state, record)
+
+
+def _add_view_or_definition(state: FileState, record: DisplayObject) -> None:
+    """Add a status or an object with a CLUSQMGR to `views`, and a local object as a definition."""
     # DISPLAY QLOCAL can show both a status, such as CURDEPTH, and a definition.
     _add_queue_status(state, record)
     # A record of DISPLAY QSTATUS has nothing more to give, and snapshots omit client channels.
@@ -868,8 +870,9 @@ def _add_local_definition(state: FileState, record: DisplayObject) -> None:
     name = state.qmgr if kind == "qmgr" else _displayed_name(kind, attributes)
     subtype = attributes.get(_SUBTYPE_KEYS.get(kind, ""), "")
     old = state.objects.get((kind, name))
-    if old and attributes.get("QSGDISP") == "GROUP" != old.attributes.get("QSGDISP"):
-        # On z/OS a group definition is the master of copies; the copy is the object.
+    # On z/OS a group definition is the master of copies; the copy is the object.
+    is_master = attributes.get("QSGDISP") == "GROUP"
+    if is_master and old and old.attributes.get("QSGDISP") != "GROUP":
         return
     # Keep the attributes that are already known, unless the object's type has changed.
     known_attributes = old.attributes if old and old.subtype == subtype else {}

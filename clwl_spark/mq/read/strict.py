@@ -126,32 +126,48 @@ def _misplaced_keywords(command: ParsedCommand) -> Iterator[str]:
 
 def _invalid_values(command: ParsedCommand) -> Iterator[str]:
     """Yield an error text for each name or value in an MQSC command that MQ would reject."""
-    rule = syntax.NAMES.get(command.kind)
-    # A template variable, such as ${NAME}, may stand for any value, so it is not checked.
-    if rule and not _VARIABLE.search(command.name):
-        # START and STOP also take a generic name, such as TO.*.
-        is_generic = command.verb in ("START", "STOP") and command.name.endswith("*")
-        if not is_generic:
-            yield from _invalid_value("the name", rule, command.name)
+    yield from _invalid_name(command)
     allowed = syntax.parameters(command.verb, command.kind, command.subtype)
     for keyword, text in command.given:
         rule = allowed.get(keyword)
-        if rule is None or _VARIABLE.search(text or ""):
-            continue
-        # A flag must have no value, and any other keyword must have one.
-        if rule.is_flag or text is None:
-            if rule.is_flag != (text is None):
-                yield f"{keyword} takes no value" if rule.is_flag else f"{keyword} needs a value"
-            continue
-        # Only MQ's own objects may leave such a value empty.
-        if rule.needs_text and text.strip() in ("", "''") and not _is_system_object(command):
-            yield f"{keyword} cannot be empty"
-        items = LIST_ITEM.findall(text)
-        # Several quoted parts in a single value, as in DESCR('a' 'b'), suggest a misplaced quote.
-        if len(items) > 1 and "'" in text and not (rule.is_list or "(" in text.partition("'")[0]):
-            yield f"{keyword} takes one value; check its quotes"
-        for item in items if rule.is_list else [text]:
-            yield from _invalid_value(keyword, rule, unquote_value(item))
+        # A template variable, such as ${NAME}, may stand for any value, so it is not checked.
+        if rule is not None and not _VARIABLE.search(text or ""):
+            yield from _invalid_parameter(command, keyword, rule, text)
+
+
+def _invalid_name(command: ParsedCommand) -> Iterator[str]:
+    """Yield an error text if MQ would reject the name of a command's object."""
+    rule = syntax.NAMES.get(command.kind)
+    # START and STOP also take a generic name, such as TO.*.
+    is_generic = command.verb in ("START", "STOP") and command.name.endswith("*")
+    if rule and not is_generic and not _VARIABLE.search(command.name):
+        yield from _invalid_value("the name", rule, command.name)
+
+
+def _invalid_parameter(
+    command: ParsedCommand, keyword: str, rule: syntax.Parameter, text: str | None
+) -> Iterator[str]:
+    """Yield what is wrong with one keyword's value as written, which is None if it has none."""
+    if text is None:
+        if not rule.is_flag:
+            yield f"{keyword} needs a value"
+        return
+    if rule.is_flag:
+        yield f"{keyword} takes no value"
+        return
+    # Only MQ's own objects may leave such a value empty.
+    if rule.needs_text and text.strip() in ("", "''") and not _is_system_object(command):
+        yield f"{keyword} cannot be empty"
+    if not rule.is_list and _has_misplaced_quote(text):
+        yield f"{keyword} takes one value; check its quotes"
+    for item in LIST_ITEM.findall(text) if rule.is_list else [text]:
+        yield from _invalid_value(keyword, rule, unquote_value(item))
+
+
+def _has_misplaced_quote(text: str) -> bool:
+    """Return whether a single value has several parts and a quote, as in DESCR('a' 'b')."""
+    before_quote, quote, _ = text.partition("'")
+    return bool(quote) and "(" not in before_quote and len(LIST_ITEM.findall(text)) > 1
 
 
 def _is_system_object(command: ParsedCommand) -> bool:
@@ -168,14 +184,20 @@ def _invalid_value(what: str, rule: syntax.Parameter, value: str) -> Iterator[st
     # `length` of 0 means that there is no limit.
     if rule.words or rule.numbers:
         is_in_range = _NUMBER.fullmatch(value) and int(value) in rule.numbers
-        if not (is_in_range or value.upper() in rule.words or (rule.is_list and not value)):
-            span = [f"from {rule.numbers[0]} to {rule.numbers[-1]}"] if rule.numbers else []
-            *others, last = [*span, *rule.words]
-            yield f"{what} must be {', '.join(others)}{' or ' if others else ''}{last}"
+        is_empty_list = rule.is_list and not value
+        if not (is_in_range or value.upper() in rule.words or is_empty_list):
+            yield f"{what} must be {_allowed_values(rule)}"
     elif 0 < rule.length < len(value):
         yield f"{what} is longer than {rule.length} characters"
     elif rule.is_name and not _NAME.fullmatch(value):
         yield f"{what} can have only letters, digits and ./_%"
+
+
+def _allowed_values(rule: syntax.Parameter) -> str:
+    """Describe the numbers and words that a rule allows, as in "from 0 to 9 or ASPARENT"."""
+    span = [f"from {rule.numbers[0]} to {rule.numbers[-1]}"] if rule.numbers else []
+    *others, last = [*span, *rule.words]
+    return f"{', '.join(others)} or {last}" if others else last
 
 
 def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
@@ -187,11 +209,7 @@ def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
     type_keyword = syntax.TYPE_KEYWORDS.get(kind)
     if type_keyword and verb in _DEFINING and type_keyword not in values and kind != "authinfo":
         yield f"{verb} {command.word} needs {type_keyword}"
-    # MQ's own objects have blanks where others need a value, and dumps can leave those out.
-    is_exempt = verb == "ALTER" or "LIKE" in values or _is_system_object(command)
-    is_exempt |= kind in ("topic", "sub") and "REPLACE" in values  # It keeps its topic string.
-    # REMOVEALL removes all CHLAUTH rules of a type, so it needs nothing that identifies one.
-    if is_exempt or values.get("ACTION") == "REMOVEALL":
+    if not _must_be_complete(command):
         return
 
     lacking = [
@@ -203,40 +221,50 @@ def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
         yield f"it needs {' and '.join(lacking)}"
 
 
+def _must_be_complete(command: ParsedCommand) -> bool:
+    """Return whether a command has to state the required keywords itself."""
+    values = command.values
+    # A topic or subscription that is replaced keeps its topic string.
+    keeps_topic = command.kind in ("topic", "sub") and "REPLACE" in values
+    inherits = command.verb == "ALTER" or "LIKE" in values or keeps_topic
+    # REMOVEALL removes all CHLAUTH rules of a type, so it needs nothing that identifies one.
+    removes_all = values.get("ACTION") == "REMOVEALL"
+    # MQ's own objects have blanks where others need a value, and dumps can leave those out.
+    return not (inherits or removes_all or _is_system_object(command))
+
+
 def _required_keywords(command: ParsedCommand) -> list[list[str]]:
     """Return the keywords that a command needs, as lists of alternatives.
 
     For example, [["TOPICSTR", "TOPICOBJ"], ["DEST"]] means that the command needs DEST, and either
     TOPICSTR or TOPICOBJ.
     """
-    verb = command.verb
-    kind = command.kind
+    rules = syntax.parameters(command.verb, command.kind, command.subtype)
+    # `required_on` lists the types of object that need a keyword.
+    own_types = {syntax.ALL_TYPES, command.subtype}
+    needed = [[word] for word, rule in rules.items() if own_types & {*rule.required_on.split()}]
+    return [*needed, *_conditional_keywords(command)]
+
+
+def _conditional_keywords(command: ParsedCommand) -> Iterator[list[str]]:
+    """Yield the requirements that depend on other values, or that have alternatives."""
     values = command.values
-    # `required_on` lists the types of object that need a keyword. The requirements that depend on
-    # other values, or that have alternatives, follow below.
-    needed = [
-        [keyword]
-        for keyword, rule in syntax.parameters(verb, kind, command.subtype).items()
-        if {syntax.ALL_TYPES, command.subtype} & {*rule.required_on.split()}
-    ]
-    if (verb, kind) == ("DEFINE", "sub"):
-        needed.append(["TOPICSTR", "TOPICOBJ"])
+    if (command.verb, command.kind) == ("DEFINE", "sub"):
+        yield ["TOPICSTR", "TOPICOBJ"]
         if values.get("DESTCLAS") != "MANAGED":
-            needed.append(["DEST"])
-    elif kind == "authrec":
-        needed.append(["PRINCIPAL", "GROUP"])
+            yield ["DEST"]
+    elif command.kind == "authrec":
+        yield ["PRINCIPAL", "GROUP"]
         if values.get("OBJTYPE") != "QMGR":
-            needed.append(["PROFILE"])
+            yield ["PROFILE"]
     # The types that end in MAP, such as ADDRESSMAP, map a connection to a user by default.
-    elif kind == "chlauth" and command.subtype.endswith("MAP"):
-        is_mapped = values.get("USERSRC", "MAP") == "MAP" and values.get("ACTION") != "REMOVE"
-        if is_mapped:
-            needed.append(["MCAUSER"])
-    elif verb in ("SUSPEND", "RESUME"):
-        needed.append(["CLUSTER", "CLUSNL", "FACILITY", "LOG"])
-    elif (verb, kind) == ("RESET", "cluster"):
-        needed.append(["QMNAME", "QMID"])
-    return needed
+    elif command.kind == "chlauth" and command.subtype.endswith("MAP"):
+        if values.get("USERSRC", "MAP") == "MAP" and values.get("ACTION") != "REMOVE":
+            yield ["MCAUSER"]
+    elif command.verb in ("SUSPEND", "RESUME"):
+        yield ["CLUSTER", "CLUSNL", "FACILITY", "LOG"]
+    elif (command.verb, command.kind) == ("RESET", "cluster"):
+        yield ["QMNAME", "QMID"]
 
 
 def _contradictions(command: ParsedCommand) -> Iterator[str]:
@@ -246,18 +274,24 @@ def _contradictions(command: ParsedCommand) -> Iterator[str]:
         yield "with QMNAME or CONNAME, STATUS must be INACTIVE: MQ cannot stop only one partner"
     if values.get("CMDSCOPE") == "*" and values.get("QSGDISP") in ("GROUP", "SHARED"):
         yield f"CMDSCOPE(*) cannot be used with QSGDISP({values['QSGDISP']})"
-    # BLOCKADDR and the types that end in MAP, such as ADDRESSMAP, are types of CHLAUTH rule.
-    if command.subtype == "BLOCKADDR" and command.name != "*":
+    yield from _chlauth_contradictions(command)
+    if command.kind == "cluster" and values.get("QMNAME") and values.get("QMID"):
+        yield "QMNAME and QMID cannot both be specified"
+    yield from attribute_conflicts(command.name, values)
+
+
+def _chlauth_contradictions(command: ParsedCommand) -> Iterator[str]:
+    """Yield what MQ rejects in a CHLAUTH rule of type BLOCKADDR, ADDRESSMAP, USERMAP and so on."""
+    values = command.values
+    subtype = command.subtype
+    if subtype == "BLOCKADDR" and command.name != "*":
         yield "the profile of a BLOCKADDR rule must be '*'"
-    if command.subtype.endswith("MAP") and not values.get("ACTION", "").startswith("REMOVE"):
+    if subtype.endswith("MAP") and not values.get("ACTION", "").startswith("REMOVE"):
         source = values.get("USERSRC", "MAP")
         if values.get("MCAUSER") and source in ("CHANNEL", "NOACCESS"):
             yield "MCAUSER needs USERSRC(MAP)"
         if values.get("WARN") == "YES" and source in ("CHANNEL", "MAP"):
             yield "WARN(YES) needs USERSRC(NOACCESS)"
-    if command.kind == "cluster" and values.get("QMNAME") and values.get("QMID"):
-        yield "QMNAME and QMID cannot both be specified"
-    yield from attribute_conflicts(command.name, values)
 
 
 def attribute_conflicts(name: str, values: Mapping[str, str]) -> Iterator[str]:

@@ -4,7 +4,7 @@ This is the entry point of the package. `assemble` combines the files of a queue
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import PurePath
 from typing import Final
@@ -98,31 +98,41 @@ def parse_file(
     if mqsc_text is None:
         return FileReading(source, (), tuple(rejects), ini=ini)
     scanned = scan_events(mqsc_text)
-    # These steps add events and marks that say which DISPLAY commands listed all objects.
-    events = list(
-        with_captures(
-            mark_complete_displays(expand_inserts(scanned, member) if member else scanned)
-        )
-    )
+    events = _with_completeness(expand_inserts(scanned, member) if member else scanned)
     reading = _read_events(events, source, observer)
-    commands = [event for event in events if isinstance(event, ScriptCommand)]
+    has_commands = any(isinstance(event, ScriptCommand) for event in events)
     # The file has ini settings among text that is not MQSC, so do not reject that text.
-    if ini and not (commands or reading.states or reading.error):
+    if ini and not (has_commands or reading.states or reading.error):
         return FileReading(source, (), tuple(rejects), ini=ini)
+    reading = replace(reading, rejects=(*rejects, *reading.rejects), ini=ini)
+    return _with_script(reading, text, events, has_commands=has_commands)
+
+
+def _with_completeness(events: Iterable[Event]) -> list[Event]:
+    """Add the events and marks that say which DISPLAY commands listed all objects."""
+    return list(with_captures(mark_complete_displays(events)))
+
+
+def _with_script(
+    reading: FileReading, text: str, events: Sequence[Event], *, has_commands: bool
+) -> FileReading:
+    """Record whether a file names its queue manager, and keep its text if it may be parsed again.
+
+    That is so if its queue manager is not yet known, or if it has a uniform cluster's variables.
+    """
     # MQ's output and calls of runmqsc show where they came from, unlike a plain script.
     is_named = any(isinstance(event, SessionStart | QmgrHint | DisplayObject) for event in events)
-    has_inserts = any(INSERT.search(command.text) for command in commands if "+" in command.text)
-    # Keep the text if it may have to be parsed again: either its queue manager is not yet known, or
-    # it has variables that depend on the member of a uniform cluster.
-    is_script = (has_inserts and len(reading.states) == 1) if is_named else bool(commands)
+    has_inserts = any(map(_has_insert, events))
+    is_script = (has_inserts and len(reading.states) == 1) if is_named else has_commands
     if reading.error and has_inserts:
-        reading = replace(reading, error=f"{source}: {_INSERTS_NEED_QMGR}")
-    return replace(
-        reading,
-        rejects=(*rejects, *reading.rejects),
-        ini=ini,
-        script=text if is_script else "",
-        is_named=is_named,
+        reading = replace(reading, error=f"{reading.source}: {_INSERTS_NEED_QMGR}")
+    return replace(reading, script=text if is_script else "", is_named=is_named)
+
+
+def _has_insert(event: Event) -> bool:
+    """Return whether an event is a command with a variable such as +QMNAME+."""
+    return (
+        isinstance(event, ScriptCommand) and "+" in event.text and bool(INSERT.search(event.text))
     )
 
 
@@ -134,16 +144,7 @@ def _read_container_logs(
     `logs` maps each container to its text, and to the number that each of its lines has in the
     file. `observer` is used only if exactly one container does not name its queue manager.
     """
-    events_by_container = {
-        name: [
-            *with_captures(
-                mark_complete_displays(
-                    replace(event, line=lines[event.line - 1]) for event in scan_events(text)
-                )
-            )
-        ]
-        for name, (text, lines) in logs.items()
-    }
+    events_by_container = {name: _log_events(text, lines) for name, (text, lines) in logs.items()}
     readings = {
         name: _read_events(log_events, source, None)
         for name, log_events in events_by_container.items()
@@ -158,21 +159,32 @@ def _read_container_logs(
             "each container's log as NAME.log, and use --observer '{stem}'"
         )
         return FileReading(source, (), (), error)
-    states = tuple(state for reading in readings.values() for state in reading.states)
+    return _combined_reading(source, list(readings.values()))
+
+
+def _log_events(text: str, line_numbers: Sequence[int]) -> list[Event]:
+    """Parse one container's log, and give each event its line number in the combined file."""
+    return _with_completeness(
+        replace(event, line=line_numbers[event.line - 1]) for event in scan_events(text)
+    )
+
+
+def _combined_reading(source: str, parts: Sequence[FileReading]) -> FileReading:
+    """Combine the readings of several containers into that of their file."""
+    states: list[FileState] = []
+    rejects: list[Reject] = []
+    skipped = Counter[str]()
+    actions: dict[str, int] = {}
+    for part in parts:
+        states += part.states
+        rejects += part.rejects
+        skipped += Counter(part.needless)
+        actions.update(part.actions)
     # The file counts as skipped only if no container gives a row.
-    is_needless = all(reading.needless or not reading.states for reading in readings.values())
+    if any(part.states and not part.needless for part in parts):
+        skipped.clear()
     return FileReading(
-        source,
-        states,
-        tuple(reject for reading in readings.values() for reject in reading.rejects),
-        needless=sum(
-            (Counter(reading.needless) for reading in readings.values() if is_needless),
-            Counter[str](),
-        ),
-        actions={
-            name: line for reading in readings.values() for name, line in reading.actions.items()
-        },
-        is_named=True,
+        source, tuple(states), tuple(rejects), needless=skipped, actions=actions, is_named=True
     )
 
 

@@ -254,20 +254,24 @@ def uninterpreted_from_command(
             if keyword not in skipped
         ]
     )
-    # A process's USERDATA is either a channel to start, or data for a program. It is kept at once
-    # only if it looks like TO.QM2. Any other valid channel name is set aside, until
-    # `with_triggered_channel` learns that a transmission queue uses the process.
     if kind == "process" and _USERDATA in kept:
-        user_data = syntax.unquote_value(kept[_USERDATA])
-        may_be_channel = (
-            len(user_data) <= CHANNEL_NAME_LENGTH
-            and _NAME.fullmatch(user_data)
-            and _runs_no_program(kept)
-        )
-        kept[_POSSIBLE_CHANNEL] = kept[_USERDATA] if may_be_channel else ""
-        if user_data and not (may_be_channel and _USUAL_CHANNEL_NAME.fullmatch(user_data)):
-            kept[_USERDATA] = _OMITTED  # It is passed to the program, so it may be a secret.
+        _mask_user_data(kept)
     return kept
+
+
+def _mask_user_data(process: Attributes) -> None:
+    """Mask a process's USERDATA in place, unless it looks like a channel's name such as TO.QM2.
+
+    It is either a channel to start, or data for a program, which may be a secret. Any other valid
+    channel name is set aside, until `with_triggered_channel` learns that an XMITQ uses the process.
+    """
+    user_data = syntax.unquote_value(process[_USERDATA])
+    is_valid_name = len(user_data) <= CHANNEL_NAME_LENGTH and _NAME.fullmatch(user_data)
+    may_be_channel = is_valid_name and _runs_no_program(process)
+    process[_POSSIBLE_CHANNEL] = process[_USERDATA] if may_be_channel else ""
+    is_channel = may_be_channel and _USUAL_CHANNEL_NAME.fullmatch(user_data)
+    if user_data and not is_channel:
+        process[_USERDATA] = _OMITTED
 
 
 def _runs_no_program(process: Attributes) -> bool:
