@@ -104,6 +104,10 @@ _SENDERS: Final = ("CLUSSDR", "CLUSTERSENDER", "9", "SENDER", "SDR", "1", "SERVE
 _NO_CONNECTION: Final = re.compile(r"0*$|414D5120")
 """A CorrelId that is blank or starts with "AMQ ", as that of a subscription to the trace does."""
 _PROCESS: Final = ("processid", "applname", "channelname", "connectionname", "threadid")
+_NOT_A_CALL: Final = (
+    "the activity trace is malformed: this entry of its activityTrace list is not a JSON object "
+    "that describes an MQI call"
+)
 
 
 class ActivityEvent(NamedTuple):
@@ -176,42 +180,41 @@ def add_operations(document: Document, line: int, operations: Operations) -> Non
         )
     event_index = len(operations.events)
     operations.events.append(_parse_event(document, data, line))
-    # Keep the time at which MQ wrote the event, unless it is implausible. Together with the local
-    # end of the event's interval, it shows the queue manager's offset from UTC.
+    written_at = _written_at(document, data)
+    if written_at:
+        operations.written[event_index] = written_at
+    _add_calls(trace, event_index, line, operations)
+
+
+def _written_at(document: Document, data: Document) -> WrittenAt | None:
+    """Return when MQ wrote an event, or None if that is missing or implausible.
+
+    Together with the local end of the event's interval, it shows the offset from UTC.
+    """
     created = document.get("eventCreation")
     epoch = whole_number(created.get("epoch")) if isinstance(created, dict) else None
     if isinstance(epoch, int) and 0 < epoch < 1 << 37:
-        end = (text_field(data, "endDate"), text_field(data, "endTime"))
-        operations.written[event_index] = WrittenAt(epoch, *end)
+        return WrittenAt(epoch, text_field(data, "endDate"), text_field(data, "endTime"))
+    return None
+
+
+def _add_calls(calls: list[Any], event_index: int, line: int, operations: Operations) -> None:
+    """Add a row for each open, close, put and end of a unit of work, and count the other calls."""
     rows = operations.rows
-    kinds = _KINDS
-    for position, operation in enumerate(trace):
-        if not isinstance(operation, dict):
-            operations.refused.append(
-                (
-                    line,
-                    str(operation)[:80],
-                    (
-                        "the activity trace is malformed: this entry of its activityTrace list "
-                        "is not a JSON object that describes an MQI call"
-                    ),
-                )
-            )
+    for position, call in enumerate(calls):
+        if not isinstance(call, dict):
+            operations.refused.append((line, str(call)[:80], _NOT_A_CALL))
             continue
         # Calls with the same keys share one getter. It reads missing fields from the key ''.
-        get_fields = _field_getter(tuple(operation))
-        operation[""] = None
-        row = get_fields(operation)
+        get_fields = _field_getter(tuple(call))
+        call[""] = None
+        row = get_fields(call)
         # The first field is the operation: a name, a number, or a {name, value} object.
-        name = (
-            row[0]
-            if isinstance(row[0], str | int)
-            else text_field({"": _constant_name(row[0])}, "")
-        )
-        # `_KINDS` has the opens, closes and puts. Any other call is counted, and gives a row only
-        # if it ends a unit of work.
-        kind = kinds.get(name)
-        if kind is None:
+        name = row[0]
+        if not isinstance(name, str | int):
+            name = text_field({"": _constant_name(name)}, "")
+        kind = _KINDS.get(name)
+        if kind is None:  # It is not an open, a close or a put.
             _count_other_operation(name, line, operations)
             kind = _ENDS_OF_WORK.get(name)
         if kind is not None:
@@ -264,49 +267,56 @@ def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent
         for name, content in data.items()
         if not isinstance(content, list)
     }
-    source = document.get("eventSource")
-    qmgr = text_field(fields, "qmgr") or text_field(
-        source if isinstance(source, dict) else {}, "queueMgr"
-    )
-    if not qmgr:
-        raise RecordError(
-            "the activity trace record does not name its queue manager: the queueMgrName field "
-            "is missing"
-        )
+    qmgr = _event_qmgr(document, fields)
     # Without a connection ID, the process and thread have to identify the connection.
     connection = _connection_id(document, fields)
     identity = connection or _thread_of(fields, data.get("activityTrace", []))
-    # Normalize the channel type, so that MQCHT_CLUSRCVR and "Clusrcvr" are equal.
-    channel_type = re.sub(
-        r"^MQCHT|[\W_]", "", str(_constant_name(fields.get("channeltype")) or "").upper()
-    )
-    # Replace lone surrogates, which JSON allows but which cannot be stored as UTF-8.
-    program, channel = (
-        text_field(fields, name).encode(errors="replace").decode()
-        for name in ("applname", "channelname")
-    )
-    # Without a channel type, a receiving channel is recognized by its program, such as amqrmppa.
-    is_inbound = (
-        channel_type in _RECEIVERS if channel_type else bool(CHANNEL_PROGRAM.search(program))
-    )
     if not is_writable(qmgr + identity):
         raise RecordError(
             "the queue manager name or connection ID in this activity trace record is not valid "
             "Unicode text. Check the file's encoding"
         )
-    # The last two fields are the receiving channel and the application. Only one of them is set,
-    # because a channel's program is not the application that put the message.
+
+    channel_type = _channel_type(fields)
+    program = _storable_text(fields, "applname")
+    # Without a channel type, a receiving channel is recognized by its program, such as amqrmppa.
+    is_inbound = channel_type in _RECEIVERS if channel_type else CHANNEL_PROGRAM.search(program)
     return ActivityEvent(
-        line,
-        qmgr,
-        identity,
-        bool(connection),
-        _parse_sequence_number(fields.get("sequencenumber")),
-        channel_type in _CLUSTER_RECEIVERS,
-        channel_type in _SENDERS,
-        channel if is_inbound else None,
-        None if is_inbound else program or None,
+        line=line,
+        qmgr=qmgr,
+        connection=identity,
+        is_connection=bool(connection),
+        sequence=_parse_sequence_number(fields.get("sequencenumber")),
+        by_cluster=channel_type in _CLUSTER_RECEIVERS,
+        by_sender=channel_type in _SENDERS,
+        inbound_channel=_storable_text(fields, "channelname") if is_inbound else None,
+        # A channel's program is not the application that put the message.
+        application=program if program and not is_inbound else None,
     )
+
+
+def _event_qmgr(document: Document, fields: Document) -> str:
+    """Return the queue manager in an event's own fields or its source; raise if there is none."""
+    source = document.get("eventSource")
+    source_fields = source if isinstance(source, dict) else {}
+    qmgr = text_field(fields, "qmgr") or text_field(source_fields, "queueMgr")
+    if not qmgr:
+        raise RecordError(
+            "the activity trace record does not name its queue manager: the queueMgrName field "
+            "is missing"
+        )
+    return qmgr
+
+
+def _channel_type(fields: Document) -> str:
+    """Return an event's channel type, as CLUSRCVR for both MQCHT_CLUSRCVR and "Clusrcvr"; or ''."""
+    written = str(_constant_name(fields.get("channeltype")) or "")
+    return re.sub(r"^MQCHT|[\W_]", "", written.upper())
+
+
+def _storable_text(fields: Document, name: str) -> str:
+    """Return a field's text with lone surrogates replaced, which JSON allows but UTF-8 does not."""
+    return text_field(fields, name).encode(errors="replace").decode()
 
 
 def _connection_id(document: Document, fields: Document) -> str:
@@ -377,14 +387,12 @@ def parse_amqsact(text: str) -> Iterator[JsonItem]:
         yield JsonItem(0, "", UnreadableText(0, near, "this text is not an amqsact record"))
     for start, stop in pairwise([*starts, len(text)]):
         # A complete record ends with a line of equals signs and a blank line (`ENDS`).
-        end = None
-        for end in ENDS.finditer(text, start, stop):  # noqa: B007  (the last one counts)
-            pass
-        if end is None:
+        ends = [match.start() for match in ENDS.finditer(text, start, stop)]
+        if ends:
+            yield JsonItem(start, "", _to_amqsevt_document(text[start : ends[-1]]))
+        else:
             near = text[start:stop].split("\n", 1)[0][:MAX_REJECT_TEXT]
             yield JsonItem(start, "", UnreadableText(0, near, "the amqsact record is incomplete"))
-        else:
-            yield JsonItem(start, "", _to_amqsevt_document(text[start : end.start()]))
 
 
 def _to_amqsevt_document(record: str) -> dict[str, Any]:
@@ -398,25 +406,27 @@ def _to_amqsevt_document(record: str) -> dict[str, Any]:
     current_fields = data
     name = ""
     for line in map(str.rstrip, record.splitlines()):
-        hex_dump = _BYTES.fullmatch(line)
-        if hex_dump:
+        if hex_dump := _BYTES.fullmatch(line):
             # A hex dump continues the value of the field above it.
             digits = hex_dump[1].replace(" ", "")
-            current_fields[name] = f"{current_fields.get(name) or ''}{digits}"
+            current_fields[name] = current_fields.get(name, "") + digits
         elif terse := _TERSE.fullmatch(line):
-            values = zip(_TERSE_NAMES, terse.groups(), strict=True)
-            trace.append(
-                {field_name: text for field_name, text in values if text not in (None, "-")}
-            )
+            trace.append(_terse_call(terse))
         elif line.startswith("MQI Operation:"):
             current_fields = {}
             trace.append(current_fields)
+        # Deeper lines belong to a distribution list, and are not the call's own fields.
         elif (field := _FIELD.fullmatch(line)) and len(field["indent"]) < _LIST_INDENT:
             name = field["name"]
-            # Deeper lines belong to a distribution list, and are not the call's own fields.
             current_fields.setdefault(name, _unquote(field["text"] or ""))
     data["activityTrace"] = trace
-    return {"eventType": {"name": "Activity Trace", "value": 209}, "eventData": data}
+    return {"eventType": {"name": "Activity Trace", "value": _ACTIVITY_TRACE}, "eventData": data}
+
+
+def _terse_call(line: re.Match[str]) -> dict[str, str]:
+    """Return the fields of a call in terse output, where a dash stands for no value."""
+    fields = zip(_TERSE_NAMES, line.groups(), strict=True)
+    return {name: text for name, text in fields if text not in (None, "-")}
 
 
 def _unquote(word: str) -> str:

@@ -67,12 +67,14 @@ def parse_config_change(reason: int, document: Document, data: Document) -> Docu
         )
     kind = _mqsc_word(text_field(data, "objectType"))
     attributes = {}
+    subtype = ""
     if kind == QUEUE:
-        attributes["qtype"] = _QUEUE_TYPES.get(text_field(data, "queueType").upper(), "")
+        subtype = _QUEUE_TYPES.get(text_field(data, "queueType").upper(), "")
+        attributes["qtype"] = subtype
     elif kind == CHANNEL:
-        attributes["chltype"] = _mqsc_word(text_field(data, "channelType"))
-    # So far, `attributes` has only the object's subtype, if its kind has one.
-    table = TABLE_OF.get((kind.lower(), next(iter(attributes.values()), "")))
+        subtype = _mqsc_word(text_field(data, "channelType"))
+        attributes["chltype"] = subtype
+    table = TABLE_OF.get((kind.lower(), subtype))
     if table is None or text_field(document, "objectState").upper() == "BEFORE CHANGE":
         return None
 
@@ -110,32 +112,40 @@ def _column(attribute: Attribute, field: str, value: object) -> Iterator[tuple[s
     Yield nothing if the field has no usable value. Raise `RecordError` if a number is out of range,
     or a word is not one that the attribute allows. `field` is the name for that error.
     """
-    allowed = attribute.values
-    number = whole_number(value)
-    if number is not None and (isinstance(allowed, range) or attribute.keyword == "STRMQOS"):
-        value = number
-    if attribute.keyword == "STRMQOS" and isinstance(value, int):
-        # STRMQOS is the only attribute with words that can arrive as a number.
-        value = _STREAM_QUALITIES.get(value)  # An older amqsevt does not know its words.
-    if isinstance(value, list):
-        value = ",".join(filter(None, (str(item).strip() for item in value)))
-
+    value = _plain_value(attribute, value)
     # The attribute takes a number, free text, or one of a list of words.
-    if isinstance(allowed, range):
+    if isinstance(attribute.values, range):
         if isinstance(value, int):
-            yield attribute.column, _check_range(field, value, allowed)
+            yield attribute.column, _check_range(field, value, attribute.values)
     elif isinstance(value, str) and not attribute.words:
         yield attribute.column, value.rstrip()
     elif isinstance(value, str) and value.strip():
-        word = _mqsc_word(value)
-        if (attribute.keyword, word) == ("CLROUTE", "NONE"):  # The topic is in no cluster.
-            return
-        if word not in attribute.words:
-            raise RecordError(
-                f"the MQ configuration event's {field} {value.strip().upper()!r} is not one of "
-                f"the values of {attribute.keyword}: {', '.join(attribute.words)}"
-            )
-        yield attribute.column, attribute.words[word]
+        yield from _word_column(attribute, field, value)
+
+
+def _plain_value(attribute: Attribute, value: object) -> object:
+    """Convert a field to a number if its attribute takes one, and a list to text with commas."""
+    if isinstance(value, list):
+        return ",".join(filter(None, (str(item).strip() for item in value)))
+    # STRMQOS has words, but an older amqsevt does not know them, and writes their numbers.
+    is_quality = attribute.keyword == "STRMQOS"
+    number = whole_number(value)
+    if number is not None and (is_quality or isinstance(attribute.values, range)):
+        value = number
+    return _STREAM_QUALITIES.get(value) if is_quality and isinstance(value, int) else value
+
+
+def _word_column(attribute: Attribute, field: str, value: str) -> Iterator[tuple[str, Any]]:
+    """Yield the column and value of an attribute that takes one of a list of words."""
+    word = _mqsc_word(value)
+    if (attribute.keyword, word) == ("CLROUTE", "NONE"):  # The topic is in no cluster.
+        return
+    if word not in attribute.words:
+        raise RecordError(
+            f"the MQ configuration event's {field} {value.strip().upper()!r} is not one of "
+            f"the values of {attribute.keyword}: {', '.join(attribute.words)}"
+        )
+    yield attribute.column, attribute.words[word]
 
 
 def _mqsc_word(value: str) -> str:

@@ -116,22 +116,17 @@ def metric_items(text: str) -> Items:
         if type_line:
             metric, metric_type = type_line.groups()
             # The samples of a counter may have the suffix _total, which its TYPE line can omit.
-            is_counter_by_name |= dict.fromkeys(
-                (metric, f"{metric}_total"), metric_type == "counter"
-            )
+            for spelling in (metric, f"{metric}_total"):
+                is_counter_by_name[spelling] = metric_type == "counter"
         if not sample.strip() or sample.startswith("#"):
             continue
-        # The name is the first word before any labels, or '' if there is none.
-        name = " ".join(sample.partition("{")[0].split(maxsplit=1)[:1])
+        before_labels, _, _ = sample.partition("{")
+        name = next(iter(before_labels.split(maxsplit=1)), "")
         if not _NAME.fullmatch(name):
             has_other_metrics = True
             continue
-        yield (
-            line,
-            _parse_sample(
-                sample, headings.before(line), is_counter=is_counter_by_name.get(name, False)
-            ),
-        )
+        is_counter = is_counter_by_name.get(name, False)
+        yield line, _parse_sample(sample, headings.before(line), is_counter=is_counter)
     if has_other_metrics:
         yield 1, OTHERS
 

@@ -426,21 +426,22 @@ def monitoring_items(text: str) -> Items:
         if kind not in _TYPES:
             yield line, InvalidRecord(f"MonitoringType: {kind}", "unknown MonitoringType")
             continue
-        # Wrap the record as amqsevt would, so that both tools share one reader.
-        document = {"eventType": {"value": _TYPES[kind]}, "eventData": data}
-        yielded = 0
-        try:
-            for record in event_records(document):
-                yielded += 1
-                yield (
-                    line,
-                    InvalidRecord(kind, str(record)) if isinstance(record, RecordError) else record,
-                )
-        except RecordError as error:
-            yielded += 1
-            yield line, InvalidRecord(kind, str(error))
-        if not yielded:
+        items = list(_monitoring_record_items(kind, data))
+        if not items:
             yield line, SkippedRecord(kind)
+        for item in items:
+            yield line, item
+
+
+def _monitoring_record_items(kind: str, data: Document) -> Iterator[Record | InvalidRecord]:
+    """Yield the rows and errors of one amqsmon record, whose MonitoringType is `kind`."""
+    # Wrap the record as amqsevt would, so that both tools share one reader.
+    document = {"eventType": {"value": _TYPES[kind]}, "eventData": data}
+    try:
+        for record in event_records(document):
+            yield InvalidRecord(kind, str(record)) if isinstance(record, RecordError) else record
+    except RecordError as error:
+        yield InvalidRecord(kind, str(error))
 
 
 def is_truncated_record(record: str) -> bool:
@@ -455,9 +456,8 @@ def is_truncated_record(record: str) -> bool:
 def _parse_amqsmon(text: str) -> Iterator[tuple[int, str, Document]]:
     """Yield the line, MonitoringType and fields of each amqsmon record, in amqsevt's structure."""
     kind = ""
-    first_line = 0
-    data: Document = {}
-    group = data
+    first_line = 0  # 0 = no record has started yet.
+    fields: list[tuple[str, str]] = []
     for number, line in enumerate(text.split("\n"), 1):
         match = _LINE.fullmatch(line)
         if not match:
@@ -465,19 +465,28 @@ def _parse_amqsmon(text: str) -> Iterator[tuple[int, str, Document]]:
         name, value = match.groups()
         if name == "MonitoringType":
             if first_line:
-                yield first_line, kind, data
+                yield first_line, kind, _to_event_data(fields)
             kind = value
             first_line = number
-            data = {}
-            group = data
-        elif name in _GROUPS:
+            fields = []
+        else:
+            fields.append((name, value))
+    if first_line:
+        yield first_line, kind, _to_event_data(fields)
+
+
+def _to_event_data(fields: list[tuple[str, str]]) -> Document:
+    """Convert the (name, value) lines of one amqsmon record to amqsevt's nested "eventData"."""
+    data: Document = {}
+    group = data
+    for name, value in fields:
+        if name in _GROUPS:
             # A line such as "QueueStatistics: 0" starts the fields of the next queue or channel.
             group = {}
             data.setdefault(_GROUPS[name], []).append(group)
         elif name in _AMQSMON_FIELDS:
             group[_AMQSMON_FIELDS[name]] = _parse_amqsmon_value(value)
-    if first_line:
-        yield first_line, kind, data
+    return data
 
 
 def _parse_amqsmon_value(value: str) -> str | list[str]:

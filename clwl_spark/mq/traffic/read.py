@@ -7,7 +7,7 @@ record, which is not an error, because the rest may come later.
 import csv
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from mmap import mmap
 from typing import Final, NamedTuple
 
@@ -80,7 +80,7 @@ def _skip_separators(text: str, at: int) -> int:
 _STEP: Final = 1 << 20
 _HEAD_BYTES: Final = 64 << 10
 _LINES: Final = re.compile(rb"^[{\[]", re.MULTILINE)
-_REPORTS: Final = (re.compile(rb"^MonitoringType: ", re.MULTILINE),)
+_AMQSMON_RECORD: Final = re.compile(rb"^MonitoringType: ", re.MULTILINE)
 _SCRAPES: Final = (
     re.compile(rb"^# *\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d\S*[ \t\r]*$", re.MULTILINE),
     re.compile(rb"^(?:# HELP [^\n]*\n)?# TYPE ", re.MULTILINE),
@@ -124,34 +124,44 @@ def complete_records_size(data: Bytes) -> int:
 def _complete_lines_size(data: Bytes) -> int:
     """Return how many bytes of a line-based file are complete records.
 
-    After a final line break, only amqsmon's last record can be incomplete. Without one, the last
-    line may have been cut. An SMF line is then left out if it has fewer fields than the header. For
-    amqsmon and Prometheus, its whole record or scrape is left out. Other formats count as complete.
+    The format is recognized by its `SIGN` at the start of the file. Others count as complete.
     """
-    last_line_start = data.rfind(b"\n") + 1
     head = decode(data[:_HEAD_BYTES])
-    # The file ends with a line break. Each `SIGN` is a pattern that identifies one tool's output:
-    # `events.SIGN` amqsmon's, `smf.SIGN` an SMF header, and `counters.SIGN` Prometheus text.
+    is_amqsmon = events.SIGN.search(head) is not None
+    last_line_start = data.rfind(b"\n") + 1
+    # After a final line break, only amqsmon's last record can be incomplete.
     if last_line_start == len(data):
-        last_record_start = (
-            _last_match_offset(_REPORTS[0], data) if events.SIGN.search(head) else None
-        )
-        return (
-            last_record_start
-            if last_record_start is not None
-            and events.is_truncated_record(decode(data[last_record_start:last_line_start]))
-            else last_line_start
-        )
+        return _complete_amqsmon_size(data) if is_amqsmon else len(data)
+
+    # Otherwise the last line may have been cut.
     smf_header = smf.SIGN.search(head)
     if smf_header:
-        fields = _count_csv_fields(decode(data[last_line_start : len(data)]))
-        return last_line_start if fields < _count_csv_fields(smf_header[1]) else len(data)
-    # The last line may be cut, so go back to the start of its record or scrape.
-    for sign, patterns in ((events.SIGN, _REPORTS), (counters.SIGN, _SCRAPES)):
-        if sign.search(head):
-            offsets = (_last_match_offset(pattern, data) for pattern in patterns)
-            return next((offset for offset in offsets if offset is not None), last_line_start)
+        last_line = decode(data[last_line_start:])
+        is_cut = _count_csv_fields(last_line) < _count_csv_fields(smf_header[1])
+        return last_line_start if is_cut else len(data)
+    # For amqsmon and Prometheus, leave out the whole record or scrape that the line belongs to.
+    if is_amqsmon:
+        return _last_record_start(data, [_AMQSMON_RECORD], default=last_line_start)
+    if counters.SIGN.search(head):
+        return _last_record_start(data, _SCRAPES, default=last_line_start)
     return len(data)
+
+
+def _complete_amqsmon_size(data: Bytes) -> int:
+    """Return the size of amqsmon's output, without the last record if that lacks its end."""
+    start = _last_match_offset(_AMQSMON_RECORD, data)
+    if start is not None and events.is_truncated_record(decode(data[start:])):
+        return start
+    return len(data)
+
+
+def _last_record_start(data: Bytes, patterns: Iterable[re.Pattern[bytes]], default: int) -> int:
+    """Return the offset of the last match of the first pattern that matches at all."""
+    for pattern in patterns:
+        offset = _last_match_offset(pattern, data)
+        if offset is not None:
+            return offset
+    return default
 
 
 def _count_csv_fields(line: str) -> int:

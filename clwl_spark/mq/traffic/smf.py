@@ -9,7 +9,7 @@ Source: ibm-messaging/mq-smf-csv: structures WQ (subtype 1) and QCST (subtype 10
 import csv
 import io
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
@@ -55,35 +55,41 @@ def smf_items(text: str) -> Items:
     Blank lines are skipped, and so are repeated headers, as in concatenated files.
     """
     reader = csv.reader(io.StringIO(text, newline=""))
-    header = next((cells for cells in reader if any(map(str.strip, cells))), [])
+    header = next(filter(_has_text, reader), [])
     names = [_field_key(heading) for heading in header]
-    # A file holds one structure, which is recognized by a column that only it has.
-    structure = next(
-        (structure_name for structure_name, column in _SIGNS.items() if column in names),
-        "another structure",
-    )
-    # A quoted cell can span lines, so note where each row starts before reading it.
-    next_row_line = reader.line_num + 1
+    structure = _structure_of(names)
     # A `for` loop could not continue after the reader has raised an error for one row.
     while True:
+        # A quoted cell can span lines, so note where each row starts before reading it.
+        line = reader.line_num + 1
         try:
             row = next(reader)
         except StopIteration:
             return
         except csv.Error as error:
-            yield next_row_line, InvalidRecord("", f"invalid CSV line ({error})")
-            next_row_line = reader.line_num + 1
+            yield line, InvalidRecord("", f"invalid CSV line ({error})")
             continue
-        line = next_row_line
-        next_row_line = reader.line_num + 1
-        if row == header or not any(map(str.strip, row)):
-            continue
-        if len(row) != len(names):
-            why = f"the row has {len(row)} fields, but the header has {len(names)}"
-            yield line, InvalidRecord(",".join(row)[:MAX_REJECT_TEXT], why)
-        else:
-            cells = dict(zip(names, map(_cell_text, row), strict=True))
-            yield line, _parse_or_reject(cells, structure)
+        if row != header and _has_text(row):
+            yield line, _parse_row(row, names, structure)
+
+
+def _has_text(row: Sequence[str]) -> bool:
+    return any(map(str.strip, row))
+
+
+def _structure_of(names: Sequence[str]) -> str:
+    """Recognize the one structure that a CSV file holds, by a column that only it has."""
+    matching = (structure for structure, column in _SIGNS.items() if column in names)
+    return next(matching, "another structure")
+
+
+def _parse_row(row: Sequence[str], names: Sequence[str], structure: str) -> Item:
+    """Convert a CSV row, whose columns are `names`, to a message count, or skip or reject it."""
+    if len(row) != len(names):
+        why = f"the row has {len(row)} fields, but the header has {len(names)}"
+        return InvalidRecord(",".join(row)[:MAX_REJECT_TEXT], why)
+    cells = dict(zip(names, map(_cell_text, row), strict=True))
+    return _parse_or_reject(cells, structure)
 
 
 _SIGNS: Final = {"WQ": "putcount", "QCST": "msgallcount"}

@@ -6,7 +6,7 @@ Bodies, users and connection names are ignored.
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from clwl_spark.mq.traffic.records import (
     CHANNEL_PROGRAM,
@@ -64,61 +64,93 @@ def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
             "the OpenTelemetry span of a put is missing service.name or "
             "messaging.destination.name, so its queue manager or queue is unknown"
         )
-    xmitq = _text_or_none(fields.get(f"{_MQ}destination.transmission_queue"))
-    # On a transmission queue the message is wrapped in one that has an identifier of its own.
-    original_message_id = fields.get(f"{_MQ}message.original_message_id") if xmitq else None
-    resolved = _text_or_none(fields.get(f"{_MQ}destination.resolved_name"))
-    dest_qmgr = _text_or_none(fields.get(f"{_MQ}destination.resolved_qmgr_name"))
-    channel = _inbound_channel(fields)
+    route = _parse_route(fields)
     client = fields.get("messaging.client.id")
-    # A span does not show whether the put named a queue manager. A reply must have, and so must a
-    # channel's put to a local queue. The resolved queue manager is taken as that name, unless the
-    # queue resolved to another name.
-    is_addressed = _is_reply(fields, name) or (channel is not None and dest_qmgr == qmgr)
-    object_qmgr = (dest_qmgr or "") if is_addressed and resolved in (name, None) else ""
-    # For a channel's put, the application is the one that put the message originally.
-    program_field = "application.name" if channel is None else "message.put_appl_name"
     put = {
         "qmgr": qmgr,
         "object_type": "TOPIC" if fields.get("messaging.destination.type") == "topic" else "QUEUE",
         "object_name": name,
-        "object_qmgr": object_qmgr,
+        "object_qmgr": _object_qmgr(fields, route, qmgr, name),
         "bind": Bind.NOT_FIXED.value if call == "MQPUT1" else None,
         # A span has no handle, so each object of a connection counts as one.
         "open_id": hash_to_open_id(qmgr, client, name) if client and call == "MQPUT" else None,
-        "inbound_channel": channel,
-        # The queue manager signs a message on a transmission queue with its own name.
-        "application": None
-        if xmitq and channel is not None
-        else _text_or_none(fields.get(_MQ + program_field)),
+        "inbound_channel": route.inbound_channel,
+        "application": _application(fields, route),
         "put_time": otlp_time(span, "startTimeUnixNano", _NO_PUT_TIME),
-        "message_id": _parse_message_id(original_message_id or fields.get("messaging.message.id")),
+        "message_id": _message_id(fields, route),
     }
     reason = _parse_reason(fields.get(f"{_MQ}application.reason_code"))
     if reason == 0:
-        length = fields.get("messaging.message.body.size")
-        trace = _text_or_none(span.get("traceId"))
-        # The `recorded_` columns say where MQ sent the message. `recorded_context` links the spans
-        # of one message on different queue managers.
-        message_columns = {
-            "persistent": fields.get(f"{_MQ}message.persistent"),
-            "msg_length": length if isinstance(length, int) else None,
-            "recorded_qmgr": dest_qmgr,
-            "recorded_object": resolved,
-            "recorded_xmitq": xmitq,
-            "recorded_context": trace and _context(trace, fields, is_wrapped=bool(xmitq)),
-        }
-        yield Record("messages", {**put, **message_columns})
-    yield Record(
-        "observed_routes",
-        {
-            **put,
-            "reason": reason,
-            "resolved_object": resolved,
-            "dest_qmgr": dest_qmgr,
-            "xmitq": xmitq,
-        },
+        yield Record("messages", put | _message_columns(span, fields, route))
+    observed = {
+        "reason": reason,
+        "resolved_object": route.resolved_object,
+        "dest_qmgr": route.dest_qmgr,
+        "xmitq": route.xmitq,
+    }
+    yield Record("observed_routes", put | observed)
+
+
+class _Route(NamedTuple):
+    """The channel over which a put's message came, and where MQ sent it. None = not stated."""
+
+    inbound_channel: str | None
+    resolved_object: str | None
+    dest_qmgr: str | None
+    xmitq: str | None
+
+
+def _parse_route(fields: Document) -> _Route:
+    return _Route(
+        _inbound_channel(fields),
+        _text_or_none(fields.get(f"{_MQ}destination.resolved_name")),
+        _text_or_none(fields.get(f"{_MQ}destination.resolved_qmgr_name")),
+        _text_or_none(fields.get(f"{_MQ}destination.transmission_queue")),
     )
+
+
+def _object_qmgr(fields: Document, route: _Route, qmgr: str, name: str) -> str:
+    """Infer the queue manager that a put to `name` on `qmgr` named, which no span shows; or ''.
+
+    A reply must have named one, and so must a channel's put to a local queue. The resolved queue
+    manager is taken as that name, unless the queue resolved to another name.
+    """
+    is_channel_delivery = route.inbound_channel is not None and route.dest_qmgr == qmgr
+    is_addressed = is_channel_delivery or _is_reply(fields, name)
+    if is_addressed and route.resolved_object in (name, None):
+        return route.dest_qmgr or ""
+    return ""
+
+
+def _application(fields: Document, route: _Route) -> str | None:
+    """Return the program that put a message originally, or None if the span does not show it."""
+    if route.inbound_channel is None:
+        return _text_or_none(fields.get(f"{_MQ}application.name"))
+    # The queue manager signs a message on a transmission queue with its own name.
+    if route.xmitq:
+        return None
+    return _text_or_none(fields.get(f"{_MQ}message.put_appl_name"))
+
+
+def _message_id(fields: Document, route: _Route) -> bytes | None:
+    # On a transmission queue the message is wrapped in one that has an identifier of its own.
+    original_id = fields.get(f"{_MQ}message.original_message_id") if route.xmitq else None
+    return _parse_message_id(original_id or fields.get("messaging.message.id"))
+
+
+def _message_columns(span: Document, fields: Document, route: _Route) -> Document:
+    """Return the columns of a successful put that only `messages` has."""
+    length = fields.get("messaging.message.body.size")
+    trace = _text_or_none(span.get("traceId"))
+    return {
+        "persistent": fields.get(f"{_MQ}message.persistent"),
+        "msg_length": length if isinstance(length, int) else None,
+        "recorded_qmgr": route.dest_qmgr,
+        "recorded_object": route.resolved_object,
+        "recorded_xmitq": route.xmitq,
+        # This links the spans of one message on different queue managers.
+        "recorded_context": trace and _context(trace, fields, is_wrapped=bool(route.xmitq)),
+    }
 
 
 def _call(span: Document, fields: Document) -> str:
@@ -127,21 +159,31 @@ def _call(span: Document, fields: Document) -> str:
     The call is the first word of an operation attribute, or of the span's name. Raise `RecordError`
     for a span of MQ that may be a put but names no call, so that it is not skipped silently.
     """
-    names = (fields.get("messaging.operation.name"), fields.get("messaging.operation"))
-    words = [(_text_or_none(name) or "").upper().split() for name in (*names, span.get("name"))]
-    first_words = (name_words[0] for name_words in words if name_words)
-    call = next(filter(_CALL.fullmatch, first_words), "")
-    if call:
-        return call
-    kinds = {str(name).lower() for name in (*names, fields.get("messaging.operation.type")) if name}
-    is_mq = fields.get("messaging.system") == "ibmmq" or any(key.startswith(_MQ) for key in fields)
-    # `words[0]` is from messaging.operation.name. Any other operation than a send rules out a put.
-    if is_mq and not words[0] and kinds <= {"send", "publish"}:
+    operation_name = fields.get("messaging.operation.name")
+    for name in (operation_name, fields.get("messaging.operation"), span.get("name")):
+        word = _first_word(name)
+        if _CALL.fullmatch(word):
+            return word
+    if not _first_word(operation_name) and _may_be_mq_put(fields):
         raise RecordError(
             "the OpenTelemetry span has no messaging.operation.name, and its name does not start "
             "with an MQI call, so it is not known whether it is a put"
         )
     return ""
+
+
+def _first_word(value: object) -> str:
+    """Return the first word of a string in upper case; '' if it is blank or not a string."""
+    words = value.upper().split() if isinstance(value, str) else []
+    return words[0] if words else ""
+
+
+def _may_be_mq_put(fields: Document) -> bool:
+    """Return whether a span is from MQ, and states no other operation than a send."""
+    keys = ("messaging.operation.name", "messaging.operation", "messaging.operation.type")
+    operations = {str(fields[key]).lower() for key in keys if fields.get(key)}
+    is_mq = fields.get("messaging.system") == "ibmmq" or any(key.startswith(_MQ) for key in fields)
+    return is_mq and operations <= {"send", "publish"}
 
 
 def _context(trace: str, fields: Document, *, is_wrapped: bool) -> str:
