@@ -65,21 +65,26 @@ class SnapshotAnswers:
         # outside the snapshot. Assertions may use such a name.
         beyond = {row[c.RQMNAME] for row in queues if row[c.XMITQ] or row[c.RQMNAME] in xmitqs}
         qmgrs = {qmgr for qmgr, _, _ in self._channels.rows} | self._network.defined
-        channels = frozenset(
+        return SnapshotNames(
+            qmgrs=frozenset(qmgrs),
+            objects=frozenset(str(row[c.QUEUE]) for row in queues),
+            channels=self._cluster_channels(),
+            beyond=frozenset(filter(None, beyond)),
+            senders=self._sender_channels(),
+        )
+
+    def _cluster_channels(self) -> frozenset[KnownChannel]:
+        return frozenset(
             KnownChannel(channel=channel, qmgr=qmgr, cluster=cluster)
             for qmgr, channel, cluster in self._channels.rows
             if cluster
         )
-        senders = frozenset(
+
+    def _sender_channels(self) -> frozenset[ChannelStopped]:
+        """Return each sender channel as the condition that stops it."""
+        return frozenset(
             ChannelStopped(channel=sender.name, to=sender.to or None, on=sender.on)
             for sender in self._channels.senders
-        )
-        return SnapshotNames(
-            qmgrs=frozenset(qmgrs),
-            objects=frozenset(str(row[c.QUEUE]) for row in queues),
-            channels=channels,
-            beyond=frozenset(filter(None, beyond)),
-            senders=senders,
         )
 
     def answer(self, questions: Sequence[PutQuestion]) -> Mapping[PutQuestion, Answer]:
@@ -88,24 +93,10 @@ class SnapshotAnswers:
         puts = {question: _to_put(question.request) for question in questions}
         paths = _paths_by_question(base, {question: [put] for question, put in puts.items()})
         flows = {question: paths[question].flow(put) for question, put in puts.items()}
-        # For `reply to`, each message that arrives causes a reply, which is traced as another put.
-        # `eventual` is replaced so that a request that is still waiting causes no reply.
-        reply_puts = {
-            question: base.reply_puts(
-                replace(flow, eventual=flow.endings), *question.request.reply_to
-            )
-            for question, flow in flows.items()
-            if question.request.reply_to
-        }
-        replies = {}
-        for question, reply_paths in _paths_by_question(base, reply_puts).items():
-            replies[question] = [
-                (reply_paths.flow(put), share) for put, share in reply_puts[question].items()
-            ]
+        replies = _reply_flows(base, flows)
 
         # Lines and whole paths are computed only for the questions that ask about them.
-        puts_with_lines = [puts[question] for question in questions if question.is_lines]
-        legs_by_put = possible_legs(puts_with_lines, self._network, self._rules)
+        legs_by_put = self._legs_by_put(puts)
 
         answers = {}
         for question, flow in flows.items():
@@ -118,6 +109,28 @@ class SnapshotAnswers:
             )
             answers[question] = _build_answer(flow, path, legs, shares)
         return answers
+
+    def _legs_by_put(self, puts: Mapping[PutQuestion, Put]) -> Mapping[Put, Iterable[Transport]]:
+        """Return the lines that each put can use, if its question asks about them."""
+        asked = [put for question, put in puts.items() if question.is_lines]
+        return possible_legs(asked, self._network, self._rules)
+
+
+def _reply_flows(
+    base: Paths, flows: Mapping[PutQuestion, Flow]
+) -> dict[PutQuestion, list[tuple[Flow, float]]]:
+    """Trace the replies to each put with `reply to`; return each reply's flow and its share."""
+    reply_puts = {}
+    for question, flow in flows.items():
+        if question.request.reply_to:
+            # A request that is still waiting causes no reply.
+            so_far = replace(flow, eventual=flow.endings)
+            reply_puts[question] = base.reply_puts(so_far, *question.request.reply_to)
+    paths = _paths_by_question(base, reply_puts)
+    return {
+        question: [(paths[question].flow(put), share) for put, share in shares.items()]
+        for question, shares in reply_puts.items()
+    }
 
 
 def _paths_by_question(
@@ -164,12 +177,30 @@ def _build_answer(
     `path` summarizes all hops, and `legs` are the put's lines. Each is None if no assertion asks
     for it. `shares` has the share that reaches each target.
     """
-    hop = flow.steps[0].hop
-    is_refused = all(ending.disposition == Disposition.REFUSED for ending in flow.endings)
-    reason = hop.plan[c.REASON] or (is_refused and min(ending.reason for ending in flow.endings))
+    reason = _put_reason(flow)
     if reason:
         return Answer(reason=reason, way=path)
-    routes = [
+    lines = None if legs is None else frozenset(XmitqLine(**leg._asdict()) for leg in legs)
+    return Answer(routes=_first_hop_routes(flow), way=path, lines=lines, shares=shares)
+
+
+def _put_reason(flow: Flow) -> int:
+    """Return the reason code of a put that fails for all messages, or else 0."""
+    reason: int = flow.steps[0].hop.plan[c.REASON]
+    if reason:
+        return reason
+    is_refused = all(ending.disposition == Disposition.REFUSED for ending in flow.endings)
+    return min(ending.reason for ending in flow.endings) if is_refused else 0
+
+
+def _first_hop_routes(flow: Flow) -> tuple[RouteShare, ...]:
+    """Return the routes that a put's messages take successfully at the first hop."""
+    hop = flow.steps[0].hop
+    # Without workload balancing, all messages go to the queue manager that the name resolves to.
+    if not hop.routes:
+        dest = hop.plan[c.QMGR if hop.plan[c.KIND] == PlanKind.LOCAL else c.RESOLVED_QMGR]
+        return (RouteShare(dest_qmgr=dest or "", share=1.0),)
+    return tuple(
         RouteShare(
             dest_qmgr=row[c.DEST_QMGR],
             channel=None if row[c.IS_LOCAL] else row[c.CHANNEL],
@@ -178,46 +209,40 @@ def _build_answer(
         )
         for row in hop.routes
         if not row[c.PUT_REASON] and row[EXPECTED_SHARE] > 0
-    ]
-    # Without workload balancing, all messages go to the one queue manager that the name resolves
-    # to.
-    if not hop.routes:
-        dest = hop.plan[c.QMGR if hop.plan[c.KIND] == PlanKind.LOCAL else c.RESOLVED_QMGR]
-        routes = [RouteShare(dest_qmgr=dest or "", share=1.0)]
-    lines = None if legs is None else frozenset(XmitqLine(**leg._asdict()) for leg in legs)
-    return Answer(routes=tuple(routes), way=path, lines=lines, shares=shares)
+    )
 
 
 def _path_share(paths: Paths, flow: Flow, target: ShareTarget) -> PathShare:
-    """Return the share of a put's messages that is sent to a target at any hop.
-
-    The target is the queue manager or channel that `share(...)` names. The walk is redirected to a
-    made-up put wherever a message is sent to the target. The visits to that put are therefore the
-    share, and a message that passes the target twice counts once.
-    """
-    reached = Put("", "")  # A made-up last hop, whose visits are the share.
-
-    def share(*, waits: bool) -> float:
-        """Return the share. With `waits`, messages that wait for a channel go no further."""
-
-        def onward(put: Put) -> Iterator[tuple[Put, float]]:
-            step = paths.steps.get(put)
-            if not step:
-                return
-            for transfer in step.transfers:
-                if _is_sent_to(step, transfer, target):
-                    yield reached, transfer.share
-                elif transfer.to and not (waits and transfer.wait):
-                    yield transfer.to, transfer.share
-
-        levels, expected = walk_hops(flow.put, onward, MAX_HOPS)
-        visits = dict(zip(levels, expected.visits, strict=True))
-        return min(visits.get(reached, 0.0), 1.0)
-
-    is_known = not any(ending.is_unknown for ending in flow.eventual)
+    """Return the share that is sent at any hop to the queue manager or channel in `share(...)`."""
     return PathShare(
-        target=target, now=share(waits=True), eventually=share(waits=False), is_known=is_known
+        target=target,
+        now=_share_sent_to(paths, flow.put, target, waits=True),
+        eventually=_share_sent_to(paths, flow.put, target, waits=False),
+        is_known=not any(ending.is_unknown for ending in flow.eventual),
     )
+
+
+def _share_sent_to(paths: Paths, start: Put, target: ShareTarget, *, waits: bool) -> float:
+    """Return the share sent to a target. With `waits`, messages that wait go no further.
+
+    The walk is redirected to a made-up put wherever a message is sent to the target. The visits to
+    that put are therefore the share, and a message that passes the target twice counts once.
+    """
+    reached = Put("", "")
+
+    def onward(put: Put) -> Iterator[tuple[Put, float]]:
+        step = paths.steps.get(put)
+        if not step:
+            return
+        for transfer in step.transfers:
+            if _is_sent_to(step, transfer, target):
+                yield reached, transfer.share
+            elif transfer.to and not (waits and transfer.wait):
+                yield transfer.to, transfer.share
+
+    levels, expected = walk_hops(start, onward, MAX_HOPS)
+    visits = dict(zip(levels, expected.visits, strict=True))
+    return min(visits.get(reached, 0.0), 1.0)
 
 
 def _is_sent_to(step: Step, transfer: Transfer, target: ShareTarget) -> bool:
@@ -244,38 +269,63 @@ def _summarize_path(
 
     If `replies` are given, the destinations are those of the replies to the messages that arrive.
     """
-    ends = list(_destinations(flow, 1.0))
-    total = sum(flow.endings.values())
-    if replies is not None:
-        # A request that fails causes no reply, so its own failure remains a destination.
-        ends = [destination for destination in ends if destination.missed]
-        for reply, share in replies:
-            ends += _destinations(reply, share / total, "reply ")
-
+    ends = _final_destinations(flow, replies)
     flows = [flow, *(reply for reply, _ in replies or ())]
-    gaps = (problem for own_flow in flows for problem in own_flow.problems if problem.is_unknown)
-    may_arrive = not all(destination.missed for destination in ends)
-    # Report the first thing that the snapshot leaves unknown. Whether the full repositories can
-    # supply the name does not matter if the messages fail anyway.
-    gap = next((problem for problem in gaps if may_arrive or problem.cause != "REPOSITORIES"), None)
-
     onward = {step.hop.place: list(_next_puts(step)) for step in flow.steps}
-    qmgrs = {ending.qmgr for ending in flow.endings if ending.disposition != Disposition.WAITING}
-    qmgrs |= {put.qmgr for targets in onward.values() for put, _ in targets}
+    return WholePath(
+        ends=tuple(ends),
+        hops=_longest_path(flow.put, onward),
+        clusters=_clusters_crossed(flow),
+        qmgrs=_qmgrs_reached(flow, onward),
+        loop=_first_loop(flow.put, onward),
+        readers=tuple(_readers_reached(flow, snapshot)),
+        unknown=_first_unknown(flows, ends),
+    )
+
+
+def _final_destinations(
+    flow: Flow, replies: Sequence[tuple[Flow, float]] | None
+) -> list[Destination]:
+    """Return where a put's messages end up, or where their replies do if `replies` are given."""
+    ends = list(_destinations(flow, 1.0))
+    if replies is None:
+        return ends
+    # A request that fails causes no reply, so its own failure remains a destination.
+    ends = [destination for destination in ends if destination.missed]
+    total = sum(flow.endings.values())
+    for reply, share in replies:
+        ends += _destinations(reply, share / total, "reply ")
+    return ends
+
+
+def _first_unknown(flows: Sequence[Flow], ends: Sequence[Destination]) -> str:
+    """Describe the first thing that the snapshot leaves unknown, with its fix; or ""."""
+    all_fail = all(destination.missed for destination in ends)
+    for flow in flows:
+        for problem in flow.problems:
+            # Whether the full repositories have the name does not matter if all messages fail.
+            is_irrelevant = all_fail and problem.cause == "REPOSITORIES"
+            if problem.is_unknown and not is_irrelevant:
+                return f"{problem.detail}; {problem.fix}"
+    return ""
+
+
+def _qmgrs_reached(flow: Flow, onward: Mapping[Put, Sequence[tuple[Put, float]]]) -> frozenset[str]:
+    """Return the queue managers that messages are passed to, or end on without waiting."""
+    final = {ending.qmgr for ending in flow.endings if ending.disposition != Disposition.WAITING}
+    passed = {put.qmgr for targets in onward.values() for put, _ in targets}
+    return frozenset(final | passed)
+
+
+def _readers_reached(flow: Flow, snapshot: Snapshot) -> list[InstanceReaders]:
+    """Return the reader state and the share of each queue on which messages arrive."""
+    total = sum(flow.endings.values())
     arrived = (
         (ending.qmgr, ending.queue, share / total)
         for ending, share in flow.endings.items()
         if ending.has_arrived
     )
-    return WholePath(
-        ends=tuple(ends),
-        hops=_longest_path(flow.put, onward),
-        clusters=_clusters_crossed(flow),
-        qmgrs=frozenset(qmgrs),
-        loop=_first_loop(flow.put, onward),
-        readers=tuple(_with_get_disabled(readers_at(snapshot, arrived), flow)),
-        unknown=f"{gap.detail}; {gap.fix}" if gap else "",
-    )
+    return _with_get_disabled(readers_at(snapshot, arrived), flow)
 
 
 def _clusters_crossed(flow: Flow) -> frozenset[str]:

@@ -312,33 +312,39 @@ def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
     The first hop usually decides it. If more messages reach the target on later hops, the share of
     the whole path is used, both now and once the waiting messages have been sent.
     """
-    # `to` is the queue manager and `over` is the channel that the assertion names. None matches
-    # any.
-    share = sum(
-        route.share
-        for route in answer.routes
-        if fact.to in (None, route.dest_qmgr) and fact.over in (None, route.channel)
-    )
-    # The text lists the first hop's shares by channel if the assertion names one, and otherwise by
-    # queue manager.
-    parts = Counter[str]()
-    for route in answer.routes:
-        parts[(fact.over and route.channel) or route.dest_qmgr] += route.share  # type: ignore[assignment]
-    breakdown = first_names(
-        [f"{name} {precise_percent(part)}" for name, part in parts.most_common()]
-    )
-    path = next(
-        (candidate for candidate in answer.shares if candidate.target == (fact.to, fact.over)), None
-    )
+    share = _first_hop_share(fact, answer)
+    breakdown = _first_hop_text(answer, by_channel=bool(fact.over))
+    path = next((path for path in answer.shares if path.target == (fact.to, fact.over)), None)
     caveat = ", as far as the path is known" if path and not path.is_known else ""
     # Copies that topic hosts send each other are not part of the publisher's split among them.
-    if not path or path.eventually <= share + SHARE_TOLERANCE or (share and fact.request.is_topic):
+    is_topic_host = share and fact.request.is_topic
+    if not path or path.eventually <= share + SHARE_TOLERANCE or is_topic_host:
         return Measurement(share, f"the share is {precise_percent(share)} ({breakdown}){caveat}")
+
     share = max(share, path.now)
     text = f"the share is {precise_percent(share)} (first hop: {breakdown})"
     if path.eventually > share + SHARE_TOLERANCE:
         text += f", and {precise_percent(path.eventually)} once the waiting messages are sent"
     return Measurement(share, text + caveat, path.eventually)
+
+
+def _first_hop_share(fact: ShareFact, answer: Answer) -> float:
+    """Return the share that goes `to` a queue manager and `over` a channel. None matches any."""
+    return sum(
+        route.share
+        for route in answer.routes
+        if fact.to in (None, route.dest_qmgr) and fact.over in (None, route.channel)
+    )
+
+
+def _first_hop_text(answer: Answer, *, by_channel: bool) -> str:
+    """List the first hop's shares by channel or by queue manager, the largest first."""
+    parts = Counter[str]()
+    for route in answer.routes:
+        # A local route has no channel.
+        name = route.channel if by_channel and route.channel else route.dest_qmgr
+        parts[name] += route.share  # type: ignore[assignment]
+    return first_names([f"{name} {precise_percent(part)}" for name, part in parts.most_common()])
 
 
 def _measure_destinations(answer: Answer) -> Measurement:
@@ -462,24 +468,33 @@ def _expand_condition(
     condition: Condition, statement: Statement, network: SnapshotNames
 ) -> list[tuple[OutageClause, ...]]:
     """List the sets of outages that an assertion's `when` condition means; several for `any`."""
-    match condition:
-        case AnyDown(kind="channel"):
-            ends = {(known.channel, known.qmgr) for known in network.channels}
-            clustered = (ChannelStopped(channel=channel, to=to) for channel, to in ends)
-            return [(stop,) for stop in (*clustered, *network.senders)]
-        case AnyDown(kind="cluster"):
-            return [(ClusterDown(cluster=cluster),) for cluster in network.clusters]
-        case AnyDown():
-            # A program on a queue manager that is down puts nothing.
-            others = network.qmgrs - {statement.fact.request.sender}
-            return [(DownClause(qmgr=qmgr),) for qmgr in others]
-        case ChannelStopped():
-            # A channel name without `to` stops all channels of that name, together in one case.
-            receivers = {known.qmgr for known in _matching_cluster_channels(condition, network)}
-            clustered = (condition.model_copy(update={"to": qmgr}) for qmgr in sorted(receivers))
-            return [(*clustered, *_matching_senders(condition, network))]
-        case _:
-            return [(condition,)]
+    if isinstance(condition, AnyDown):
+        outages = _single_outages(condition, statement.fact.request.sender, network)
+        return [(outage,) for outage in outages]
+    if isinstance(condition, ChannelStopped):
+        return [_stopped_together(condition, network)]
+    return [(condition,)]
+
+
+def _single_outages(condition: AnyDown, sender: str, network: SnapshotNames) -> list[OutageClause]:
+    """Return an outage for each channel, cluster or queue manager that `any ... down` covers."""
+    if condition.kind == "channel":
+        ends = {(known.channel, known.qmgr) for known in network.channels}
+        clustered = [ChannelStopped(channel=channel, to=to) for channel, to in ends]
+        return [*clustered, *network.senders]
+    if condition.kind == "cluster":
+        return [ClusterDown(cluster=cluster) for cluster in network.clusters]
+    # A program on a queue manager that is down puts nothing.
+    return [DownClause(qmgr=qmgr) for qmgr in network.qmgrs - {sender}]
+
+
+def _stopped_together(
+    condition: ChannelStopped, network: SnapshotNames
+) -> tuple[ChannelStopped, ...]:
+    """Return the channels that a condition stops: without `to`, all channels of that name."""
+    receivers = {known.qmgr for known in _matching_cluster_channels(condition, network)}
+    clustered = (condition.model_copy(update={"to": qmgr}) for qmgr in sorted(receivers))
+    return (*clustered, *_matching_senders(condition, network))
 
 
 def _matching_cluster_channels(
@@ -749,15 +764,26 @@ def _evaluate_assertion(
                 expanded.assertion, AssertionVerdict.ERROR, error=f"{error} (when {outages})"
             )
         measurement = measure_fact(statement.fact, *answers)
-        holds = is_met(measurement, requirement)
-        violation = violation_size(measurement, requirement)
-        outcomes.append(_CaseOutcome(holds, violation, CaseResult(outages, measurement.text)))
+        outcomes.append(_case_outcome(measurement, requirement, outages))
+    return _result_of_cases(expanded.assertion, outcomes)
+
+
+def _case_outcome(measurement: Measurement, requirement: Requirement, outages: str) -> _CaseOutcome:
+    return _CaseOutcome(
+        holds=is_met(measurement, requirement),
+        violation=violation_size(measurement, requirement),
+        result=CaseResult(outages, measurement.text),
+    )
+
+
+def _result_of_cases(assertion: Assertion, outcomes: Sequence[_CaseOutcome]) -> AssertionResult:
+    """Combine an assertion's cases into its verdict, its worst case and its failing cases."""
     # The worst case comes first: failures before passes, and then the largest violation.
-    outcomes.sort(key=lambda outcome: (outcome.holds, -outcome.violation))
-    worst = outcomes[0].result
-    failing = tuple(outcome.result for outcome in outcomes if not outcome.holds)
+    ranked = sorted(outcomes, key=lambda outcome: (outcome.holds, -outcome.violation))
+    worst = ranked[0].result
+    failing = tuple(outcome.result for outcome in ranked if not outcome.holds)
     verdict = AssertionVerdict.FAILED if failing else AssertionVerdict.PASSED
-    return AssertionResult(expanded.assertion, verdict, len(outcomes), worst, failing)
+    return AssertionResult(assertion, verdict, len(ranked), worst, failing)
 
 
 def _answer_to(question: PutQuestion, answered: Mapping[PutQuestion, Answer]) -> Answer:

@@ -23,6 +23,7 @@ from clwl_spark.analyses.mqsc.statements import UNNAMED, ScriptStatement, statem
 from clwl_spark.errors import IngestError, InputError
 from clwl_spark.mq import commands
 from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.read.mqsc import Command
 from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.paths.caches import adopted_records
@@ -53,6 +54,7 @@ from clwl_spark.paths.changes.parser import (
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.references import exists
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import QUEUE_STATUS, QUEUES
@@ -73,20 +75,7 @@ def run_changes(
     """
     network = Network(original)
     statements, rejects = read_scripts(network, scripts, None)
-    files_of_unknown_qmgrs = {
-        statement.file
-        for statement in statements
-        if statement.qmgr and statement.qmgr not in original.qmgrs()
-    }
-    # An unknown queue manager is accepted if the script names it, but not if its name was only
-    # guessed from the file's path.
-    for file in sorted(files_of_unknown_qmgrs):
-        as_written, _ = statements_in(scripts[file], file)
-        if any(statement.qmgr == UNNAMED for statement in as_written):
-            raise IngestError(
-                f"cannot tell where {file} runs. Name the file QMGR.mqsc, or add this as its "
-                "first line: 'Starting MQSC for queue manager NAME.'"
-            )
+    _check_guessed_qmgrs(statements, scripts, original)
 
     # A file of DISPLAY output is not run. It updates the snapshot before the commands do.
     displays = [parse_file(scripts[file], file) for file in display_files(scripts, statements)]
@@ -98,9 +87,29 @@ def run_changes(
     run = run_statements(network, script.statements, rejects, script.outages)
     changed = _with_consumers(run.snapshot, script.consumers)
     concerns = [*run.concerns, *empty_script_findings(scripts, script.statements, rejects)]
-    return Sides(original, changed, dict(script.shown)), ScriptRun(
-        changed, run.statements, concerns
-    )
+    sides = Sides(original, changed, dict(script.shown))
+    return sides, ScriptRun(changed, run.statements, concerns)
+
+
+def _check_guessed_qmgrs(
+    statements: Sequence[ScriptStatement], scripts: Mapping[str, str], snapshot: Snapshot
+) -> None:
+    """Raise `IngestError` if a script's queue manager is unknown and was guessed from its path.
+
+    An unknown queue manager is accepted if the script names it.
+    """
+    files_of_unknown_qmgrs = {
+        statement.file
+        for statement in statements
+        if statement.qmgr and statement.qmgr not in snapshot.qmgrs()
+    }
+    for file in sorted(files_of_unknown_qmgrs):
+        as_written, _ = statements_in(scripts[file], file)
+        if any(statement.qmgr == UNNAMED for statement in as_written):
+            raise IngestError(
+                f"cannot tell where {file} runs. Name the file QMGR.mqsc, or add this as its "
+                "first line: 'Starting MQSC for queue manager NAME.'"
+            )
 
 
 def apply_changes(
@@ -168,14 +177,7 @@ class _Script:
 
     def add(self, change: Change) -> None:
         """Add a change's commands, for the objects that exist after the earlier ones."""
-        # Apply the earlier commands first. Only those about objects that snapshots store matter.
-        pending = [
-            statement for statement in self.statements[self.applied :] if statement.is_stored
-        ]
-        if pending:
-            self.network = Network(run_statements(self.network, pending).snapshot)
-        self.applied = len(self.statements)
-
+        self._apply_pending()
         outline = outline_of(self.network.snapshot, [change])
         for qmgr, text in self._commands(change, outline):
             self.shown[qmgr].append(without_passwords(text))
@@ -187,6 +189,15 @@ class _Script:
             is_comment = text.startswith("*")
             if not is_comment:
                 self.statements.append(statement)
+
+    def _apply_pending(self) -> None:
+        """Bring `network` up to date. Only commands about objects that snapshots store matter."""
+        pending = [
+            statement for statement in self.statements[self.applied :] if statement.is_stored
+        ]
+        if pending:
+            self.network = Network(run_statements(self.network, pending).snapshot)
+        self.applied = len(self.statements)
 
     def _commands(self, change: Change, outline: SnapshotOutline) -> Iterator[tuple[str, str]]:
         """Yield (queue manager, MQSC command) for each command that carries out a change."""
@@ -275,28 +286,32 @@ class _Script:
         assumed to have a consumer, and one that has a consumer keeps a priority above 1.
         Source: IBM, "AMQSCLM: Design and Planning for using the sample".
         """
-        network = self.network
         name = change.queue
-        rows = network.snapshot.select(QUEUES.name, lambda col: col(c.QUEUE) == name).to_pylist()
-        instances = {
-            row[c.QMGR]: network.queue(row[c.QMGR], name) or row
+        instances = self._local_instances(name)
+        # `is_read` is true if the readers start, and `is_monitored` if AMQSCLM watches the queue.
+        for qmgr in _consumer_hosts(change, sorted(instances), outline):
+            self.consumers[qmgr, name] = (self._readers(qmgr, name) or 1) if change.is_read else 0
+        if not change.is_monitored:
+            return
+        for qmgr, row in sorted(instances.items()):
+            is_active = self._readers(qmgr, name) != 0
+            if row[c.CLUSTER] and is_active != bool(row[c.CLWLPRTY]):
+                yield qmgr, commands.alter("QLOCAL", name, CLWLPRTY=int(is_active))
+
+    def _local_instances(self, queue: str) -> dict[str, Row]:
+        """Return the row of each local queue of this name by queue manager, its own if known."""
+        network = self.network
+        rows = network.snapshot.select(QUEUES.name, lambda col: col(c.QUEUE) == queue).to_pylist()
+        return {
+            row[c.QMGR]: network.queue(row[c.QMGR], queue) or row
             for row in rows
             if row[c.QTYPE] in (None, QueueType.QLOCAL)
         }
 
-        def readers(qmgr: str) -> int | None:
-            captured = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.IPPROCS)
-            return self.consumers.get((qmgr, name), captured)
-
-        # `is_read` is true if the readers start, and `is_monitored` if AMQSCLM watches the queue.
-        for qmgr in _consumer_hosts(change, sorted(instances), outline):
-            self.consumers[qmgr, name] = (readers(qmgr) or 1) if change.is_read else 0
-        if not change.is_monitored:
-            return
-        for qmgr, row in sorted(instances.items()):
-            is_active = readers(qmgr) != 0
-            if row[c.CLUSTER] and is_active != bool(row[c.CLWLPRTY]):
-                yield qmgr, commands.alter("QLOCAL", name, CLWLPRTY=int(is_active))
+    def _readers(self, qmgr: str, queue: str) -> int | None:
+        """Return a queue's IPPROCS after the changes so far; None if it is unknown."""
+        captured = self.network.row(QUEUE_STATUS, qmgr, c.QUEUE, queue).get(c.IPPROCS)
+        return self.consumers.get((qmgr, queue), captured)
 
 
 def _consumer_hosts(
@@ -343,27 +358,17 @@ def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]
 def target_qmgrs(change: DefinitionChange, outline: SnapshotOutline) -> list[str]:
     """Return the queue managers for a what-if command: its ON clause, or its object's owners."""
     command = change.command
-    kind = command.kind if command.kind in _NAMED_KINDS else ""
-    owners = outline.owners.get((kind, command.name), frozenset())
-    # `owners` has only the CLUSRCVRs. `ends` has the channels that are not cluster channels.
-    if kind == "channel":
-        chltype = command.attributes.get("CHLTYPE", "").upper()
-        owners |= {
-            qmgr
-            for (qmgr, name), (own_type, *_) in outline.ends.items()
-            if name == command.name and chltype in ("", own_type)
-        }
     if change.on and change.on != EVERYWHERE:
         require_qmgr(change.words, change.on, outline)
         return [change.on]
-    what = f"{command.kind} {command.name}".strip()
-    if not kind or command.verb == "DEFINE":
+    # Without ON, the command must name an existing object, whose owners then run it.
+    if command.kind not in _NAMED_KINDS or command.verb == "DEFINE":
         raise _missing_qmgr_error(change.words)
+
+    owners = _object_owners(command, outline)
+    what = f"{command.kind} {command.name}".strip()
     if not owners:
-        names = sorted(
-            name for (its_kind, name), qmgrs in outline.owners.items() if its_kind == kind and qmgrs
-        )
-        hint = suggest_names(names, command.name)
+        hint = suggest_names(_defined_names(command.kind, outline), command.name)
         raise NothingHitError(f"'{change.words}': no queue manager defines {what}. {hint}")
     if len(owners) > 1 and change.on != EVERYWHERE:
         raise NothingHitError(
@@ -371,6 +376,27 @@ def target_qmgrs(change: DefinitionChange, outline: SnapshotOutline) -> list[str
             "Add ON and one of these names, or ON * for all of them"
         )
     return sorted(owners)
+
+
+def _object_owners(command: Command, outline: SnapshotOutline) -> frozenset[str]:
+    """Return the queue managers that define the object of a command."""
+    owners = outline.owners.get((command.kind, command.name), frozenset())
+    if command.kind != "channel":
+        return owners
+    # `owners` has only the CLUSRCVRs. `ends` has the channels that are not cluster channels.
+    chltype = command.attributes.get("CHLTYPE", "").upper()
+    return owners | {
+        qmgr
+        for (qmgr, name), (own_type, *_) in outline.ends.items()
+        if name == command.name and chltype in ("", own_type)
+    }
+
+
+def _defined_names(kind: str, outline: SnapshotOutline) -> list[str]:
+    """Return the sorted names of the objects of one kind that some queue manager defines."""
+    return sorted(
+        name for (its_kind, name), qmgrs in outline.owners.items() if its_kind == kind and qmgrs
+    )
 
 
 def _missing_qmgr_error(change: str) -> NothingHitError:

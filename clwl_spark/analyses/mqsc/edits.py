@@ -186,44 +186,51 @@ class Edit:
             now = " ".join(map(new.text, self.keywords))
             was = " ".join(map(old.text, self.keywords))
             return f"{self._label} has {now} instead of {was}"
-        values = " ".join(
-            new.text(keyword) for keyword in self.interpreted if keyword in new.values
-        )
-        return f"{self._label} is new" + (f", with {values}" if values else "")
+        values = " ".join(map(new.text, self._interpreted_in(new)))
+        return f"{self._label} is new, with {values}" if values else f"{self._label} is new"
+
+    def _interpreted_in(self, state: ObjectState) -> list[str]:
+        """Return the changed keywords that clwl interprets, and to which `state` gives a value."""
+        return [keyword for keyword in self.interpreted if keyword in state.values]
 
     def _as_command(self) -> str:
         """Describe an object's change as the MQSC command that would make it, if there is one."""
         old = self.old
         new = self.new
-        label = self._label
         if self.kind == "suspension":
-            was = (old or ObjectState()).clusters
-            now = (new or ObjectState()).clusters
-            suspended = map(commands.suspend, sorted(now - was))
-            return "; ".join([*suspended, *map(commands.resume, sorted(was - now))])
+            return self._suspension_commands()
         if self.kind == CHLAUTH:
-            values = (
-                keyword for keyword in self.keywords if keyword not in ("CHLAUTH", *RULE_CONDITIONS)
-            )
-            state = " ".join(map(new.text, values)) if new else "is removed"
-            return f"CHLAUTH rule {self.name} {state}".strip()
+            return self._rule_change_text()
         if self.kind == "qmgr" and not (old and new):
             return "the queue manager is new" if new else "the queue manager is no longer defined"
         if new is None:
+            label = self._label
             return f"{label} is no longer listed" if self.is_status else f"DELETE {label}"
-        if self.is_altered:
-            verb = "ALTER"
-            keywords = self.keywords
-        else:
-            verb = "DEFINE"
-            keywords = [keyword for keyword in self.interpreted if keyword in new.values]
-        if self.is_status:
-            verb = ""
-        chltype = f"CHLTYPE({new.subtype})" if self.kind == "channel" else ""
-        text = " ".join(filter(None, (verb, label, chltype, *map(new.text, keywords))))
         if old and self.is_altered:
-            return f"{text}, was {' '.join(map(old.text, keywords))}"
-        return text
+            was = " ".join(map(old.text, self.keywords))
+            return f"{self._command_text('ALTER', new, self.keywords)}, was {was}"
+        return self._command_text("DEFINE", new, self._interpreted_in(new))
+
+    def _suspension_commands(self) -> str:
+        """Return the SUSPEND and RESUME QMGR commands that lead to the new suspensions."""
+        was = (self.old or ObjectState()).clusters
+        now = (self.new or ObjectState()).clusters
+        suspended = map(commands.suspend, sorted(now - was))
+        resumed = map(commands.resume, sorted(was - now))
+        return "; ".join([*suspended, *resumed])
+
+    def _rule_change_text(self) -> str:
+        """Describe a CHLAUTH rule's change. Its name already has its profile and conditions."""
+        in_name = ("CHLAUTH", *RULE_CONDITIONS)
+        keywords = [keyword for keyword in self.keywords if keyword not in in_name]
+        state = " ".join(map(self.new.text, keywords)) if self.new else "is removed"
+        return f"CHLAUTH rule {self.name} {state}".strip()
+
+    def _command_text(self, verb: str, new: ObjectState, keywords: Sequence[str]) -> str:
+        """Format a DEFINE or ALTER of some attributes. A status is shown without the verb."""
+        chltype = f"CHLTYPE({new.subtype})" if self.kind == "channel" else ""
+        words = ["" if self.is_status else verb, self._label, chltype, *map(new.text, keywords)]
+        return " ".join(filter(None, words))
 
 
 @dataclass(eq=False)
@@ -293,22 +300,29 @@ def _statements_by_object(
     """
     about: dict[QmgrObjectKey, list[ScriptStatement]] = defaultdict(list)
     for statement in statements:
-        if statement.operates_channel:
-            if is_scripted:
-                about["", "chstatus", statement.key.name].append(statement)
-        elif statement.command:
-            # In a queue-sharing group, one command can change the object on every member.
-            for key in statement.reached(snapshot):
-                about[key].append(statement)
-        elif statement.rule:
-            for qmgr, kind, name in keys:
-                if (
-                    qmgr == statement.qmgr
-                    and kind == CHLAUTH
-                    and applies_to_rule(statement.rule, name)
-                ):
-                    about[qmgr, kind, name].append(statement)
+        if statement.operates_channel and not is_scripted:
+            continue
+        for key in _objects_changed_by(statement, keys, snapshot):
+            about[key].append(statement)
     return about
+
+
+def _objects_changed_by(
+    statement: ScriptStatement, keys: set[QmgrObjectKey], snapshot: Snapshot
+) -> Sequence[QmgrObjectKey]:
+    """Return the keys under which `_statements_by_object` files a command."""
+    if statement.operates_channel:
+        return [("", "chstatus", statement.key.name)]
+    if statement.command:
+        # In a queue-sharing group, one command can change the object on every member.
+        return statement.reached(snapshot)
+    if not statement.rule:
+        return []
+    return [
+        (qmgr, kind, name)
+        for qmgr, kind, name in keys
+        if (qmgr, kind) == (statement.qmgr, CHLAUTH) and applies_to_rule(statement.rule, name)
+    ]
 
 
 def _statements_behind(
@@ -359,22 +373,26 @@ def _object_states(
         return {}
 
     states: dict[QmgrObjectKey, ObjectState] = defaultdict(ObjectState)
-    for table, (table_kind, name_column) in _TABLES.items():
+    for table, (_, name_column) in _TABLES.items():
         rows = snapshot.select(table, lambda col: is_in(col(c.QMGR), qmgrs))
         if table != "cluster_channels":  # Any of them can show a repository or a suspension.
             rows = rows.filter(is_in(pc.field(name_column), names))
         for row in _best_views(rows.to_pylist(), name_column):
             qmgr = row[c.QMGR]
             if row[name_column] in names:
-                # The table `definitions` holds objects of any kind, and has the kind in a column.
-                kind = table_kind or row[c.KIND]
-                name = "" if kind == "qmgr" else row[name_column]
-                _add_row_to_state(states[qmgr, kind, name], table, row)
+                _add_row_to_state(states[_object_key(table, row)], table, row)
             if row.get(c.QMTYPE) == QmType.REPOS:
                 _add_cluster(states[qmgr, "qmgr", ""], "REPOS", row[c.CLUSTER])
             if row.get(c.SUSPENDED):
                 _add_cluster(states[qmgr, "suspension", ""], "CLUSTER", row[c.CLUSTER])
     return dict(states)
+
+
+def _object_key(table: str, row: Row) -> QmgrObjectKey:
+    table_kind, name_column = _TABLES[table]
+    # The table `definitions` holds objects of any kind, and has the kind in a column.
+    kind = table_kind or row[c.KIND]
+    return row[c.QMGR], kind, "" if kind == "qmgr" else row[name_column]
 
 
 def _best_views(rows: Sequence[Row], name_column: str) -> Iterator[Row]:
@@ -395,47 +413,64 @@ def _best_views(rows: Sequence[Row], name_column: str) -> Iterator[Row]:
 
 def object_state(network: Network, key: QmgrObjectKey) -> ObjectState | None:
     """Return the type and attributes of one MQ object in a snapshot; None if it does not exist."""
-    qmgr, kind, name = key
+    qmgr, kind, _ = key
     state = ObjectState()
     is_found = False
-    for table, (table_kind, name_column) in _TABLES.items():
-        # The table `definitions` has a blank kind, because it holds objects of any kind.
-        if table_kind not in ("", kind):
-            continue
-        for row in network.rows(TABLES[table], qmgr, name_column, name or qmgr):
-            if row.get(c.KIND, kind) == kind:
-                _add_row_to_state(state, table, row)
-                is_found = True
+    for table, row in _rows_of_object(network, key):
+        _add_row_to_state(state, table, row)
+        is_found = True
     if kind == "qmgr":
         for row in network.rows(TABLES["cluster_channels"], qmgr, c.QMTYPE, QmType.REPOS):
             _add_cluster(state, "REPOS", row[c.CLUSTER])
     return state if is_found or state.clusters else None
 
 
+def _rows_of_object(network: Network, key: QmgrObjectKey) -> Iterator[tuple[str, Row]]:
+    """Yield (table, row) for each row that describes an MQ object."""
+    qmgr, kind, name = key
+    for table, (table_kind, name_column) in _TABLES.items():
+        # The table `definitions` has a blank kind, because it holds objects of any kind.
+        if table_kind not in ("", kind):
+            continue
+        for row in network.rows(TABLES[table], qmgr, name_column, name or qmgr):
+            if row.get(c.KIND, kind) == kind:
+                yield table, row
+
+
 def _add_row_to_state(state: ObjectState, table: str, row: Row) -> None:
     """Merge one snapshot row into an MQ object's attributes, which are keyed by MQSC keyword."""
     state.source = row[c.SOURCE] or state.source
-    # This table has the attributes that clwl does not interpret, as JSON. A password is null there.
     if table == "definitions":
-        state.subtype = row[c.SUBTYPE] or ""
-        state.is_whole = bool(row[c.WHOLE])
-        for keyword, value in json.loads(row[c.ATTRIBUTES] or "{}").items():
-            is_unset = is_initial(row[c.KIND], state.subtype, keyword, value)
-            values = state.initial if is_unset else state.values
-            values[keyword] = "***" if value is None else value
-            state.stated.add(keyword)
+        _add_uninterpreted(state, row)
         return
     if table in OBJECT_TABLES:
         state.subtype = row.get(c.QTYPE) or row.get(c.CHLTYPE) or OBJECT_TABLES[table].subtypes[0]
         _add_cluster(state, "REPOS" if table == "queue_managers" else "CLUSTER", row.get(c.CLUSTER))
-    # The other tables have a column for each attribute. `null_equals` is its default value.
+    _add_interpreted(state, table, row)
+
+
+def _add_uninterpreted(state: ObjectState, row: Row) -> None:
+    """Add the attributes that a row of `definitions` has as JSON. A password is null there."""
+    state.subtype = row[c.SUBTYPE] or ""
+    state.is_whole = bool(row[c.WHOLE])
+    for keyword, value in json.loads(row[c.ATTRIBUTES] or "{}").items():
+        is_unset = is_initial(row[c.KIND], state.subtype, keyword, value)
+        values = state.initial if is_unset else state.values
+        values[keyword] = "***" if value is None else value
+        state.stated.add(keyword)
+
+
+def _add_interpreted(state: ObjectState, table: str, row: Row) -> None:
+    """Add the attributes that have a column each in a table, and their defaults."""
     for column, attribute in ATTRIBUTES[table].items():
-        if attribute.keyword not in _STORED_APART:
-            state.defaults[attribute.keyword] = value_text(attribute, attribute.null_equals)
-            if row[column] is not None:
-                state.stated.add(attribute.keyword)
-            if row[column] not in (None, attribute.null_equals):
-                state.values[attribute.keyword] = value_text(attribute, row[column])
+        if attribute.keyword in _STORED_APART:
+            continue
+        default = attribute.null_equals
+        state.defaults[attribute.keyword] = value_text(attribute, default)
+        if row[column] is not None:
+            state.stated.add(attribute.keyword)
+        if row[column] not in (None, default):
+            state.values[attribute.keyword] = value_text(attribute, row[column])
 
 
 def _add_cluster(state: ObjectState, keyword: str, cluster: str | None) -> None:

@@ -14,6 +14,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby
+from operator import attrgetter
 from pathlib import PurePath
 from typing import Final
 
@@ -114,11 +115,14 @@ class Interpreter:
         if not statement.is_stored or key.kind == "suspension":
             is_emptying = statement.action.startswith(("CLEAR Q", "MOVE Q"))
             return self._clear_queue(key) if is_emptying else ""
+        return self._change_object(statement, command)
 
+    def _change_object(self, statement: ScriptStatement, command: ParsedCommand) -> str:
+        """Record a DEFINE, ALTER or DELETE, or return why MQ would reject it."""
+        key = statement.key
         old = self._look_up(key)
-        why = self._disposition_conflict(statement, old) or self._existence_conflict(
-            statement, command, old
-        )
+        why = self._disposition_conflict(statement, old)
+        why = why or self._existence_conflict(statement, command, old)
         if why:
             return why
 
@@ -126,21 +130,22 @@ class Interpreter:
         if command.verb != "DELETE":
             new = self._object_after(key, command, old)
             why = next(self._broken_rules(key, command, old, new), "")
-        if why:
-            return why
+            if why:
+                return why
 
         self._warn_of_platform(statement, command, old)
         self._warn_if_in_use(statement, command, old)
-        # Record the effect. An ALTER of an object that the files do not show must not create it.
+        # An ALTER of an object that the files do not show must not create it.
         if old or command.verb != "ALTER" or command.kind == "qmgr":
-            # Another member keeps a private object of the same name.
-            reached = (
-                member_key
-                for member_key in statement.reached(self.network.snapshot)
-                if member_key == key or not self._is_private(member_key)
-            )
-            self._changed |= dict.fromkeys(reached, new)
+            self._record(statement, new)
         return ""
+
+    def _record(self, statement: ScriptStatement, new: _Object | None) -> None:
+        """Record a command's result on each member of a queue-sharing group that it changes."""
+        for key in statement.reached(self.network.snapshot):
+            # Another member keeps a private object of the same name.
+            if key == statement.key or not self._is_private(key):
+                self._changed[key] = new
 
     def rejection_in_result(self, statement: ScriptStatement, earlier: Network) -> str:
         """Return why MQ would reject a command added to a definitions file, or "" if it is valid.
@@ -174,28 +179,33 @@ class Interpreter:
         if command is None or statement.rejection or statement.problem:
             return ""
         if rule and rule.action == "REMOVE":
-            name = rule_name(rule)
-            # `exists` gives None if the files are too incomplete to say, so only False is proof.
-            is_missing = (
-                name not in self._rules_of(qmgr)
-                and exists(self.network, qmgr, CHLAUTH, name) is False
-            )
-            return NO_RULE if is_missing else ""
+            return NO_RULE if self._lacks_rule(qmgr, rule_name(rule)) else ""
         if command.kind == "cluster":
             return self._repository_conflict(qmgr, command)
+        return "" if command.verb == "SET" else self._missing_reference(statement)
+
+    def _missing_reference(self, statement: ScriptStatement) -> str:
+        """Return why the object or cluster that a command acts on is certainly missing, or ""."""
+        qmgr = statement.qmgr
         kind, name = named_object(statement)
         # A kind in upper case, such as SERVICE, is one that snapshots do not store and so cannot
         # check.
-        if command.verb == "SET" or not name or kind.isupper() or self._may_exist(qmgr, kind, name):
+        if not name or kind.isupper() or self._may_exist(qmgr, kind, name):
             return ""
         return (
             f"{qmgr} is not in cluster {name}" if kind == "cluster" else f"there is no such {kind}"
         )
 
-    def _may_exist(self, qmgr: str, kind: str, name: str) -> bool:
-        """Return False if an object is certainly missing after the commands so far."""
-        changes = self._changed.items() if kind in ("channel", "cluster") else ()
-        for (owner, changed_kind, changed_name), changed in changes:
+    def _lacks_rule(self, qmgr: str, name: str) -> bool:
+        """Return whether a CHLAUTH rule is certainly missing after the commands so far."""
+        if name in self._rules_of(qmgr):
+            return False
+        # `exists` gives None if the files are too incomplete to say, so only False is proof.
+        return exists(self.network, qmgr, CHLAUTH, name) is False
+
+    def _may_be_implied(self, qmgr: str, kind: str, name: str) -> bool:
+        """Return whether the commands so far may have created a channel or cluster indirectly."""
+        for (owner, changed_kind, changed_name), changed in self._changed.items():
             # A new CLUSRCVR makes a member, and MQ defines channels to and from that.
             is_receiver = changed is not None and changed.subtype == "CLUSRCVR"
             if is_receiver and (owner == qmgr or changed_name == name):
@@ -203,7 +213,12 @@ class Interpreter:
             # A changed namelist may have added the queue manager to the cluster.
             if kind == "cluster" and owner == qmgr and changed_kind == "namelist":
                 return True
+        return False
 
+    def _may_exist(self, qmgr: str, kind: str, name: str) -> bool:
+        """Return False if an object is certainly missing after the commands so far."""
+        if kind in ("channel", "cluster") and self._may_be_implied(qmgr, kind, name):
+            return True
         key = (qmgr, kind, name)
         if key in self._changed:
             # MQ can define a cluster-sender channel automatically, so deleting the manual CLUSSDR
@@ -219,23 +234,28 @@ class Interpreter:
         RESET needs a full repository, and REFRESH with REPOS(YES) needs a partial one. Nothing is
         rejected unless the queue manager's definitions are complete.
         """
-        qmgr_object = self._look_up((qmgr, "qmgr", ""))
+        repository_of = self._repository_clusters(qmgr)
+        if repository_of is None:
+            return ""
         cluster = command.name
-        if not (qmgr_object and self.network.is_scripted(qmgr)):
-            return ""
-        reposnl = qmgr_object.values.get("REPOSNL", "")
-        namelist = object_state(self.network, (qmgr, "namelist", reposnl))
-        names = syntax.unquote_list(str(namelist.values.get("NAMES", ""))) if namelist else []
-        # The names above are from before the script, so they prove nothing if it changed the
-        # namelist.
-        if reposnl and (qmgr, "namelist", reposnl) in self._changed:
-            return ""
-        repository_of = {qmgr_object.values.get("REPOS", ""), *names} - {""}
         if command.verb == "RESET" and cluster not in repository_of:
             return f"{qmgr} is not a full repository of {cluster}"
         is_full = cluster in repository_of or (cluster == "*" and repository_of)
         is_refused = is_full and command.values.get("REPOS") == "YES"
         return "REPOS(YES) cannot be used on a full repository" if is_refused else ""
+
+    def _repository_clusters(self, qmgr: str) -> set[str] | None:
+        """Return the clusters of which a queue manager is a full repository; None if unknown."""
+        qmgr_object = self._look_up((qmgr, "qmgr", ""))
+        if not (qmgr_object and self.network.is_scripted(qmgr)):
+            return None
+        reposnl = qmgr_object.values.get("REPOSNL", "")
+        # The names below are from before the script, so they prove nothing if it changed them.
+        if reposnl and (qmgr, "namelist", reposnl) in self._changed:
+            return None
+        namelist = object_state(self.network, (qmgr, "namelist", reposnl))
+        names = syntax.unquote_list(str(namelist.values.get("NAMES", ""))) if namelist else []
+        return {qmgr_object.values.get("REPOS", ""), *names} - {""}
 
     def _rules_of(self, qmgr: str) -> set[str]:
         """Return the names of a queue manager's CHLAUTH rules after the commands so far."""
@@ -275,27 +295,33 @@ class Interpreter:
     ) -> str:
         """Return why a command fails on an object that exists, is missing or has another type."""
         key = statement.key
-        qmgr, kind, name = key
         subtype = _stored_type(command)
         if old and old.subtype and subtype and old.subtype != subtype:
             return f"it is a {old.subtype}, not a {subtype}"
         # The queue manager and its SYSTEM objects exist even if the files omit them.
-        if kind == "qmgr" or name.startswith("SYSTEM."):
+        if key.kind == "qmgr" or key.name.startswith("SYSTEM."):
             return ""
         if command.verb == "DEFINE":
             return self._define_conflict(key, command, old)
-        if old is None:
-            # The object is certainly missing only if the files are complete, or the script has
-            # deleted it.
-            is_listed = kind in ("queue", "process")
-            network = self.network
-            is_complete = lists_all(network, qmgr, kind) if is_listed else network.is_scripted(qmgr)
-            if is_complete or key in self._changed:
-                return MISSING
-            if command.verb == "DELETE" or kind == "process":
-                why = f"the definitions of {qmgr} are incomplete, and lack {name}"
-                self.warnings.append(unreadable_finding(statement, why))
+        return "" if old else self._absence_conflict(statement, command)
+
+    def _absence_conflict(self, statement: ScriptStatement, command: ParsedCommand) -> str:
+        """Return why an ALTER or DELETE of an unknown object fails, or "" if it may yet exist."""
+        key = statement.key
+        if self._is_certainly_missing(key):
+            return MISSING
+        if command.verb == "DELETE" or key.kind == "process":
+            why = f"the definitions of {key.qmgr} are incomplete, and lack {key.name}"
+            self.warnings.append(unreadable_finding(statement, why))
         return ""
+
+    def _is_certainly_missing(self, key: QmgrObject) -> bool:
+        """Return whether an object that was not found was deleted, or the files are complete."""
+        if key in self._changed:
+            return True
+        if key.kind in ("queue", "process"):
+            return lists_all(self.network, key.qmgr, key.kind)
+        return self.network.is_scripted(key.qmgr)
 
     def _define_conflict(self, key: QmgrObject, command: ParsedCommand, old: _Object | None) -> str:
         """Return why MQ would reject a DEFINE: a wrong LIKE, no topic, or a missing REPLACE."""
@@ -335,29 +361,29 @@ class Interpreter:
         self, key: QmgrObject, command: ParsedCommand, old: _Object | None, new: _Object
     ) -> Iterator[str]:
         """Yield each reason for which MQ would reject the attribute values of a DEFINE or ALTER."""
-
-        def conflicts_of(state: _Object) -> Iterator[str]:
-            values = dict(state.values)
-            if _SOME_CLUSTER in values:
-                values["CLUSTER"] = values[_SOME_CLUSTER]
-            return attribute_conflicts(key.name, values)
-
-        for conflict in conflicts_of(new):
+        for conflict in _value_conflicts(key.name, new):
             # A conflict that the definitions already have is not the fault of this command.
-            if not old or conflict not in conflicts_of(old):
+            if not old or conflict not in _value_conflicts(key.name, old):
                 yield conflict
         if old:
             yield from _forbidden_changes(key.kind, command, old, new)
         # A member of a queue-sharing group is known to run on z/OS.
         if key.qmgr in self.network.snapshot.groups:
             yield from _zos_xmitq_conflicts(command, new)
+        yield from self._conflicts_with_others(key, command, old, new)
 
+    def _conflicts_with_others(
+        self, key: QmgrObject, command: ParsedCommand, old: _Object | None, new: _Object
+    ) -> Iterator[str]:
+        """Yield why a new STREAMQ, or a new topic's string, conflicts with another object."""
         stream = command.values.get("STREAMQ")
-        if stream and not (old and old.values.get("STREAMQ") == stream):
+        keeps_stream = old and old.values.get("STREAMQ") == stream
+        if stream and not keeps_stream:
             target = new if stream == key.name else self._look_up(key._replace(name=stream))
             yield from _streaming_conflicts(stream, target)
 
-        if command.verb == "DEFINE" and key.kind == "topic" and not old:
+        is_new_topic = command.verb == "DEFINE" and key.kind == "topic" and not old
+        if is_new_topic:
             other = self._topic_with_string(key, new.values.get("TOPICSTR", ""))
             if other:
                 yield f"topic {other} already has this topic string"
@@ -415,23 +441,35 @@ class Interpreter:
         """Add a warning if a queue was captured in use, so that a DELETE or new USAGE may fail."""
         if command.word != "QLOCAL" or not old:
             return
-        status = self.network.row(QUEUE_STATUS, statement.qmgr, c.QUEUE, command.name)
-        is_emptied = "PURGE" in command.values or statement.key in self._emptied
-        columns = [c.IPPROCS, c.OPPROCS] if is_emptied else [c.IPPROCS, c.OPPROCS, c.CURDEPTH]
-        in_use = " ".join(
-            f"{column.upper()}({status[column]})" for column in columns if status.get(column)
-        )
-
         # There are two values only if the command changes a known USAGE.
         usages = {old.values.get("USAGE"), command.values.get("USAGE")} - {None}
-        is_blocked = command.verb == "DELETE" or (len(usages) > 1 and "FORCE" not in command.values)
-        if is_blocked and in_use:
-            what = "the DELETE" if command.verb == "DELETE" else "a new USAGE without FORCE"
+        needs_force = len(usages) > 1 and "FORCE" not in command.values
+        is_delete = command.verb == "DELETE"
+        in_use = self._signs_of_use(statement, command)
+        if in_use and (is_delete or needs_force):
+            what = "the DELETE" if is_delete else "a new USAGE without FORCE"
             text = f"MQ rejects {what} of {command.name} while it still has {in_use}"
             fault = statement.fault(Kind.REJECTED)
             self.warnings.append(
                 change_finding(Kind.REJECTED, Verdict.OK, text, [statement.cause], fault=fault)
             )
+
+    def _signs_of_use(self, statement: ScriptStatement, command: ParsedCommand) -> str:
+        """Return a queue's captured handles and messages, as in "IPPROCS(1) CURDEPTH(5)", or ""."""
+        status = self.network.row(QUEUE_STATUS, statement.qmgr, c.QUEUE, command.name)
+        is_emptied = "PURGE" in command.values or statement.key in self._emptied
+        columns = [c.IPPROCS, c.OPPROCS] if is_emptied else [c.IPPROCS, c.OPPROCS, c.CURDEPTH]
+        return " ".join(
+            f"{column.upper()}({status[column]})" for column in columns if status.get(column)
+        )
+
+
+def _value_conflicts(name: str, state: _Object) -> Iterator[str]:
+    """Yield the reasons why an object cannot have its attributes together."""
+    values = dict(state.values)
+    if _SOME_CLUSTER in values:
+        values["CLUSTER"] = values[_SOME_CLUSTER]
+    return attribute_conflicts(name, values)
 
 
 def _forbidden_changes(
@@ -499,21 +537,29 @@ def with_rejections(
         if why:
             findings.append(rejected_finding(statement, why))
 
-    # CMDSCOPE(*) also runs a command on the other members of its queue-sharing group. That effect
-    # is missing from `after` if a member has the object, but its own file lacks the command.
+    findings += _command_scope_findings(added, before, after.snapshot)
+    causes = {finding.causes[0] for finding in findings}
+    return [*findings, *(finding for finding in unread if causes.isdisjoint(finding.causes))]
+
+
+def _command_scope_findings(
+    added: Sequence[ScriptStatement], before: Network, after: Snapshot
+) -> Iterator[Finding]:
+    """Yield a finding for each added command with CMDSCOPE(*) whose effect `after` lacks.
+
+    Such a command also runs on the other members of its queue-sharing group. That effect is missing
+    if a member has the object, but its own file lacks the command.
+    """
     written = {(statement.qmgr, statement.text) for statement in added}
     for statement in added:
         if not (statement.is_stored and statement.stated("CMDSCOPE") == "*"):
             continue
-        copies = _in_command_scope(statement, after.snapshot)
         if any(
             (copy.qmgr, copy.text) not in written and object_state(before, copy.key)
-            for copy in copies
+            for copy in _in_command_scope(statement, after)
         ):
             why = "CMDSCOPE(*) also changes other members. Review it with --script"
-            findings.append(unreadable_finding(statement, why))
-    causes = {finding.causes[0] for finding in findings}
-    return [*findings, *(finding for finding in unread if causes.isdisjoint(finding.causes))]
+            yield unreadable_finding(statement, why)
 
 
 def _stored_object(network: Network, key: QmgrObjectKey) -> _Object | None:
@@ -526,17 +572,24 @@ def _stored_object(network: Network, key: QmgrObjectKey) -> _Object | None:
     values = {keyword: state.get(keyword) for keyword in {*state.values, *stated_defaults}}
     # If the definition is whole, the attributes that it omits have their initial values.
     is_whole = state.is_whole or (kind == "qmgr" and network.is_scripted(qmgr))
-    # A row does not show whether its cluster comes from a namelist. The pairs are CLUSTER with
-    # CLUSNL, and REPOS with REPOSNL. Keep the single name only if it is certainly the attribute.
-    for single, listed in syntax.EXCLUSIVE:
-        if values.get(listed):
+    _resolve_cluster_attributes(values, kind, is_whole=is_whole)
+    initial = _initial_values(kind, state.subtype) if is_whole else {}
+    return _Object(state.subtype, initial | values)
+
+
+def _resolve_cluster_attributes(values: dict[str, str], kind: str, *, is_whole: bool) -> None:
+    """Remove CLUSTER or REPOS from `values`, unless the object certainly has that attribute.
+
+    A row does not show whether its cluster comes from a namelist, in CLUSNL or REPOSNL.
+    """
+    is_certain = is_whole or kind == "topic"  # A topic has no CLUSNL.
+    for single, namelist in syntax.EXCLUSIVE:
+        if values.get(namelist):
             values.pop(single, None)
-        elif single in values and not (is_whole or kind == "topic"):
+        elif single in values and not is_certain:
             cluster = values.pop(single)
             if kind == "queue":
                 values[_SOME_CLUSTER] = cluster
-    initial = _initial_values(kind, state.subtype) if is_whole else {}
-    return _Object(state.subtype, initial | values)
 
 
 def _stored_type(command: ParsedCommand) -> str:
@@ -622,21 +675,25 @@ def read_scripts(
     rejects: list[Reject] = []
     for file, text in texts.items():
         parsed, refused = statements_in(text, file)
-        stated_qmgrs = (
-            texts.entries[file].qmgrs if isinstance(texts, Scripts) and not observer else ()
-        )
-        placed = (
-            replace(statement, qmgr=qmgr) if statement.qmgr == UNNAMED else statement
-            for qmgr in stated_qmgrs
-            for statement in parsed
-        )
-        # A command that names its own queue manager runs only once.
-        distinct = list(dict.fromkeys(placed))
-        statements += distinct or _assign_qmgr(
-            parsed, network.defined, expand_observer(observer, file)
-        )
+        listed = texts.entries[file].qmgrs if isinstance(texts, Scripts) and not observer else ()
+        if listed:
+            statements += _on_each_qmgr(parsed, listed)
+        else:
+            statements += _assign_qmgr(parsed, network.defined, expand_observer(observer, file))
         rejects += refused
     return statements, rejects
+
+
+def _on_each_qmgr(
+    statements: Sequence[ScriptStatement], qmgrs: Iterable[str]
+) -> list[ScriptStatement]:
+    """Repeat a script for each queue manager. A command that names its own runs only once."""
+    placed = (
+        replace(statement, qmgr=qmgr) if statement.qmgr == UNNAMED else statement
+        for qmgr in qmgrs
+        for statement in statements
+    )
+    return list(dict.fromkeys(placed))
 
 
 def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None) -> ScriptRun:
@@ -715,38 +772,53 @@ def run_statements(
 
     `outages` end and start queue managers after the commands.
     """
-    # First find the commands that MQ would reject, and then apply the rest to the snapshot.
-    interpreter = Interpreter(network)
     statements = [
         copy for statement in statements for copy in _in_command_scope(statement, network.snapshot)
     ]
-    failures = {}
-    for statement in statements:
-        why = interpreter.run(statement)
-        if why:
-            failures[statement] = why
-
-    tried = [
-        statement
-        for statement in statements
-        if statement.qmgr and statement.action and statement not in failures
-    ]
+    failures, warnings = _find_failures(network, statements)
+    accepted = [statement for statement in statements if statement not in failures]
+    tried = [statement for statement in accepted if statement.qmgr and statement.action]
     snapshot, refused = apply_statements(network.snapshot, tried, outages)
     # `rejects` are the lines that could not be read, and `refused` those that could not be applied.
     by_line = {(reject.file, reject.line): reject for reject in (*rejects, *refused)}
     ran = [statement for statement in tried if (statement.file, statement.line) not in by_line]
 
-    concerns = [*_rejection_findings(snapshot, failures, ran), *interpreter.warnings]
+    concerns = [
+        *_rejection_findings(snapshot, failures, ran),
+        *warnings,
+        *_unreadable_findings(statements, failures, by_line),
+    ]
+    return ScriptRun(snapshot, ran, concerns)
+
+
+def _find_failures(
+    network: Network, statements: Iterable[ScriptStatement]
+) -> tuple[dict[ScriptStatement, str], list[Finding]]:
+    """Run commands in order; return why MQ would reject each one that fails, and the warnings."""
+    interpreter = Interpreter(network)
+    failures = {}
     for statement in statements:
-        reject = by_line.pop((statement.file, statement.line), None)
+        why = interpreter.run(statement)
+        if why:
+            failures[statement] = why
+    return failures, interpreter.warnings
+
+
+def _unreadable_findings(
+    statements: Iterable[ScriptStatement],
+    failures: Collection[ScriptStatement],
+    rejects_by_line: Mapping[tuple[str, int], Reject],
+) -> Iterator[Finding]:
+    """Yield a finding for each line whose effect is unknown, unless MQ would reject it anyway."""
+    unreported = dict(rejects_by_line)
+    for statement in statements:
+        reject = unreported.pop((statement.file, statement.line), None)
         why = reject.reason if reject else statement.problem
         if why and statement not in failures:
-            concerns.append(unreadable_finding(statement, why))
+            yield unreadable_finding(statement, why)
     # The remaining rejects are about lines that are no command at all.
-    concerns += (
-        unreadable_finding(rejected_line(reject), reject.reason) for reject in by_line.values()
-    )
-    return ScriptRun(snapshot, ran, concerns)
+    for reject in unreported.values():
+        yield unreadable_finding(rejected_line(reject), reject.reason)
 
 
 def _in_command_scope(statement: ScriptStatement, snapshot: Snapshot) -> list[ScriptStatement]:
@@ -764,23 +836,7 @@ def apply_statements(
 ) -> tuple[Snapshot, list[Reject]]:
     """Return a copy of a snapshot after some MQSC commands, and rejects for those not applied."""
     statements = list(statements)
-    # Apply the definitions with the reader that ingests MQSC files.
-    readings = []
-    defining = (statement for statement in statements if not statement.operates_channel)
-    for (file, qmgr), group in groupby(
-        defining, key=lambda statement: (statement.file, statement.qmgr)
-    ):
-        events = tuple(
-            ScriptCommand(
-                statement.line,
-                statement.text,
-                statement.action.partition(" ")[0],
-                cut=statement.is_cut,
-            )
-            for statement in group
-        )
-        states, rejects = apply_sections([Section(qmgr, "", events)], file)
-        readings.append(FileReading(file, tuple(states), tuple(rejects)))
+    readings = _read_definitions(statements)
     changed, rejects = apply_readings(snapshot, readings) if readings else (snapshot, [])
 
     # Then stop and start channels. One that restarts can switch its transmission queue.
@@ -791,6 +847,22 @@ def apply_statements(
         if switching:
             changed = after_restart(Network(changed), Network(snapshot), switching)
     return changed, rejects
+
+
+def _read_definitions(statements: Iterable[ScriptStatement]) -> list[FileReading]:
+    """Read the commands other than STOP and START CHANNEL, as an ingest of their files would."""
+    defining = (statement for statement in statements if not statement.operates_channel)
+    readings = []
+    for (file, qmgr), group in groupby(defining, key=attrgetter("file", "qmgr")):
+        section = Section(qmgr, "", tuple(map(_as_script_command, group)))
+        states, rejects = apply_sections([section], file)
+        readings.append(FileReading(file, tuple(states), tuple(rejects)))
+    return readings
+
+
+def _as_script_command(statement: ScriptStatement) -> ScriptCommand:
+    verb, _, _ = statement.action.partition(" ")
+    return ScriptCommand(statement.line, statement.text, verb, cut=statement.is_cut)
 
 
 def _channel_commands(statements: Iterable[ScriptStatement]) -> Iterator[ChannelCommand]:
@@ -834,19 +906,24 @@ def _assign_qmgr(
     """Fill in the queue manager of MQSC commands without one, from --observer or the file path."""
     if not statements:
         return []
-    path = PurePath(statements[0].file)
-    name = _qmgr_named_by(path, qmgrs)
-    # An observer that was only derived from the path, and is unknown, yields to a better guess.
-    if observer and (observer in qmgrs or observer not in (path.stem, path.parent.name)):
-        name = observer
-    # change.mqsc is for the only queue manager, but QM2.mqsc is not for QM1.
-    elif not name and len(qmgrs) == 1 and not path.stem.isupper():
-        (name,) = qmgrs
-    qmgr = name or observer or path.stem
+    qmgr = _target_qmgr(PurePath(statements[0].file), qmgrs, observer)
     return [
         replace(statement, qmgr=qmgr) if statement.qmgr == UNNAMED else statement
         for statement in statements
     ]
+
+
+def _target_qmgr(path: PurePath, qmgrs: Collection[str], observer: str | None) -> str:
+    """Return the queue manager that a script runs on. It need not be one of the known `qmgrs`."""
+    # An observer that was only derived from the path, and is unknown, yields to a better guess.
+    is_doubtful = observer not in qmgrs and observer in (path.stem, path.parent.name)
+    if observer and not is_doubtful:
+        return observer
+    name = _qmgr_named_by(path, qmgrs)
+    # change.mqsc is for the only queue manager, but QM2.mqsc is not for QM1.
+    if not name and len(qmgrs) == 1 and not path.stem.isupper():
+        (name,) = qmgrs
+    return name or observer or path.stem
 
 
 def _qmgr_named_by(path: PurePath, qmgrs: Collection[str]) -> str | None:
@@ -891,46 +968,68 @@ def _rejection_findings(
     `failures` has the reason for each rejected command. `ran` has the commands that succeeded, and
     `snapshot` is their result.
     """
-    # Run the commands that failed on an existing object again with REPLACE. If that changes none of
-    # their attributes, the rejection did no harm.
-    repeated = [_with_replace(statement, why) for statement, why in failures.items()]
-    forced, _ = apply_statements(snapshot, filter(None, repeated))
-    differing = {
-        (edit.qmgr, edit.kind, edit.name): set(edit.keywords)
-        for edit in edits_between(snapshot, forced)
-    }
+    differing = _changed_by_replace(snapshot, failures)
     defined = {
         statement.key
         for statement in ran
         if statement.command and statement.command.verb == "DEFINE"
     }
-
-    def is_redundant(statement: ScriptStatement, why: str) -> bool:
-        """Return whether the script has its intended result although this command fails."""
-        rule = statement.rule
-        if why == EXISTS:
-            return not differing.get(statement.key, set()) & statement.keywords
-        if why == SAME_RULE and rule:
-            return (statement.qmgr, CHLAUTH, rule_name(rule)) not in differing
-        if why == NO_RULE and rule:
-            return any(
-                other.qmgr == statement.qmgr
-                and other.rule
-                and applies_to_rule(rule, rule_name(other.rule))
-                for other in ran
-            )
-        # A script that can be run twice stops or clears an object before it defines it.
-        verb, _ = statement.words
-        deletes = why == MISSING and statement.action.startswith("DEL")
-        stops_or_clears = why.startswith("there is no") and verb != "START"
-        return (deletes or stops_or_clears) and statement.key in defined
-
+    result = _ScriptResult(ran, defined, differing)
     for statement, why in failures.items():
         # With IGNSTATE(YES), MQ does not treat a missing object as an error.
         is_ignored = why == MISSING and re.search(r"(?i)\bIGNSTATE\s*\(\s*YES", statement.text)
         if not is_ignored:
-            verdict = Verdict.OK if is_redundant(statement, why) else Verdict.HARM
+            verdict = Verdict.OK if result.is_redundant(statement, why) else Verdict.HARM
             yield rejected_finding(statement, why, verdict)
+
+
+def _changed_by_replace(
+    snapshot: Snapshot, failures: Mapping[ScriptStatement, str]
+) -> dict[QmgrObjectKey, set[str]]:
+    """Run commands that failed on an existing object with REPLACE; return what that changes."""
+    repeated = [_with_replace(statement, why) for statement, why in failures.items()]
+    forced, _ = apply_statements(snapshot, filter(None, repeated))
+    return {
+        (edit.qmgr, edit.kind, edit.name): set(edit.keywords)
+        for edit in edits_between(snapshot, forced)
+    }
+
+
+@dataclass(frozen=True, slots=True)
+class _ScriptResult:
+    """What the successful commands of some scripts did.
+
+    Attributes:
+        ran: those commands.
+        defined: the objects that they defined.
+        differing: the keywords, by object, that the failed commands would change with REPLACE.
+    """
+
+    ran: Sequence[ScriptStatement]
+    defined: Collection[QmgrObjectKey]
+    differing: Mapping[QmgrObjectKey, set[str]]
+
+    def is_redundant(self, statement: ScriptStatement, why: str) -> bool:
+        """Return whether the script has its intended result although this command fails."""
+        rule = statement.rule
+        if why == EXISTS:
+            return statement.keywords.isdisjoint(self.differing.get(statement.key, ()))
+        if why == SAME_RULE and rule:
+            return (statement.qmgr, CHLAUTH, rule_name(rule)) not in self.differing
+        # A script that can be run twice removes, stops or clears something before it defines it.
+        if why == NO_RULE and rule:
+            return self._sets_rule(statement.qmgr, rule)
+        verb, _ = statement.words
+        deletes = why == MISSING and statement.action.startswith("DEL")
+        stops_or_clears = why.startswith("there is no") and verb != "START"
+        return (deletes or stops_or_clears) and statement.key in self.defined
+
+    def _sets_rule(self, qmgr: str, removal: RuleChange) -> bool:
+        """Return whether a successful SET CHLAUTH is about the rule that `removal` names."""
+        return any(
+            other.qmgr == qmgr and other.rule and applies_to_rule(removal, rule_name(other.rule))
+            for other in self.ran
+        )
 
 
 def _with_replace(statement: ScriptStatement, why: str) -> ScriptStatement | None:

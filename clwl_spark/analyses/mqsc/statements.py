@@ -1,6 +1,7 @@
 """The commands of a file, each with its queue manager and line, and the lines that are not read."""
 
 import re
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
@@ -21,6 +22,7 @@ from clwl_spark.mq.read.mqsc import (
 from clwl_spark.mq.read.records import (
     AuthorityChange,
     DisplayObject,
+    Event,
     OtherLine,
     Reject,
     RuleChange,
@@ -208,10 +210,7 @@ class ScriptStatement:
             verb, object_type = self.words
             is_checked = syntax.parameters(verb, object_type.lower())
             return "it is not a valid MQSC command" if is_checked and not self.parsed else ""
-        # $SYS starts MQ's own topic strings, and is not a template variable.
-        stated = (self.command.name, *self.command.attributes.values())
-        values = (value for value in stated if not value.startswith("$SYS"))
-        return "it contains a template variable" if any(map(_VARIABLE.search, values)) else ""
+        return "it contains a template variable" if _has_variable(self.command) else ""
 
     @property
     def quotable(self) -> str:
@@ -246,6 +245,13 @@ class ScriptStatement:
         )
 
 
+def _has_variable(command: Command) -> bool:
+    """Return whether a command's name or a value has a template variable, such as ${NAME}."""
+    # $SYS starts MQ's own topic strings, and is not a template variable.
+    stated = (command.name, *command.attributes.values())
+    return any(_VARIABLE.search(value) for value in stated if not value.startswith("$SYS"))
+
+
 def is_mqsc_file(name: str) -> bool:
     """Return whether a file's name says that all of it is MQSC."""
     return not set(PurePath(name.lower()).suffixes).isdisjoint(_MQSC_SUFFIXES)
@@ -255,28 +261,58 @@ def statements_in(text: str, file: str) -> tuple[list[ScriptStatement], list[Rej
     """Parse a file into (MQSC commands, unreadable lines), skipping DISPLAY, PING and END."""
     events = list(scan_events(text)) if text.strip() else []
     sections, rejects = read_sections(events, file, UNNAMED)
-    qmgrs = {id(event): section.qmgr for section in sections for event in section.events}
-    # Logs, shell scripts and YAML have other text between their commands. A command has a number
-    # if runmqsc echoed it.
+    # A command has a number if runmqsc echoed it.
     is_log = any(isinstance(event, ScriptCommand) and event.number for event in events)
-    has_output = is_log or any(
-        isinstance(event, DisplayObject) or (isinstance(event, SessionStart) and event.terminator)
-        for event in events
-    )
-    # In a file of nothing but MQSC, any other text is kept, so that it can be reported as
-    # unreadable.
-    is_pure = is_mqsc_file(file) and not has_output
+    is_pure = is_mqsc_file(file) and not is_log and not any(map(_is_output_or_shell, events))
+    qmgrs = {id(event): section.qmgr for section in sections for event in section.events}
+    reader = _StatementReader(file, qmgrs, is_log=is_log, is_pure=is_pure)
+    return list(filter(None, map(reader.statement_of, events))), rejects
 
-    statements = []
-    for event in events:
-        if isinstance(event, OtherLine) and is_pure and not event.text.lstrip().startswith("#"):
-            if event.text.strip("; \t\x1a"):
-                statements.append(ScriptStatement("", event.text, file, event.line))
-        elif isinstance(event, ScriptCommand) and event.verb.rstrip(";") not in _WITHOUT_EFFECT:
-            qmgr = qmgrs.get(id(event), "")
-            if (is_pure or is_mqsc_command(event.text)) and (qmgr or not is_log):
-                statements.append(ScriptStatement(qmgr, event.text, file, event.line, event.cut))
-    return statements, rejects
+
+@dataclass(frozen=True, slots=True)
+class _StatementReader:
+    """Selects the events of one file that count as statements.
+
+    Attributes:
+        qmgrs: the queue manager of each event that has one, by the event's `id`.
+        is_log: the file has runmqsc's echoes of commands.
+        is_pure: it should have nothing but MQSC, unlike a log, a shell script or YAML.
+    """
+
+    file: str
+    qmgrs: Mapping[int, str]
+    is_log: bool
+    is_pure: bool
+
+    def statement_of(self, event: Event) -> ScriptStatement | None:
+        """Return the statement for an event, or None if it has no effect."""
+        # Other text in pure MQSC is kept, so that it can be reported as unreadable.
+        if isinstance(event, OtherLine) and self.is_pure and _is_stray_text(event.text):
+            return ScriptStatement("", event.text, self.file, event.line)
+        if not isinstance(event, ScriptCommand) or not self._may_have_effect(event):
+            return None
+        qmgr = self.qmgrs.get(id(event), "")
+        # In a log, a command that belongs to no queue manager was only typed or quoted.
+        if self.is_log and not qmgr:
+            return None
+        return ScriptStatement(qmgr, event.text, self.file, event.line, event.cut)
+
+    def _may_have_effect(self, command: ScriptCommand) -> bool:
+        """Return False for DISPLAY, PING and END, and for prose in a file that is not pure MQSC."""
+        if command.verb.rstrip(";") in _WITHOUT_EFFECT:
+            return False
+        return self.is_pure or is_mqsc_command(command.text)
+
+
+def _is_output_or_shell(event: Event) -> bool:
+    """Return whether an event is DISPLAY output, or the start of a shell's here-document."""
+    is_here_document = isinstance(event, SessionStart) and bool(event.terminator)
+    return is_here_document or isinstance(event, DisplayObject)
+
+
+def _is_stray_text(line: str) -> bool:
+    """Return whether a line has more than a # comment, semicolons or DOS's end-of-file mark."""
+    return not line.lstrip().startswith("#") and bool(line.strip("; \t\x1a"))
 
 
 def unreadable_finding(statement: ScriptStatement, reason: str) -> Finding:
