@@ -172,10 +172,7 @@ def load(
         LimitError: a file exceeds a limit; the lake is unchanged.
     """
     options = replace(options, kept=with_stored_types(lake, options.kept))
-    # Synthetic puts, a timeline and catalog tables need no files. Otherwise having none is an
-    # error.
-    needs_files = options.seed is None and timeline is None and not options.tables
-    sources = find_record_sources(paths) if paths or needs_files else RecordSources()
+    sources = _find_sources(paths, options, timeline)
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as scratch:
         folder = Path(scratch)
         read = partial(_read_and_check, lake, sources, folder, options, on_progress, timeline)
@@ -195,6 +192,22 @@ def load(
     # The problems are stored before the rows, so that a kill cannot hide them.
     checked.problems.add(checked.inputs.files, has_known_files=bool(checked.inputs.known))
     summary = _store(lake, checked, options, on_progress, timeline)
+    _finish_load(lake, checked, options)
+    return replace(summary, replaced=replaced, empty_folders=sources.empty_folders)
+
+
+def _find_sources(
+    paths: Sequence[Location], options: FileOptions, timeline: Timeline | None
+) -> RecordSources:
+    """List the files to load. Having none is an error, unless the load has other work to do."""
+    has_other_work = options.seed is not None or timeline is not None or bool(options.tables)
+    if has_other_work and not paths:
+        return RecordSources()
+    return find_record_sources(paths)
+
+
+def _finish_load(lake: Lake, checked: _CheckedInput, options: FileOptions) -> None:
+    """Do the steps that must wait until the load's rows are stored."""
     if checked.loaded.has_unfinished:
         finish_killed_loads(lake)
     # Delete the earlier problems that these files correct.
@@ -204,7 +217,6 @@ def load(
             checked.problems.delete(checked.problems.overlaps_of(file))
     # Store the hashes of the files from object stores, so that they are not downloaded again.
     checked.fetched.write()
-    return replace(summary, replaced=replaced, empty_folders=sources.empty_folders)
 
 
 def _unload_doubted_files(lake: Lake, checked: _CheckedInput) -> bool:
@@ -271,8 +283,19 @@ def _read_and_check(  # noqa: PLR0913
     # A file can correct a stored problem even if it was loaded before. The new files are added
     # below.
     versions = problems.loaded_versions(inputs.unchanged)
-    # Record a doubt for equal puts without a message ID. That needs every input's load ID and
-    # period, which the large tables do not have yet.
+    _note_doubts_and_rejects(lake, inputs, options, timeline)
+
+    usable = _require_usable_files(inputs, problems, options)
+    versions += map(FileVersion.of, usable)
+    kept_types = check_kept_columns(lake, usable, options)
+    return _CheckedInput(loaded, inputs, records, problems, versions, fetched, kept_types)
+
+
+def _note_doubts_and_rejects(
+    lake: Lake, inputs: Inputs, options: FileOptions, timeline: Timeline | None
+) -> None:
+    """Record a doubt for equal puts without a message ID, and reject the unusable events."""
+    # Comparing puts needs every input's load ID and period, which the large tables do not have yet.
     assign_load_ids(inputs.large)
     for table in inputs.large:
         table.find_times()
@@ -280,18 +303,22 @@ def _read_and_check(  # noqa: PLR0913
         note_equal_puts(lake, inputs.files, options.kept_types)
     if timeline is not None:
         timeline.reject_unusable_events(inputs.in_memory)
+    # This comes last, when the files have all their rejects.
     if options.redact:
         for file in inputs.files:
             redact(file)
 
+
+def _require_usable_files(
+    inputs: Inputs, problems: Problems, options: FileOptions
+) -> list[LoadFile]:
+    """Return the new files that can be loaded, or raise if the load must fail."""
     usable = [file for file in inputs.files if file.is_usable]
     if inputs.files and not usable:
         _skip_unusable_or_raise(inputs, problems, options)
     if options.strict:
         check_strictly(inputs)
-    versions += [FileVersion.of(file) for file in usable]
-    kept_types = check_kept_columns(lake, usable, options)
-    return _CheckedInput(loaded, inputs, records, problems, versions, fetched, kept_types)
+    return usable
 
 
 def _skip_unusable_or_raise(inputs: Inputs, problems: Problems, options: FileOptions) -> None:
@@ -318,15 +345,24 @@ def check_kept_columns(
 
     Raise if a requested column is in none of the files, or cannot be stored.
     """
-    # JSON has only the fields of its rows, so a table without puts shows no missing field.
     tables = [file for file in files if file.fields]
-    kept_types = {name: type_ for file in tables for name, type_ in file.kept_types.items()}
-    if any(file.counts for file in tables):
-        unused_fields = [name for file in tables for name in file.unused]
-        require_fields(options.kept, kept_types, unused_fields)
+    _require_kept_fields(tables, options)
     types_by_file = [(file.name, file.kept_types) for file in tables]
     replaced_load_ids = [load_id for file in tables for load_id in file.replaces]
     return changed_types(lake, options.kept, types_by_file, replaced_load_ids)
+
+
+def _require_kept_fields(tables: Sequence[LoadFile], options: FileOptions) -> None:
+    """Raise if a column that the user asks to keep is in none of these tables of puts."""
+    # JSON has only the fields of its rows, so a table without puts shows no missing field.
+    if not any(file.counts for file in tables):
+        return
+    kept_types: dict[str, str] = {}
+    unused_fields: list[str] = []
+    for file in tables:
+        kept_types.update(file.kept_types)
+        unused_fields += file.unused
+    require_fields(options.kept, kept_types, unused_fields)
 
 
 def _warn_of_columns_not_kept(
@@ -350,9 +386,7 @@ def _store(
     """Number and write the new rows, unless it is a dry run."""
     inputs = checked.inputs
     rejects = inputs.rejects
-    value_warnings: list[LoadWarning] = []
-    for file in inputs.in_memory:
-        value_warnings += note_changed_values(lake, file, options.kept_types)
+    value_warnings = _note_changed_values_of(lake, inputs.in_memory, options)
     new = _prepare_rows(lake, inputs.in_memory, checked.loaded, options, timeline)
     if not options.dry_run:
         store_types(lake, options.kept, checked.kept_types)
@@ -370,9 +404,7 @@ def _store(
     )
     summary = _summarize(lake, checked, new, warnings, is_written=is_written)
 
-    # Spark writes the executors' files together, and each large table by itself.
-    groups = [inputs.remote, *([table] for table in inputs.large if table.has_valid_content)]
-    for group in filter(None, groups):
+    for group in _groups_on_executors(inputs):
         on_progress("writing", 0, 1)
         # The first write stores the rejects of all inputs.
         # `summary.loads` lists the files that have been written so far.
@@ -380,6 +412,22 @@ def _store(
         summary = _load_large(lake, group, rejects if is_first else (), options, summary)
         on_progress("writing", 1, 1)
     return summary
+
+
+def _note_changed_values_of(
+    lake: Lake, files: Sequence[LoadFile], options: FileOptions
+) -> list[LoadWarning]:
+    """Return the warnings about the files' repeated puts whose values differ from stored ones."""
+    warnings: list[LoadWarning] = []
+    for file in files:
+        warnings += note_changed_values(lake, file, options.kept_types)
+    return warnings
+
+
+def _groups_on_executors(inputs: Inputs) -> list[Sequence[LoadFile]]:
+    """Group the inputs that Spark writes: the executors' files together, and each table alone."""
+    tables = [[table] for table in inputs.large if table.has_valid_content]
+    return list(filter(None, [inputs.remote, *tables]))
 
 
 def _summarize(
@@ -434,39 +482,14 @@ def _load_large(
 
     `files` is either one large catalog table, or all the files that the executors have read.
     """
-    first_file = files[0]
-    puts = puts_of(files) if first_file.remote else first_file.frames[MESSAGES.name].frame
-    # In a table of MQI calls, a put whose handle an earlier load closed gets a new open_id.
-    if first_file.has_calls:
-        puts = with_earlier_closes(lake, puts, first_file.load_id)
-    # Separate the puts that the lake already has, and give the others their put_seq.
-    new = prepare_new_puts(
-        lake,
-        puts,
-        survey_senders(puts),
-        # The rows of several files already have their own load IDs.
-        first_file.load_id if len(files) == 1 else "",
-        keep_repeated=options.keep_repeated,
-        earlier_loads=[load_id for file in files for load_id in file.part.earlier_loads],
-    )
-    # Warn if a catalog table has a put_seq twice. The executors leave such files to the driver.
-    duplicate_warnings = []
-    if not first_file.remote and any(sender.numbered for sender in new.senders):
-        first_file.has_put_seq = True
-        duplicate_warnings = [
-            duplicate_warning(first_file.name, 0, qmgr, put_seq, count)
-            for qmgr, put_seq, count in shared_numbers(new.tables[MESSAGES.name].frame)
-            if qmgr not in new.renumbered
-        ]
-    # This gives each file the prepared rows as its `frames`.
+    new = _prepare_large(lake, files, options)
+    duplicate_warnings = _check_given_put_seq(files[0], new)
     _count_by_file(files, new)
+    # A file's `frames` now has only the tables that a killed attempt has not written already.
     tables = {name: new.tables[name] for file in files for name in file.frames}
-
-    value_warnings: list[LoadWarning] = []
-    for file in files:
-        if file.repeated:
-            value_warnings += note_changed_values(lake, file, options.kept_types)
-            break  # The files share one frame of repeats.
+    # The files share one frame of repeats, so checking the first that has any checks them all.
+    with_repeats = [file for file in files if file.repeated]
+    value_warnings = _note_changed_values_of(lake, with_repeats[:1], options)
 
     if not options.dry_run:
         # Some puts are older than stored ones, so the routing results from those times on are
@@ -477,6 +500,39 @@ def _load_large(
     warnings = (*summary.warnings, *value_warnings, *duplicate_warnings)
     summary = replace(summary, written=not options.dry_run, warnings=warnings)
     return _with_large_counts(summary, files, new)
+
+
+def _prepare_large(lake: Lake, files: Sequence[LoadFile], options: FileOptions) -> NewPuts:
+    """Separate the executors' puts that the lake already has, and give the others their put_seq."""
+    first_file = files[0]
+    puts = puts_of(files) if first_file.remote else first_file.frames[MESSAGES.name].frame
+    # In a table of MQI calls, a put whose handle an earlier load closed gets a new open_id.
+    if first_file.has_calls:
+        puts = with_earlier_closes(lake, puts, first_file.load_id)
+    # The rows of several files already have their own load IDs.
+    load_id = first_file.load_id if len(files) == 1 else ""
+    earlier_loads = [earlier_id for file in files for earlier_id in file.part.earlier_loads]
+    return prepare_new_puts(
+        lake,
+        puts,
+        survey_senders(puts),
+        load_id,
+        keep_repeated=options.keep_repeated,
+        earlier_loads=earlier_loads,
+    )
+
+
+def _check_given_put_seq(file: LoadFile, new: NewPuts) -> list[LoadWarning]:
+    """Note whether a catalog table supplies put_seq, and warn of the numbers that it has twice."""
+    # The executors leave a file with duplicate numbers to the driver, so theirs need no check.
+    if file.remote or not any(sender.numbered for sender in new.senders):
+        return []
+    file.has_put_seq = True
+    return [
+        duplicate_warning(file.name, 0, qmgr, put_seq, count)
+        for qmgr, put_seq, count in shared_numbers(new.tables[MESSAGES.name].frame)
+        if qmgr not in new.renumbered
+    ]
 
 
 def _with_large_counts(

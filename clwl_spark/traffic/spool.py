@@ -261,22 +261,28 @@ def _is_ascending(keys: pa.Table) -> bool:
     """Return whether each queue manager's put_seq increases. This usual case needs no full sort."""
     last_numbers: dict[str, int] = {}
     for _, part in table_slices(keys.select((c.QMGR, c.PUT_SEQ))):
-        # Sort the slice by queue manager only. The sort is stable, so each one's numbers keep their
-        # order.
-        numbered = part.drop_null()
-        qmgrs = numbered[c.QMGR].combine_chunks().dictionary_encode()
-        by_qmgr = pc.sort_indices(qmgrs.indices).to_numpy()
-        codes = qmgrs.indices.to_numpy()[by_qmgr]
-        numbers = numbered[c.PUT_SEQ].to_numpy()[by_qmgr]
+        qmgrs, codes, numbers = _numbers_by_qmgr(part)
         has_same_qmgr = codes[1:] == codes[:-1]
         if np.any(has_same_qmgr & (numbers[1:] <= numbers[:-1])):
             return False
 
         # Each queue manager must also continue above its last number in the earlier slices.
-        starts = np.searchsorted(codes, np.arange(len(qmgrs.dictionary) + 1))
-        for code, qmgr in enumerate(qmgrs.dictionary.to_pylist()):
+        starts = np.searchsorted(codes, np.arange(len(qmgrs) + 1))
+        for code, qmgr in enumerate(qmgrs):
             of_qmgr = numbers[starts[code] : starts[code + 1]]
             if qmgr in last_numbers and of_qmgr[0] <= last_numbers[qmgr]:
                 return False
             last_numbers[qmgr] = int(of_qmgr[-1])
     return True
+
+
+def _numbers_by_qmgr(keys: pa.Table) -> tuple[list[str], np.ndarray, Longs]:
+    """Sort the complete keys by queue manager only, so that each one's numbers keep their order.
+
+    Return the distinct queue managers, and then each key's index among them and its put_seq.
+    """
+    numbered = keys.drop_null()
+    qmgrs = numbered[c.QMGR].combine_chunks().dictionary_encode()
+    order = pc.sort_indices(qmgrs.indices).to_numpy()
+    codes = qmgrs.indices.to_numpy()[order]
+    return qmgrs.dictionary.to_pylist(), codes, numbered[c.PUT_SEQ].to_numpy()[order]

@@ -137,17 +137,24 @@ def clock_differences(
     for qmgr, other, channel in sorted(senders):
         local_starts = starts.get((qmgr, channel), ())
         remote_starts = starts.get((other, channel), ())
-        if len(local_starts) != len(remote_starts) or len(local_starts) < _MIN_STARTS:
-            continue
-        # A difference counts only if it is steady, and too large to be the delay of a channel's
-        # start.
-        pairs = zip(local_starts, remote_starts, strict=True)
-        offsets = [(remote - local).total_seconds() for local, remote in pairs]
-        skew = median(offsets)
-        is_steady = all(abs(offset - skew) <= _SKEW_TOLERANCE_SECONDS for offset in offsets)
-        if abs(skew) >= _MIN_SKEW_SECONDS and is_steady:
-            differences.append(ClockDifference(qmgr, other, skew, len(offsets)))
+        skew = _steady_skew(local_starts, remote_starts)
+        # A small difference can be the delay of a channel's start.
+        if skew is not None and abs(skew) >= _MIN_SKEW_SECONDS:
+            differences.append(ClockDifference(qmgr, other, skew, len(local_starts)))
     return differences
+
+
+def _steady_skew(
+    local_starts: Sequence[datetime], remote_starts: Sequence[datetime]
+) -> float | None:
+    """Return by how many seconds each remote start follows the local one; None if they differ."""
+    if len(local_starts) != len(remote_starts) or len(local_starts) < _MIN_STARTS:
+        return None
+    pairs = zip(local_starts, remote_starts, strict=True)
+    offsets = [(remote - local).total_seconds() for local, remote in pairs]
+    skew = median(offsets)
+    is_steady = all(abs(offset - skew) <= _SKEW_TOLERANCE_SECONDS for offset in offsets)
+    return skew if is_steady else None
 
 
 @dataclass(frozen=True, slots=True)

@@ -113,39 +113,49 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
     """
     current = current_loads(lake)
     problems = Problems.read(lake)
-    chosen: list[Row] = []
-    dismissed: list[Row] = []
-    for target in targets:
-        try:
-            chosen += _find_loads(target, current)
-        # A target that names no load may still name a problem.
-        except UsageError:
-            if not problems.dismissible(target):
-                raise
-            dismissed += problems.dismissible(target)
+    chosen, dismissed = _find_targets(targets, current, problems)
 
     summary = UnloadSummary({}, 0, 0, (), needs_restate=False, written=not dry_run)
     if chosen:
         summary = _unload_rows(lake, chosen, current, problems, dry_run=dry_run)
     if not dry_run:
         problems.delete(dismissed)
+    return replace(summary, loads={**summary.loads, **_files_of_problems(dismissed, targets)})
+
+
+def _find_targets(
+    targets: Sequence[str], loads: Sequence[Row], problems: Problems
+) -> tuple[list[Row], list[Row]]:
+    """Return the rows of `loads` to undo, and the rows of `load_problems` to dismiss."""
+    chosen: list[Row] = []
+    dismissed: list[Row] = []
+    for target in targets:
+        try:
+            chosen += _find_loads(target, loads)
+        except UsageError:
+            # A target that names no load may still name a problem.
+            if not problems.dismissible(target):
+                raise
+            dismissed += problems.dismissible(target)
+    return chosen, dismissed
+
+
+def _files_of_problems(dismissed: Sequence[Row], targets: Sequence[str]) -> dict[str, str]:
+    """Return the file of each dismissed problem that the summary lists, by problem ID."""
     # A doubt has a row for each earlier load that it is about (REPEATS), but only the one that the
     # user named is listed.
-    named_problems = [
-        row for row in dismissed if row[loading.PROBLEM_ID] in targets or not row[loading.REPEATS]
-    ]
-    dismissed_files = {
-        problem[loading.PROBLEM_ID]: problem[loading.FILE] for problem in named_problems
+    return {
+        problem[loading.PROBLEM_ID]: problem[loading.FILE]
+        for problem in dismissed
+        if problem[loading.PROBLEM_ID] in targets or not problem[loading.REPEATS]
     }
-    return replace(summary, loads={**summary.loads, **dismissed_files})
 
 
 def _unload_rows(
     lake: Lake, chosen: Sequence[Row], current: Sequence[Row], problems: Problems, *, dry_run: bool
 ) -> UnloadSummary:
     """Undo the `chosen` rows of the table `loads`. `current` has all rows that are not unloaded."""
-    # Two targets can match the same load.
-    leaving = list({(load[loading.CONTENT], load[c.TABLE]): load for load in chosen}.values())
+    leaving = _distinct_loads(chosen)
     other_loads = [load for load in current if load not in leaving]
     load_ids = sorted({load[loading.LOAD_ID] for load in leaving})
     _check_removable(lake, leaving, has_problems=bool(problems.of_loads(load_ids)))
@@ -157,22 +167,39 @@ def _unload_rows(
     if not dry_run:
         _apply_removal(lake, removal, files, problems)
         _mark_unloaded(lake, leaving, other_loads)
-        # Without their channels' puts, commits and backouts, the puts of other loads can change
-        # too.
-        if any(load[c.TABLE] in (SIGHTINGS.name, *OF_UNITS) for load in leaving):
-            needs_restate |= bool(stale_causes(lake))
+        needs_restate |= _has_made_others_stale(lake, leaving)
         # The release of waiting messages may also have used the unloaded records.
         needs_restate = needs_restate or bool(unapplied_records(lake))
 
-    written_tables = {load[c.TABLE] for load in leaving if load[loading.ROWS]}
     return UnloadSummary(
         loads=files,
         removed=removal.removed,
         kept=removal.kept,
-        unchanged_tables=sorted(written_tables - set(WITH_LOAD_ID)),
+        unchanged_tables=_tables_that_keep_rows(leaving),
         needs_restate=needs_restate,
         written=not dry_run,
     )
+
+
+def _distinct_loads(loads: Sequence[Row]) -> list[Row]:
+    """Return each row of `loads` once, since two targets can match the same load."""
+    by_key = {(load[loading.CONTENT], load[c.TABLE]): load for load in loads}
+    return list(by_key.values())
+
+
+def _has_made_others_stale(lake: Lake, unloaded: Sequence[Row]) -> bool:
+    """Return whether the results for other loads' puts are stale after an unload.
+
+    Those puts can change when the unloaded channels' puts, commits and backouts are gone.
+    """
+    affects_others = any(load[c.TABLE] in (SIGHTINGS.name, *OF_UNITS) for load in unloaded)
+    return affects_others and bool(stale_causes(lake))
+
+
+def _tables_that_keep_rows(leaving: Sequence[Row]) -> list[str]:
+    """Return the tables of counts and events that the loads wrote to, whose rows all stay."""
+    written_tables = {load[c.TABLE] for load in leaving if load[loading.ROWS]}
+    return sorted(written_tables - set(WITH_LOAD_ID))
 
 
 @dataclass(frozen=True, slots=True)
@@ -277,10 +304,7 @@ def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
             return by_content
         problem = f"the current content of {target} is not loaded"
     else:
-        # The loads of a growing file continue each other, so only the last one counts.
-        continued = {load[loading.CONTINUES] for load in by_name}
-        last_loads = {load[loading.LOAD_ID] for load in by_name} - continued
-        if len(last_loads) == 1:
+        if _are_of_one_file(by_name):
             return by_name
         problem = f"'{target}' does not identify one load"
 
@@ -288,6 +312,13 @@ def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
     if by_name:
         choices = f"Loads of that name: {_describe_loads(by_name)}"
     raise UsageError(f"{problem}, so nothing was unloaded. Specify a load's ID. {choices}")
+
+
+def _are_of_one_file(loads: Sequence[Row]) -> bool:
+    """Return whether these are one load, or loads of a growing file that continue each other."""
+    continued = {load[loading.CONTINUES] for load in loads}
+    last_loads = {load[loading.LOAD_ID] for load in loads} - continued
+    return len(last_loads) == 1
 
 
 def _find_loads_by_content(path: Path, loads: Sequence[Row]) -> Iterator[Row]:
@@ -369,20 +400,11 @@ def _find_heirs(leaving: Sequence[Row], other_loads: Sequence[Row]) -> dict[str,
         UsageError: several loads need the rows, or one needs only some of them.
     """
     predecessors = _predecessors(leaving)
-    # Find the remaining loads that rely on each leaving one. A chain's last element is not leaving.
-    dependants: dict[str, list[Row]] = {}
-    for other in other_loads:
-        *relied_on, _ = _predecessor_chain(other, predecessors)
-        for load_id in relied_on:
-            dependants.setdefault(load_id, []).append(other)
-
+    dependants = _find_dependants(other_loads, predecessors)
     # A tied load cannot be separated from the leaving ones. Overlapping traces share one load ID.
     tied = [load for load in other_loads if load[loading.LOAD_ID] in predecessors]
     for loads in dependants.values():
-        are_several = len({load[loading.LOAD_ID] for load in loads}) > 1
-        # A load with --since or --until needs only some of the rows.
-        has_time_bounds = any(load[loading.WHOLE] for load in loads)
-        if are_several or has_time_bounds:
+        if not _can_inherit(loads):
             tied += loads
     if tied:
         raise UsageError(
@@ -391,6 +413,26 @@ def _find_heirs(leaving: Sequence[Row], other_loads: Sequence[Row]) -> dict[str,
             "want to keep"
         )
     return {load_id: loads[0][loading.LOAD_ID] for load_id, loads in dependants.items()}
+
+
+def _find_dependants(
+    other_loads: Sequence[Row], predecessors: Mapping[str, str | None]
+) -> dict[str, list[Row]]:
+    """Return the remaining loads that rely on each leaving one, by its ID."""
+    dependants: dict[str, list[Row]] = {}
+    for other in other_loads:
+        *relied_on, _first_staying = _predecessor_chain(other, predecessors)
+        for load_id in relied_on:
+            dependants.setdefault(load_id, []).append(other)
+    return dependants
+
+
+def _can_inherit(dependants: Sequence[Row]) -> bool:
+    """Return whether the dependants of a leaving load are one load that needs all its rows."""
+    are_several = len({load[loading.LOAD_ID] for load in dependants}) > 1
+    # A load with --since or --until needs only some of the rows.
+    has_time_bounds = any(load[loading.WHOLE] for load in dependants)
+    return not (are_several or has_time_bounds)
 
 
 def _predecessors(loads: Sequence[Row]) -> dict[str, str | None]:

@@ -60,31 +60,46 @@ def note_equal_puts(
     The inputs must have their `times` and `load_id` already. They are compared with each other and
     with `loads`, which are rows of the table `loads`; None means all current loads.
     """
-    files = [file for file in inputs if file.times and file.counts.get(MESSAGES.name)]
-    # An input with neither `fields` nor `frames` has MQ's own records. Those without IDs are
-    # compared as calls, when they are read.
-    files = [file for file in files if file.fields or file.frames or not _may_lack_ids(file)]
+    files = list(filter(_is_compared, inputs))
     new_files = {file.load_id: file for file in files}
     if loads is None:
         loads = current_loads(lake) if files else []
     other_loads = [
         load for load in loads if load[c.TABLE] == MESSAGES.name and load[LOAD_ID] not in new_files
     ]
-    # The suspects are the inputs whose period overlaps that of another input or load.
     suspects, earlier_loads = _find_suspects(files, other_loads)
     if not suspects:
         return
+    puts = _puts_to_compare(lake, suspects, earlier_loads)
+    if puts is not None:
+        _add_overlaps(new_files, earlier_loads, count_equal_puts(puts, kept_types))
 
+
+def _is_compared(file: LoadFile) -> bool:
+    """Return whether an input has puts that are compared here."""
+    if not (file.times and file.counts.get(MESSAGES.name)):
+        return False
+    has_mq_records = not (file.fields or file.frames)
+    # MQ's records without IDs are compared as calls, when they are read.
+    return not (has_mq_records and _may_lack_ids(file))
+
+
+def _puts_to_compare(
+    lake: Lake, suspects: Sequence[LoadFile], earlier_loads: Sequence[Row]
+) -> DataFrame | None:
+    """Return the puts of the new and the earlier loads together, with the column _IS_NEW.
+
+    The result is None if they all have a message ID, because `skip_repeats` has then found the
+    repeats.
+    """
     stored = _read_stored(lake, suspects, earlier_loads)
-    has_all_ids = not any(map(_may_lack_ids, suspects))
-    # If every put on both sides has a message ID, `skip_repeats` has found the repeats.
-    if has_all_ids and (not earlier_loads or stored.where(~_has_id()).isEmpty()):
-        return
-
-    rows = _new_puts(lake, suspects).withColumn(_IS_NEW, F.lit(True))
+    all_new_have_ids = not any(map(_may_lack_ids, suspects))
+    if all_new_have_ids and (not earlier_loads or stored.where(~_has_id()).isEmpty()):
+        return None
+    puts = _new_puts(lake, suspects).withColumn(_IS_NEW, F.lit(True))
     if earlier_loads:
-        rows = rows.unionByName(stored.withColumn(_IS_NEW, F.lit(False)))
-    _add_overlaps(new_files, earlier_loads, count_equal_puts(rows, kept_types))
+        puts = puts.unionByName(stored.withColumn(_IS_NEW, F.lit(False)))
+    return puts
 
 
 def _find_suspects(
@@ -107,23 +122,34 @@ def _add_overlaps(
 
     `equal_puts` is the result of `count_equal_puts`.
     """
-    names = {load[LOAD_ID]: load[FILE] for load in earlier_loads}
-    names |= {load_id: file.name for load_id, file in new_files.items()}
-    positions = {load_id: position for position, load_id in enumerate(new_files)}
-
     # A file that grew has several loads, whose doubts are merged into one.
     by_file_and_source: dict[tuple[str, str], list[Overlap]] = {}
+    for file, overlap in _overlaps_by_load(new_files, earlier_loads, equal_puts):
+        (other_id,) = overlap.load_ids
+        # DataFrames share one name, so only the loads of a file are one earlier input.
+        source = overlap.file if file.fields else other_id
+        by_file_and_source.setdefault((file.load_id, source), []).append(overlap)
+    for (load_id, _), overlaps in by_file_and_source.items():
+        new_files[load_id].add_overlap(reduce(_combined, overlaps))
+
+
+def _overlaps_by_load(
+    new_files: Mapping[str, LoadFile], earlier_loads: Sequence[Row], equal_puts: DataFrame
+) -> Iterator[tuple[LoadFile, Overlap]]:
+    """Yield a new file and its doubt, for each earlier, unrelated load that has equal puts."""
+    names = {load[LOAD_ID]: load[FILE] for load in earlier_loads}
+    positions = {}
+    for position, (load_id, file) in enumerate(new_files.items()):
+        names[load_id] = file.name
+        positions[load_id] = position
+
     for load_id, other_id, count, first, last in sorted(equal_puts.collect()):
         file = new_files[load_id]
         # Of two new files, only the later one gets the doubt.
         other_is_earlier = positions.get(other_id, -1) < positions[load_id]
         if other_is_earlier and other_id not in file.related_loads:
             overlap = Overlap(LoadProblem.REPEATED, [other_id], names[other_id], count, first, last)
-            # DataFrames share one name, so only the loads of a file are one earlier input.
-            source = names[other_id] if file.fields else other_id
-            by_file_and_source.setdefault((load_id, source), []).append(overlap)
-    for (load_id, _), overlaps in by_file_and_source.items():
-        new_files[load_id].add_overlap(reduce(_combined, overlaps))
+            yield file, overlap
 
 
 def count_equal_puts(rows: DataFrame, kept_types: Mapping[str, str]) -> DataFrame:
@@ -247,21 +273,27 @@ def _loads_of_period(file: LoadFile, loads: Sequence[Row]) -> Iterator[Row]:
 
 def _overlapping_each_other(files: Sequence[LoadFile]) -> Iterator[LoadFile]:
     """Yield the files that share a sender and a period with another one."""
-    # A large table's senders are unknown.
+    if len(files) <= 1:
+        return
+    # A large table's senders are unknown. All files are then compared as if they had the same one.
     has_all_senders = all(file.remote or not file.frames for file in files)
-    # A single file has no other one to overlap.
-    dated = [(file.times, file) for file in files if file.times and len(files) > 1]
     # By sender, the file that ends last among those that have started so far.
     last_ending: dict[str, tuple[RecordTimes, LoadFile]] = {}
-    for times, file in sorted(dated, key=itemgetter(0)):
-        # If any senders are unknown, all files are compared as if they had the same one.
+    for times, file in _in_time_order(files):
         senders = file.senders if has_all_senders else [""]
         for sender in senders:
             other_times, other = last_ending.setdefault(sender, (times, file))
             if other is not file and _share_a_second(other_times, times):
-                yield from (other, file)
+                yield other
+                yield file
             if times.last > other_times.last:
                 last_ending[sender] = (times, file)
+
+
+def _in_time_order(files: Sequence[LoadFile]) -> list[tuple[RecordTimes, LoadFile]]:
+    """Pair the files that have a period with that period, and sort them by it."""
+    dated = [(file.times, file) for file in files if file.times]
+    return sorted(dated, key=itemgetter(0))
 
 
 def _read_stored(lake: Lake, files: Sequence[LoadFile], loads: Sequence[Row]) -> DataFrame:

@@ -73,25 +73,30 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
     sources = sorted(filter(_has_message_ids, files), key=lambda file: bool(file.fields))
     if not any(file.fields for file in sources):
         return 0
-    # Collect what the lake knows of the files' period: its messages, and the backed-out puts.
     keys = [file.rows[MESSAGES.name].select(IDENTITY) for file in sources]
     first, last = _period_around(pa.concat_tables(keys)[c.PUT_TIME])
-    stored = spool_tables(
-        MESSAGES.arrow((*IDENTITY, LOAD_ID)),
-        read_rows_in_period(lake, MESSAGES.name, (*IDENTITY, LOAD_ID), (first, last)),
-    )
+    stored = _read_stored_keys(lake, first, last)
     backed_out = _read_backed_out(lake, files, to_epoch_micros(first))
     known = pa.concat_tables([stored.select(IDENTITY), *backed_out])
     # A single file has nothing to repeat, because equal rows within it are separate puts.
     if not known.num_rows and len(sources) == 1:
         return 0
+    return _skip_repeats_in_tables(known, _as_whole_files(sources, keys, stored))
 
-    # Compare all sources at once. The first result is the lake's, and is not needed.
-    whole_files = _as_whole_files(sources, keys, stored)
-    _align_times(known, whole_files)
-    _, *copies_by_file = _copies_of_repeats([known, *(whole.keys for whole in whole_files)])
+
+def _read_stored_keys(lake: Lake, first: datetime, last: datetime) -> pa.Table:
+    """Return the IDENTITY and load ID of the lake's messages in a period."""
+    names = (*IDENTITY, LOAD_ID)
+    batches = read_rows_in_period(lake, MESSAGES.name, names, (first, last))
+    return spool_tables(MESSAGES.arrow(names), batches)
+
+
+def _skip_repeats_in_tables(known: pa.Table, files: Sequence["_WholeFile"]) -> int:
+    """Skip the tables' new puts that are `known` or in an earlier file, and return their number."""
+    _align_times(known, files)
+    _of_known, *copies_by_file = _copies_of_repeats([known, *(whole.keys for whole in files)])
     skipped = 0
-    for whole, copies in zip(whole_files, copies_by_file, strict=True):
+    for whole, copies in zip(files, copies_by_file, strict=True):
         if whole.file.fields:
             skipped += whole.file.skip_puts(copies[whole.loaded_rows :])
     return skipped

@@ -118,19 +118,13 @@ class Problems:
         problem_files = {row[FILE] for row in self.stored if row[ROWS]}
         loads = current_loads(self.lake) if problem_files else []
         times_by_content = {load[CONTENT]: RecordTimes.of(load) for load in loads}
-        contents_with_repeats = {
-            load[CONTENT] for load in loads if load[c.TABLE] == REPEATED_PUTS.name
-        }
+        with_repeats = {load[CONTENT] for load in loads if load[c.TABLE] == REPEATED_PUTS.name}
         versions = []
         for file in files:
             content = file.part.content
-            if content in times_by_content and any(
-                is_same_file(file.name, name) for name in problem_files
-            ):
-                has_repeats = content in contents_with_repeats
-                versions.append(
-                    FileVersion(file.name, file.part, times_by_content[content], has_repeats)
-                )
+            if content in times_by_content and _is_among(file.name, problem_files):
+                times = times_by_content[content]
+                versions.append(FileVersion(file.name, file.part, times, content in with_repeats))
         return versions
 
     def add(self, files: Sequence[LoadFile], *, has_known_files: bool) -> None:
@@ -145,14 +139,10 @@ class Problems:
         for file in files:
             if file.is_usable:
                 problems = list(_problems_of_usable(file))
-            # An earlier load has recorded this file's problem already.
             elif self._is_left_over(file, has_known_files=has_known_files):
-                continue
+                continue  # An earlier load has recorded this file's problem already.
             else:
-                kind = LoadProblem.FAILED if has_failed else LoadProblem.UNUSABLE
-                # A harmless file is recorded with no rejects, so that its ROWS is 0.
-                rejects = [] if has_lost_nothing(file) else file.rejects
-                problems = [_rejection(kind, rejects)]
+                problems = [_problem_of_unusable(file, has_load_failed=has_failed)]
             rows += [
                 _problem_row(file, self._period(file, load_times), problem) for problem in problems
             ]
@@ -322,6 +312,19 @@ def has_lost_nothing(unusable: LoadFile) -> bool:
 def _latest_end(problems: Iterable[Row]) -> datetime | None:
     ends = (problem[UNTIL] for problem in problems)
     return max(filter(None, ends), default=None)
+
+
+def _is_among(name: str, others: Iterable[str]) -> bool:
+    """Return whether one of the other names refers to the same file."""
+    return any(is_same_file(name, other) for other in others)
+
+
+def _problem_of_unusable(file: LoadFile, *, has_load_failed: bool) -> Row:
+    """Describe a file without usable content. A load has failed if none of its files has any."""
+    kind = LoadProblem.FAILED if has_load_failed else LoadProblem.UNUSABLE
+    # A harmless file is recorded with no rejects, so that its ROWS is 0.
+    rejects = [] if has_lost_nothing(file) else file.rejects
+    return _rejection(kind, rejects)
 
 
 def _problems_of_usable(file: LoadFile) -> Iterator[Row]:

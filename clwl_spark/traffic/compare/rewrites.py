@@ -26,6 +26,7 @@ from clwl_spark.traffic.compare.overlap import read_rows_in_period
 from clwl_spark.traffic.compare.problems import Problems
 from clwl_spark.traffic.compare.versions import (
     COMPARED_COLUMNS,
+    Decision,
     EarlierLoad,
     decide,
     during,
@@ -60,30 +61,59 @@ def compare_with_loads(
     if not tables or lake.memory is not None:
         return 0
     loads = _loads_of_puts(current_loads(lake))
-    candidates_by_file = [(file, _earlier_versions(file, loads)) for file in tables]
-    stored = _read_stored(
-        lake, [(file, earlier) for file, earlier in candidates_by_file if earlier]
-    )
+    suspects = _find_suspects(tables, loads)
+    stored = _read_stored(lake, suspects)
     rejected = Problems.read(lake).rejected_by_load() if stored else {}
 
-    for file, candidates in candidates_by_file:
+    for file, candidates in suspects:
         loads_with_puts = [load for load in candidates if load[LOAD_ID] in stored]
-        if not loads_with_puts:
-            continue
-        puts, earlier = _hash_both_sides(file, loads_with_puts, stored, rejected, options)
-        # With --replace, the user says that a similar file of the same name is an earlier version.
-        decision = decide(puts, earlier, trusts_name=options.replace)
-        if decision.replaces and may_replace and _is_separable(decision.replaces, loads):
-            file.replaces = sorted(decision.replaces)
-        elif decision.replaces:
-            # The loads have to stay, so decide again as if the file did not cover them.
-            earlier = [replace(load, is_covered=False) for load in earlier]
-            decision = decide(puts, earlier, trusts_name=options.replace)
-        file.skip_puts(decision.copies)
-        file.versions = decision.versions
-        for overlap in decision.overlaps:
-            file.add_overlap(overlap)
+        if loads_with_puts:
+            puts, earlier = _hash_both_sides(file, loads_with_puts, stored, rejected, options)
+            decision = _feasible_decision(puts, earlier, loads, options, may_replace=may_replace)
+            _apply_decision(file, decision)
     return sum(file.repeated for file in tables)
+
+
+def _find_suspects(
+    files: Sequence[LoadFile], loads: Sequence[Row]
+) -> list[tuple[LoadFile, list[Row]]]:
+    """Pair each file that may have earlier versions with the loads that may be those."""
+    suspects = []
+    for file in files:
+        candidates = _earlier_versions(file, loads)
+        if candidates:
+            suspects.append((file, candidates))
+    return suspects
+
+
+def _feasible_decision(
+    puts: pd.DataFrame,
+    earlier: Sequence[EarlierLoad],
+    all_loads: Sequence[Row],
+    options: FileOptions,
+    *,
+    may_replace: bool,
+) -> Decision:
+    """Decide how a file's puts relate to the `earlier` loads, replacing only what can be undone."""
+    # With --replace, the user says that a similar file of the same name is an earlier version.
+    decision = decide(puts, earlier, trusts_name=options.replace)
+    if not decision.replaces:
+        return decision
+    if may_replace and _is_separable(decision.replaces, all_loads):
+        return decision
+    # The loads have to stay, so decide again as if the file did not cover them.
+    uncovered = [replace(load, is_covered=False) for load in earlier]
+    return decide(puts, uncovered, trusts_name=options.replace)
+
+
+def _apply_decision(file: LoadFile, decision: Decision) -> None:
+    """Skip the file's copies of stored puts, and record how it relates to the earlier loads."""
+    if decision.replaces:
+        file.replaces = sorted(decision.replaces)
+    file.skip_puts(decision.copies)
+    file.versions = decision.versions
+    for overlap in decision.overlaps:
+        file.add_overlap(overlap)
 
 
 def _loads_of_puts(loads: Sequence[Row]) -> list[Row]:
@@ -140,15 +170,22 @@ def may_meet_stored_puts(lake: Lake, files: Sequence[LoadFile]) -> bool:
     contents = {file.part.content for file in files}
     loads = [load for load in current_loads(lake) if load[CONTENT] not in contents]
     put_loads = _loads_of_puts(loads)
-    if any(_earlier_versions(file, put_loads) for file in files):
-        return True
-    # `sightings` has the puts of receiving channels. One can be a later hop unless it is older than
-    # all the files' puts, by more than clocks can differ (MAX_SKEW).
+    has_earlier_version = any(_earlier_versions(file, put_loads) for file in files)
+    return has_earlier_version or _may_have_later_hops(files, loads)
+
+
+def _may_have_later_hops(files: Sequence[LoadFile], loads: Sequence[Row]) -> bool:
+    """Return whether `loads` supplied puts of receiving channels that could follow the files' puts.
+
+    Such a put can be a later hop unless it is older than all the files' puts, by more than clocks
+    can differ.
+    """
     period = RecordTimes.spanning(file.times for file in files)
     channel_loads = [load for load in loads if load[c.TABLE] == SIGHTINGS.name]
     channel_period = RecordTimes.spanning(map(RecordTimes.of, channel_loads))
-    skew = timedelta(microseconds=MAX_SKEW)
-    return bool(period and channel_period and period.first - skew <= channel_period.last)
+    if not (period and channel_period):
+        return False
+    return period.first - timedelta(microseconds=MAX_SKEW) <= channel_period.last
 
 
 def _earlier_versions(file: LoadFile, loads: Sequence[Row]) -> list[Row]:

@@ -329,11 +329,17 @@ def _accept_version(decision: Decision, puts: pd.DataFrame, match: _Match) -> No
         is_changed = load.puts[_ROW_KEY].isin(match.changed[_ROW_KEY]).any()
         is_dropped = load.puts[_ROW_KEY].isin(match.dropped[_ROW_KEY]).any()
         # Replacing a cumulative export would restate all of its days, every night.
-        if load.is_covered and not is_dropped and (is_changed or not has_grown):
+        is_worth_replacing = is_changed or not has_grown
+        if load.is_covered and not is_dropped and is_worth_replacing:
             decision.replaces.append(load.load_id)
         elif is_changed or is_dropped:
             outdated_loads.append(load)
 
+    _note_outdated(decision, outdated_loads, match)
+
+
+def _note_outdated(decision: Decision, outdated_loads: list[EarlierLoad], match: _Match) -> None:
+    """Add the doubts about the loads that stay, although the file corrects or lacks their puts."""
     # These puts were not skipped, so a load that stays has them in their old form too. A relabelled
     # put has only another kept value.
     stored_twice = pd.concat([match.changed, match.relabelled])
@@ -378,22 +384,9 @@ def _suspected_repeats(match: _Match) -> pd.DataFrame:
     The result is empty unless the two look alike. The module `equal_puts` finds the equal rows of
     loads that do not.
     """
-    # `skip_repeats` settles the puts that have a stored message ID.
-    is_settled = _has_copy(match.puts, match.stored, _PUT_KEY) & ~match.puts[_LACKS_ID].to_numpy()
-    puts = match.puts[~is_settled]
-    stored = match.stored[~match.stored[_PUT_KEY].isin(match.puts[_PUT_KEY][is_settled])]
-    # Among the other puts, the shared ones are suspect if any of these signs of likeness holds.
+    puts, stored = _unsettled_puts(match)
     shared: pd.DataFrame = puts[_has_copy(puts, stored, _PUT_KEY)]
-    shared_times = shared[_TIME].nunique()
-    lake_has_whole_file = len(shared) == len(match.puts)
-    file_has_whole_loads = match.is_covered and len(shared) == len(match.stored)
-    is_alike = (
-        match.is_exact
-        or (match.is_version and shared_times >= _SEVERAL_TIMES)
-        or lake_has_whole_file
-        or file_has_whole_loads
-        or _has_similar_stream(shared, puts, stored)
-    )
+    is_alike = _is_alike_as_a_whole(match, shared) or _has_similar_stream(shared, puts, stored)
     if is_alike and not shared.empty:
         return shared
     if match.is_version:
@@ -403,6 +396,26 @@ def _suspected_repeats(match: _Match) -> pd.DataFrame:
     renamed: pd.DataFrame = puts[_has_copy(puts, stored, _TIME_KEY)]
     is_one_to_one = len(renamed) >= _NEARLY_ALL * max(len(stored), len(during(puts, stored)))
     return renamed if match.is_covered and is_one_to_one else shared.head(0)
+
+
+def _unsettled_puts(match: _Match) -> tuple[pd.DataFrame, pd.DataFrame]:
+    """Return the file's and the stored puts, without those that `skip_repeats` settles by ID."""
+    is_settled = _has_copy(match.puts, match.stored, _PUT_KEY) & ~match.puts[_LACKS_ID].to_numpy()
+    settled_keys = match.puts[_PUT_KEY][is_settled]
+    return match.puts[~is_settled], match.stored[~match.stored[_PUT_KEY].isin(settled_keys)]
+
+
+def _is_alike_as_a_whole(match: _Match, shared: pd.DataFrame) -> bool:
+    """Return whether a file and the matched loads look alike, given the puts that both have."""
+    lake_has_whole_file = len(shared) == len(match.puts)
+    file_has_whole_loads = match.is_covered and len(shared) == len(match.stored)
+    shares_several_times = shared[_TIME].nunique() >= _SEVERAL_TIMES
+    return (
+        match.is_exact
+        or (match.is_version and shares_several_times)
+        or lake_has_whole_file
+        or file_has_whole_loads
+    )
 
 
 def _has_similar_stream(shared: pd.DataFrame, puts: pd.DataFrame, stored: pd.DataFrame) -> bool:

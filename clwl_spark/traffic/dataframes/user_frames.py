@@ -190,21 +190,30 @@ def ingest_frames(
     # The inspection also shows which tables differ from the stored snapshot (`changed_content`).
     # CONTENT, below, names the tables that make up a snapshot.
     inspection = checked_frames(lake, tables, snapshot, fields)
-    # Missing queue managers are filled in as for ingested files, which needs the rows in Arrow.
     if policy:
+        # Missing queue managers are filled in as for ingested files, which needs the rows in Arrow.
         arrow_tables = {name: to_arrow(inspection.frames[name]) for name in tables}
-        snapshot, inspection, captures = store_tables(
-            lake, arrow_tables, snapshot, start, SOURCE, policy
-        )
-        counts = {name: count for name, count in inspection.rows.items() if name in CONTENT}
-        reported = [capture.to_json() for capture in captures]
-        return FrameIngestResult(snapshot, counts, bool(inspection.changed_content), reported)
+        return _ingest_with_gaps(lake, arrow_tables, snapshot, start, policy)
 
     changed = bool(inspection.changed_content)
     row = _snapshot_row(lake, snapshot, start, has_changed=changed)
     written = commit_snapshots(lake, inspection, snapshot_frame(lake, row))
     counts = {table: written[table] for table in CONTENT if table in written}
     return FrameIngestResult(snapshot, counts, changed)
+
+
+def _ingest_with_gaps(
+    lake: Lake,
+    tables: dict[str, pa.Table],
+    snapshot: str,
+    start: datetime | None,
+    policy: GapPolicy,
+) -> FrameIngestResult:
+    """Store tables as a snapshot, with the last known definitions of missing queue managers."""
+    snapshot, inspection, captures = store_tables(lake, tables, snapshot, start, SOURCE, policy)
+    counts = {name: count for name, count in inspection.rows.items() if name in CONTENT}
+    reported = [capture.to_json() for capture in captures]
+    return FrameIngestResult(snapshot, counts, bool(inspection.changed_content), reported)
 
 
 def _snapshot_row(
@@ -363,18 +372,29 @@ def _read_batch(lake: Lake, data: DataFrame, kept_keys: Sequence[str]) -> _Batch
     normalized = normalize(with_separate_opens(with_hashes(typed)), supplied_columns)
     survey = _survey_and_check(normalized, has_kept_values=bool(kept_keys))
 
-    put_count = sum(sender.rows for sender in survey.senders)
-    if closes is not None and not put_count:  # It has only MQCLOSEs.
-        content = fingerprint_closes(closes)
-    else:
-        content = fingerprint(lake, typed, put_count, survey.hash_sums)
-    # The kept values extend the fingerprint. The earlier loads are needed to recognize the same
-    # puts with other kept columns.
-    if put_count:
-        loaded_contents = (load[loading.CONTENT] for load in current_loads(lake))
-        content = with_kept_values(content, kept_keys, survey.kept_hash_sum, loaded_contents)
+    content = _content_of(lake, typed, closes, survey, kept_keys)
     puts = normalized.select(*MESSAGES.names)
     return _Batch(puts, survey.senders, closes, content, OPERATION in supplied_columns, is_numbered)
+
+
+def _content_of(
+    lake: Lake,
+    puts: DataFrame,
+    closes: DataFrame | None,
+    survey: "_Survey",
+    kept_keys: Sequence[str],
+) -> str:
+    """Return the fingerprint by which `loads` recognizes a DataFrame."""
+    put_count = sum(sender.rows for sender in survey.senders)
+    if closes is not None and not put_count:  # It has only MQCLOSEs.
+        return fingerprint_closes(closes)
+    content = fingerprint(lake, puts, put_count, survey.hash_sums)
+    if not put_count:
+        return content
+    # The kept values extend the fingerprint. The earlier loads are needed to recognize the same
+    # puts with other kept columns.
+    loaded_contents = (load[loading.CONTENT] for load in current_loads(lake))
+    return with_kept_values(content, kept_keys, survey.kept_hash_sum, loaded_contents)
 
 
 def _checkpoint_supplied(messages: DataFrame, supplied: Container[str]) -> DataFrame:

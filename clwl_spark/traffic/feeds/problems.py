@@ -42,9 +42,13 @@ def store_problems(
         row for row in problems.stored if row[loading.FILE] == period.label and row[c.KIND] in kinds
     ]
     remaining = [part for row in earlier for part in _parts_outside(row, period)]
-    # Write only the difference: append the wanted problems that are not stored, and then delete the
-    # others.
-    wanted = {row[loading.PROBLEM_ID]: row for row in (*remaining, *current)}
+    _write_difference(problems, earlier, [*remaining, *current])
+
+
+def _write_difference(problems: Problems, earlier: Sequence[Row], rows: Sequence[Row]) -> None:
+    """Append the `rows` that are not among the `earlier` problems, and then delete the others."""
+    lake = problems.lake
+    wanted = {row[loading.PROBLEM_ID]: row for row in rows}
     known = {row[loading.PROBLEM_ID] for row in earlier}
     new = [row for problem_id, row in wanted.items() if problem_id not in known]
     if new:

@@ -8,6 +8,7 @@ in one of the PUT_TABLES: in `repeated_puts` if another source supplied it first
 `messages`. An "instant" is one queue manager and one put time.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import reduce
 from typing import Final, NamedTuple, Self
@@ -122,24 +123,28 @@ def compare(stored: StoredPeriod, puts: DataFrame, ignored: set[str]) -> Differe
     Puts are compared in all columns except the `ignored` ones.
     """
     sources = {_DELIVERED: puts, **{table: stored.rows(table) for table in PUT_TABLES}}
-    values = _hash_of_values(ignored).alias(_VALUES)
-    # `side` is the position in `sources` of the DataFrame that a row comes from.
-    labelled = (
-        rows.select(c.QMGR, c.PUT_TIME, values, F.lit(number).alias("side"))
-        for number, rows in enumerate(sources.values())
-    )
-    # For each distinct put, count its copies in the delivery and in each table.
-    counts = [
-        F.count_if(F.col("side") == number).alias(name) for number, name in enumerate(sources)
-    ]
-    equal_puts = reduce(DataFrame.union, labelled).groupBy(c.QMGR, c.PUT_TIME, _VALUES).agg(*counts)
+    equal_puts = _count_copies(sources, ignored)
     # A repeat becomes a message when the other source is unloaded, and is then in both tables.
     surplus = F.col(_DELIVERED) - F.greatest(*PUT_TABLES)
     differing = equal_puts.select(c.QMGR, c.PUT_TIME, surplus.alias(_SURPLUS))
     differing = checkpoint(differing.where(F.col(_SURPLUS) != 0), on_disk=True)
 
-    # A positive surplus is the number of copies that are added, and a negative one of those
-    # removed.
+    return _summarize(differing)
+
+
+def _count_copies(sources: Mapping[str, DataFrame], ignored: set[str]) -> DataFrame:
+    """Return each distinct put with a column for each source, which counts its copies there."""
+    values = _hash_of_values(ignored).alias(_VALUES)
+    labelled = []
+    counts = []
+    for number, (name, rows) in enumerate(sources.items()):
+        labelled.append(rows.select(c.QMGR, c.PUT_TIME, values, F.lit(number).alias("side")))
+        counts.append(F.count_if(F.col("side") == number).alias(name))
+    return reduce(DataFrame.union, labelled).groupBy(c.QMGR, c.PUT_TIME, _VALUES).agg(*counts)
+
+
+def _summarize(differing: DataFrame) -> Difference:
+    """Total the puts that differ. A positive _SURPLUS is added, and a negative one is removed."""
     time = F.unix_micros(c.PUT_TIME)
     ((added, removed, first, last),) = differing.agg(
         F.sum(F.greatest(F.col(_SURPLUS), F.lit(0))),

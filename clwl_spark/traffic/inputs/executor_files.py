@@ -120,15 +120,19 @@ def why_driver_is_needed(lake: Lake, files: Sequence[LoadFile]) -> str:
     if len(with_ids) > 1:
         if any(file.part.earlier_loads for file in with_ids):
             return "some of them have grown since they were loaded"
-        # Look for a queue manager, message ID and object that occur in two of the files.
-        same_puts = puts_of(with_ids).where(has_message_id()).groupBy(*MESSAGE)
-        compared = same_puts.agg((F.min(LOAD_ID) != F.max(LOAD_ID)).alias("is_shared"))
-        if not compared.where("is_shared").isEmpty():
+        if _share_a_put(with_ids):
             return "they repeat each other's puts"
     numbered = [file for file in files if file.has_put_seq]
     if len(numbered) > 1 and shared_numbers(puts_of(numbered)):
         return "they repeat each other's put_seq"
     return ""
+
+
+def _share_a_put(files: Sequence[LoadFile]) -> bool:
+    """Return whether a queue manager, message ID and object occur in two of the files."""
+    same_puts = puts_of(files).where(has_message_id()).groupBy(*MESSAGE)
+    compared = same_puts.agg((F.min(LOAD_ID) != F.max(LOAD_ID)).alias("is_shared"))
+    return not compared.where("is_shared").isEmpty()
 
 
 def _size(source: SourceFile) -> int:
@@ -249,20 +253,25 @@ class _Reader:
         except (InputError, UsageError):
             return None  # The driver raises it again, without Spark's wrapping.
 
-        # `part.written` names the tables that a killed load has written. MQ's records are either
-        # unparsed `parts`, or rows without `fields`. `keys` has each put's queue manager and
-        # put_seq.
-        is_interrupted = bool(file.part.written)
-        has_records = bool(file.parts or (file.rows and not file.fields))
-        puts = file.rows.get(MESSAGES.name)
-        needs_links = puts is not None and puts[c.INBOUND_CHANNEL].null_count < puts.num_rows
-        repeats_numbers = file.keys is not None and len(repeated_keys(file.keys)) > 0
-        if is_interrupted or has_records or needs_links or repeats_numbers or file.has_calls:
+        if _needs_driver(file):
             return None
         file.apply_bounds(self.options.bounds)
         file.find_times()
         assign_load_ids([file])
         return file
+
+
+def _needs_driver(file: LoadFile) -> bool:
+    """Return whether a file needs a step that only the driver can take."""
+    # `part.written` names the tables that a killed load has written.
+    is_interrupted = bool(file.part.written)
+    # MQ's records are either unparsed `parts`, or rows without `fields`.
+    has_records = bool(file.parts or (file.rows and not file.fields))
+    puts = file.rows.get(MESSAGES.name)
+    has_channel_puts = puts is not None and puts[c.INBOUND_CHANNEL].null_count < puts.num_rows
+    # `keys` has each put's queue manager and put_seq.
+    repeats_numbers = file.keys is not None and len(repeated_keys(file.keys)) > 0
+    return is_interrupted or has_records or has_channel_puts or repeats_numbers or file.has_calls
 
 
 def _positions(batches: Iterable[pa.RecordBatch]) -> list[int]:

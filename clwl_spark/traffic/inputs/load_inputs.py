@@ -5,13 +5,14 @@ has `remote` if it is a file, and not a catalog's table. An "object" is a file i
 and a "series" is a row that stands for many puts.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
 import structlog
 
+from clwl_spark.filesystem.locations import Location
 from clwl_spark.filesystem.store_inputs import StoreFile, in_threads
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.read.records import PassedOver
@@ -133,36 +134,49 @@ class InputReader:
 
     def read(self, sources: RecordSources, on_progress: OnProgress) -> None:
         """Read what is not loaded yet from each file and table."""
-        inputs = self.inputs
-        inputs.passed += sources.passed
-        # `sources.text` is standard input; None means that it is not read.
-        total = len(sources.files) + len(sources.delta_tables) + (sources.text is not None)
+        self.inputs.passed += sources.passed
+        has_standard_input = sources.text is not None
+        total = len(sources.files) + len(sources.delta_tables) + int(has_standard_input)
         on_progress("reading", 0, total)
         ready = self._read_without_driver(sources)
-        needed = [source for source in sources.objects if source not in ready]
-        # Download in parallel first. `on_disk` then finds the copies.
-        in_threads(lambda source: on_disk(source, self.folder), needed)
+        self._download([source for source in sources.objects if source not in ready])
 
-        unpacker = Unpacker(self.folder, self.options.fields, inputs.passed)
+        unpacker = Unpacker(self.folder, self.options.fields, self.inputs.passed)
         for done, source in enumerate(sources.files):
             if done and done % _FILES_PER_PROGRESS == 0:
                 on_progress("reading", done, total)
             self._add_source(source, ready, unpacker)
         if sources.text is not None:
-            standard_input = PlainFile(STANDARD_INPUT_NAME, self.folder / "input")
-            standard_input.path.write_bytes(sources.text)
-            self._add_members(unpacker, standard_input)
-        for location in sources.delta_tables:
-            table = read_delta_folder(self.lake, location, self.loaded, self.options)
-            inputs.add(PlainFile(str(location), Path()), table)
-        # A file that could not be unpacked is listed without content, so that its reject is
-        # reported.
-        for reject in unpacker.rejects:
-            inputs.files.append(LoadFile(reject.file, NewPart(0, reject.file), 0, rejects=[reject]))
+            self._add_standard_input(sources.text, unpacker)
+        self._add_delta_folders(sources.delta_tables)
+        self._add_unreadable(unpacker.rejects)
         on_progress("reading", total, total)
-        for name in self.options.tables:
+        self._add_catalog_tables(self.options.tables)
+
+    def _download(self, objects: Sequence[StoreFile]) -> None:
+        """Download objects in parallel, so that `on_disk` later finds their copies."""
+        in_threads(lambda source: on_disk(source, self.folder), objects)
+
+    def _add_standard_input(self, text: bytes, unpacker: Unpacker) -> None:
+        standard_input = PlainFile(STANDARD_INPUT_NAME, self.folder / "input")
+        standard_input.path.write_bytes(text)
+        self._add_members(unpacker, standard_input)
+
+    def _add_delta_folders(self, locations: Sequence[Location]) -> None:
+        for location in locations:
+            table = read_delta_folder(self.lake, location, self.loaded, self.options)
+            self.inputs.add(PlainFile(str(location), Path()), table)
+
+    def _add_unreadable(self, rejects: Sequence[LoadReject]) -> None:
+        """List each file that could not be unpacked, without content, to report its reject."""
+        for reject in rejects:
+            file = LoadFile(reject.file, NewPart(0, reject.file), 0, rejects=[reject])
+            self.inputs.files.append(file)
+
+    def _add_catalog_tables(self, names: Sequence[str]) -> None:
+        for name in names:
             table = read_catalog_table(self.lake, name, self.loaded, self.options)
-            inputs.add(PlainFile(name, Path()), table)
+            self.inputs.add(PlainFile(name, Path()), table)
 
     def move_to_driver_if_needed(self) -> None:
         """Read the executors' files again here, if their puts must be compared with others."""

@@ -67,16 +67,9 @@ def find_record_sources(locations: Sequence[Location]) -> RecordSources:
         IngestError: a local path does not exist, or there are no files.
     """
     local = _find_local([path for path in locations if isinstance(path, Path)])
-    files = list(local.files)
-    tables = list(local.delta_tables)
-    empty_folders = []
-    for location in locations:
-        if isinstance(location, StorePath):
-            in_store = _find_in_store(location.uri)
-            files += in_store.files
-            tables += in_store.delta_tables
-            if not (in_store.files or in_store.delta_tables):
-                empty_folders.append(location.uri)
+    in_stores = _find_in_stores([path.uri for path in locations if isinstance(path, StorePath)])
+    files = [*local.files, *in_stores.files]
+    tables = [*local.delta_tables, *in_stores.delta_tables]
     # `text` is standard input, which is enough by itself.
     if not (files or tables) and local.text is None:
         raise NoRecordFilesError(
@@ -84,15 +77,30 @@ def find_record_sources(locations: Sequence[Location]) -> RecordSources:
             "hidden, marker or temporary files. Check the export of the puts or MQ's records"
         )
     # Two locations can include the same file or table, which is then listed once.
-    by_name = {str(file): file for file in files}
-    skipped = [PassedOver(uri, "it does not exist, or has no input files") for uri in empty_folders]
+    files_by_name = {str(file): file for file in files}
     return RecordSources(
-        list(by_name.values()),
-        list(dict.fromkeys(tables)),
-        local.text,
-        [*local.passed, *skipped],
-        empty_folders,
+        files=list(files_by_name.values()),
+        delta_tables=list(dict.fromkeys(tables)),
+        text=local.text,
+        passed=[*local.passed, *in_stores.passed],
+        empty_folders=in_stores.empty_folders,
     )
+
+
+def _find_in_stores(uris: Sequence[str]) -> RecordSources:
+    """List the files and Delta tables under some URIs, and note the URIs that have neither."""
+    files: list[SourceFile] = []
+    tables: list[Location] = []
+    passed = []
+    empty_folders = []
+    for uri in uris:
+        found = _find_in_store(uri)
+        files += found.files
+        tables += found.delta_tables
+        if not (found.files or found.delta_tables):
+            passed.append(PassedOver(uri, "it does not exist, or has no input files"))
+            empty_folders.append(uri)
+    return RecordSources(files, tables, passed=passed, empty_folders=empty_folders)
 
 
 def _find_local(paths: Sequence[Path]) -> RecordSources:

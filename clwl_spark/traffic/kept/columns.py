@@ -252,7 +252,11 @@ def common_type(first: str, second: str) -> str:
             return max(first, second, key=widths.index)
     if first in FLOATS or second in FLOATS:
         return DOUBLE if _fits_double(first) and _fits_double(second) else STRING
+    return _common_decimal(first, second)
 
+
+def _common_decimal(first: str, second: str) -> str:
+    """Return a decimal type that holds two integer or decimal types; string if none does."""
     first_digits = _digits(first)
     second_digits = _digits(second)
     if first_digits is None or second_digits is None:

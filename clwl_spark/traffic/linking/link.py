@@ -41,6 +41,7 @@ from clwl_spark.traffic.linking.matching import (
 )
 from clwl_spark.traffic.linking.stored import (
     Corrections,
+    StoredPuts,
     read_stored,
     rows_since,
     stands_for_message,
@@ -87,32 +88,39 @@ def link_files(lake: Lake, files: Sequence[LoadFile]) -> tuple[LinkCounts, Corre
     Return the counts to report, and the corrections that stored rows need, if any. Nothing is
     written.
     """
-    counts = LinkCounts()
     # The rows that a killed attempt at these files has stored must not take part.
     interrupted = interrupted_loads(files)
     files = [file for file in files if file.counts.get(MESSAGES.name)]
     if not files:
-        return counts, None
+        return LinkCounts(), None
 
-    tables = [file.rows[MESSAGES.name] for file in files]
     columns = [c.PUT_TIME, c.MESSAGE_ID, c.INBOUND_CHANNEL]
-    new_puts = pa.concat_tables(table.select(columns) for table in tables)
+    new_puts = pa.concat_tables(file.rows[MESSAGES.name].select(columns) for file in files)
     first_put = to_epoch_micros(pc.min(new_puts[c.PUT_TIME]).as_py())
     since = _first_affected_day(first_put)
     stored = read_stored(lake, _ids_to_link(lake, new_puts, since), since, interrupted)
-    # Without sightings there is nothing to link, and each put's recorded route is just its own hop.
-    if not (_has_sightings(new_puts) or stored.sightings.num_rows):
-        for file in files:
-            if not file.fields:  # It has MQ's records, and is not a user's table.
-                _add_own_hops(file)
-        return counts, None
+    if _has_sightings(new_puts) or stored.sightings.num_rows:
+        return _link_with_stored(lake, files, stored, since)
 
+    # Without sightings there is nothing to link, and each put's recorded route is just its own hop.
+    for file in files:
+        if not file.fields:  # It has MQ's records, and is not a user's table.
+            _add_own_hops(file)
+    return LinkCounts(), None
+
+
+def _link_with_stored(
+    lake: Lake, files: Sequence[LoadFile], stored: StoredPuts, since: int
+) -> tuple[LinkCounts, Corrections]:
+    """Link the files' puts and the `stored` ones together, and separate each file's sightings."""
+    tables = [file.rows[MESSAGES.name] for file in files]
     # The results come in this order: two for the stored puts, and then one for each file.
     results = _link([stored.sightings, stored.origins, *tables], since)
     corrections = Corrections.of(lake, stored, of_sightings=next(results), of_origins=next(results))
-    counts.merged = corrections.removed.num_rows
-    counts.ambiguous = pc.sum(corrections.sightings[AMBIGUOUS]).as_py() or 0
-
+    counts = LinkCounts(
+        merged=corrections.removed.num_rows,
+        ambiguous=pc.sum(corrections.sightings[AMBIGUOUS]).as_py() or 0,
+    )
     dead_letters = dead_letter_queues(lake)
     for file, links in zip(files, results, strict=True):
         _separate_sightings(file, links, counts, dead_letters)
@@ -204,14 +212,21 @@ def _link(tables: Sequence[pa.Table], since: int) -> Iterator[pa.Table]:
     """
     inputs = [_input(batch) for table in tables for batch in table.to_batches()]
     puts = pa.concat_tables([_INPUT.empty_table(), *inputs])
-    # Only puts with the same message ID can be linked, so each bucket is matched by itself.
-    bucket_count = count_slices(puts.num_rows)
-    bucket_of_put = scratch_array(puts.num_rows, np.int32)
-    for start, part in table_slices(puts.select([c.MESSAGE_ID])):
-        hashes = _hash_ids(part[c.MESSAGE_ID].combine_chunks())
-        bucket_of_put[start : start + len(part)] = hashes % bucket_count
+    results, result_of_put = _link_by_bucket(puts, since)
 
-    # The results are written bucket by bucket, so each put must remember where its result is.
+    table_ends = np.cumsum([table.num_rows for table in tables])
+    for result_rows in np.split(result_of_put, table_ends[:-1]):
+        slices = index_slices(len(result_rows))
+        yield spool_tables(RESULT, (results.take(result_rows[some]) for some in slices))
+
+
+def _link_by_bucket(puts: pa.Table, since: int) -> tuple[Gatherer, np.ndarray]:
+    """Link the puts of one bucket at a time, since only those with one message ID can be linked.
+
+    Return the results in the order of the buckets, and the row that each put has among them.
+    """
+    bucket_count = count_slices(puts.num_rows)
+    bucket_of_put = _assign_buckets(puts, bucket_count)
     result_of_put = scratch_array(puts.num_rows)
     source = Gatherer(puts)
     spool = TableSpool(RESULT)
@@ -220,12 +235,16 @@ def _link(tables: Sequence[pa.Table], since: int) -> Iterator[pa.Table]:
         if len(rows):
             result_of_put[rows] = spool.rows + np.arange(len(rows))
             spool.write(link_puts(source.take(rows), since))
+    return Gatherer(spool.table()), result_of_put
 
-    results = Gatherer(spool.table())
-    table_ends = np.cumsum([table.num_rows for table in tables])
-    for result_rows in np.split(result_of_put, table_ends[:-1]):
-        slices = index_slices(len(result_rows))
-        yield spool_tables(RESULT, (results.take(result_rows[some]) for some in slices))
+
+def _assign_buckets(puts: pa.Table, bucket_count: int) -> np.ndarray:
+    """Return each put's bucket, which is the same for all puts with one message ID."""
+    bucket_of_put = scratch_array(puts.num_rows, np.int32)
+    for start, part in table_slices(puts.select([c.MESSAGE_ID])):
+        hashes = _hash_ids(part[c.MESSAGE_ID].combine_chunks())
+        bucket_of_put[start : start + len(part)] = hashes % bucket_count
+    return bucket_of_put
 
 
 def _input(puts: pa.RecordBatch) -> pa.Table:

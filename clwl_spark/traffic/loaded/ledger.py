@@ -309,31 +309,43 @@ def read_loaded_contents(lake: Lake) -> LoadedContents:
     written_rows = [row for row in rows if _write_of(row) not in missing_writes]
     partly_written = {row[loading.CONTENT] for row in rows if _write_of(row) in missing_writes}
 
-    # Index the rows that were written. A content counts as loaded only if none of its writes is
-    # missing.
+    # A content counts as loaded only if none of its writes is missing.
     complete_rows = []
-    by_size: dict[int, set[str]] = {}
-    written: dict[str, set[str]] = {}
-    bounded: dict[str, list[tuple[str, TimeBounds]]] = {}
+    partial_rows = []
     for row in written_rows:
-        content = row[loading.CONTENT]
-        if content in partly_written:
-            written.setdefault(content, set()).add(row[c.TABLE])
+        if row[loading.CONTENT] in partly_written:
+            partial_rows.append(row)
         else:
             complete_rows.append(row)
-            by_size.setdefault(row[loading.BYTES], set()).add(content)
-        # Only a load that its time bounds cut short has WHOLE, the hash of its whole file.
-        if row[loading.WHOLE]:
-            bounds = TimeBounds(row[loading.SINCE], row[loading.UNTIL])
-            bounded.setdefault(row[loading.WHOLE], []).append((row[c.TABLE], bounds))
     return LoadedContents(
-        contents={size: frozenset(contents) for size, contents in by_size.items()},
-        written={content: frozenset(tables) for content, tables in written.items()},
-        bounded=bounded,
+        contents=_values_by_key(complete_rows, key=loading.BYTES, value=loading.CONTENT),
+        written=_values_by_key(partial_rows, key=loading.CONTENT, value=c.TABLE),
+        bounded=_bounded_loads(written_rows),
         ids={row[loading.CONTENT]: row[loading.LOAD_ID] for row in written_rows},
         has_unfinished=any(row[c.LOADED_AT] is None for row in written_rows),
         loads=sorted(complete_rows, key=lambda row: row[c.LOADED_AT] or datetime.now(UTC)),
     )
+
+
+def _values_by_key(
+    rows: Iterable[Mapping[str, Any]], *, key: str, value: str
+) -> dict[Any, frozenset[str]]:
+    """Group rows by the column `key`, and return each group's values of the column `value`."""
+    groups: dict[Any, set[str]] = {}
+    for row in rows:
+        groups.setdefault(row[key], set()).add(row[value])
+    return {group: frozenset(values) for group, values in groups.items()}
+
+
+def _bounded_loads(loads: Iterable[Mapping[str, Any]]) -> dict[str, list[tuple[str, TimeBounds]]]:
+    """Return the table and time bounds of each load of part of a file, by the file's hash."""
+    bounded: dict[str, list[tuple[str, TimeBounds]]] = {}
+    for load in loads:
+        # Only a load that its time bounds cut short has WHOLE, the hash of its whole file.
+        if load[loading.WHOLE]:
+            bounds = TimeBounds(load[loading.SINCE], load[loading.UNTIL])
+            bounded.setdefault(load[loading.WHOLE], []).append((load[c.TABLE], bounds))
+    return bounded
 
 
 class _Write(NamedTuple):

@@ -19,7 +19,7 @@ sender's "plain period" runs from its first to its last stored put without a pre
 has the lake's highest put_seq and latest put time, by sender.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final, NamedTuple
@@ -113,27 +113,38 @@ def read_last_puts(lake: Lake, qmgrs: list[str], lowest: int | None = None) -> d
     """
     if not lake.exists(MESSAGES.name):
         return {}
+    last = _last_stored_puts(lake, qmgrs, lowest)
+    # With `lowest`, a sender can be missing only because its files were left out.
+    if lowest is not None or len(last) == len(qmgrs):
+        return last
+    return last | _last_expired_puts(lake, set(qmgrs) - last.keys())
+
+
+def _last_stored_puts(lake: Lake, qmgrs: list[str], lowest: int | None) -> dict[str, LastPut]:
+    """Return the last put of each of these queue managers that has one in `messages`."""
     rows = lake.read_from(MESSAGES.name, {} if lowest is None else {c.PUT_SEQ: lowest})
     senders = rows.where(F.col(c.QMGR).isin(qmgrs)).groupBy(c.QMGR)
     time = F.unix_micros(c.PUT_TIME)
     # A put from a clock that is far ahead would make all later ones seem late.
     credible = F.max(F.when(time <= credible_until(lake), time))
     maxima = senders.agg(F.max(c.PUT_SEQ), F.coalesce(credible, F.max(time))).collect()
-    last = {qmgr: LastPut(put_seq or 0, put_time or 0) for qmgr, put_seq, put_time in maxima}
-    # The routing state is consulted only for senders that have no message at all in the lake. With
-    # `lowest`, a sender can also be missing because its files were left out.
-    if lowest is not None or len(last) == len(qmgrs) or not lake.exists(ROUTER_MEMORY.name):
-        return last
+    return {qmgr: LastPut(put_seq or 0, put_time or 0) for qmgr, put_seq, put_time in maxima}
 
-    # Retention may have removed all of a sender's messages, but routing still has its number.
-    missing = set(qmgrs) - last.keys()
+
+def _last_expired_puts(lake: Lake, qmgrs: Collection[str]) -> dict[str, LastPut]:
+    """Return the last put_seq that routing has seen, for senders that have no stored message.
+
+    Retention may have removed all of a sender's messages, but the routing state keeps its number.
+    """
+    if not lake.exists(ROUTER_MEMORY.name):
+        return {}
     routed = {
         state.qmgr: LastPut(state.highest_put_seq or 0, put_time=0)
         for state in list_states(lake)
-        if state.qmgr in missing
+        if state.qmgr in qmgrs
     }
     # The lake has a horizon only if retention has removed messages.
-    return last | routed if routed and horizon(lake) else last
+    return routed if routed and horizon(lake) else {}
 
 
 def assign_put_seq(rows: pa.Table, last: LastPuts) -> NumberedPuts:
@@ -434,37 +445,58 @@ def _find_restarting_senders(lake: Lake, keys: DataFrame, last: LastPuts) -> Res
 
     Numbers restart if two puts at least an hour apart share one.
     """
-    micros = F.unix_micros(c.PUT_TIME)
-    is_plain = F.col(c.PUT_SEQ) < _PER_MINUTE
-    new = keys.where(is_plain).dropna()
-    lowest_and_first = new.groupBy(c.QMGR).agg(F.min(c.PUT_SEQ), F.min(micros)).collect()
-    lowest = {qmgr: number for qmgr, number, _ in lowest_and_first}
+    new = _plain_keys(keys)
+    starts = _lowest_numbers_and_times(new)
     # Stored numbers matter only for the senders whose new numbers are not all above them.
-    reusing = [qmgr for qmgr in lowest if qmgr in last and lowest[qmgr] <= last[qmgr].put_seq]
+    reusing = [
+        qmgr
+        for qmgr, start in starts.items()
+        if qmgr in last and start.put_seq <= last[qmgr].put_seq
+    ]
     stored = new.limit(0)
     if reusing:
-        stored = lake.read(MESSAGES.name, c.QMGR, reusing).select(*_KEYS).where(is_plain).dropna()
+        stored = _plain_keys(lake.read(MESSAGES.name, c.QMGR, reusing).select(*_KEYS))
 
     # A sender that has prefixed numbers in the lake is known to restart.
     restarting = {qmgr for qmgr in reusing if last[qmgr].put_seq >= PREFIXED}
-    if restarting != lowest.keys():  # The other senders' numbers have to be compared.
+    if restarting != starts.keys():  # The other senders' numbers have to be compared.
         restarting |= _senders_that_reuse_numbers(new, stored)
 
-    # Find each restarting sender's plain period. _NO_PERIOD is an empty one.
-    stored_periods = (
-        stored.groupBy(c.QMGR).agg(F.min(micros), F.max(micros)).collect() if restarting else []
-    )
-    periods = {
-        qmgr: PlainPeriod(first_time, last_time) for qmgr, first_time, last_time in stored_periods
-    }
-    plain = {qmgr: periods.get(qmgr, _NO_PERIOD) for qmgr in restarting}
+    plain = _plain_periods(stored, restarting)
     # A new put before the plain period gets a prefix, and so a higher number than later puts.
     late_times = [
-        first_time
-        for qmgr, _, first_time in lowest_and_first
-        if qmgr in plain and first_time < plain[qmgr].first
+        start.put_time
+        for qmgr, start in starts.items()
+        if qmgr in plain and start.put_time < plain[qmgr].first
     ]
     return Restarts(plain, late_times)
+
+
+class _Start(NamedTuple):
+    """The lowest put_seq among a sender's new puts, and their first time in microseconds."""
+
+    put_seq: int
+    put_time: int
+
+
+def _plain_keys(keys: DataFrame) -> DataFrame:
+    """Keep the complete keys whose put_seq has no prefix."""
+    return keys.where(F.col(c.PUT_SEQ) < _PER_MINUTE).dropna()
+
+
+def _lowest_numbers_and_times(keys: DataFrame) -> dict[str, _Start]:
+    minima = keys.groupBy(c.QMGR).agg(F.min(c.PUT_SEQ), F.min(F.unix_micros(c.PUT_TIME)))
+    return {qmgr: _Start(put_seq, put_time) for qmgr, put_seq, put_time in minima.collect()}
+
+
+def _plain_periods(stored: DataFrame, qmgrs: Collection[str]) -> dict[str, PlainPeriod]:
+    """Return the period of each sender's `stored` plain puts; an empty one if it has none."""
+    if not qmgrs:
+        return {}
+    micros = F.unix_micros(c.PUT_TIME)
+    rows = stored.groupBy(c.QMGR).agg(F.min(micros), F.max(micros)).collect()
+    periods = {qmgr: PlainPeriod(first, last) for qmgr, first, last in rows}
+    return {qmgr: periods.get(qmgr, _NO_PERIOD) for qmgr in qmgrs}
 
 
 def _senders_that_reuse_numbers(new: DataFrame, stored: DataFrame) -> set[str]:
@@ -499,38 +531,58 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
     Raises:
         LakeStateError: the restatement is not possible; nothing is changed.
     """
-    # `mark_late` has recorded the times of the late puts under this reason.
-    late_times = [
-        to_epoch_micros(change.put_time)
-        for change in recorded_changes(lake, ChangeKind.STALE)
-        if change.reason == _LATE_REASON
-    ]
+    late_times = _recorded_late_times(lake)
     loads = current_loads(lake) if late_times else []
     if not loads:
         return
-    # Only puts that the restatement will route again may change their numbers.
-    period = preview(lake, restated_from).period
-    since = max(min(late_times), (period.since if period else None) or FIRST)
+    since = max(min(late_times), _start_of_restatement(lake, restated_from))
     # `messages` goes last, so that a retry after a kill finds the same moves.
     tables = [table for table in (OBSERVED_ROUTES, MESSAGES) if lake.exists(table.name)]
     lake.check_writable([table.name for table in tables], deletes=True)
     check_restatement(lake)
     with changing_messages(lake, from_epoch_micros(since), _LATE_REASON):
         # Puts from a clock that is far ahead keep their numbers.
-        is_credible = F.unix_micros(c.PUT_TIME) <= max(credible_until(lake), *late_times)
-        # Numbers that clwl generated are exchanged. Numbers that the user gave get a prefix.
-        for is_generated, find_moves in ((True, _exchanged_numbers), (False, _prefixed_numbers)):
-            load_ids = {
-                load[loading.LOAD_ID]
-                for load in loads
-                if bool(load[loading.NUMBERED]) == is_generated
-            }
-            if not load_ids:
-                continue
-            messages = lake.read_period(MESSAGES.name, Period(since))
-            messages = where_in(messages, loading.LOAD_ID, sorted(load_ids))
-            moved = checkpoint(find_moves(messages.where(is_credible)))
+        until = max(credible_until(lake), *late_times)
+        for moved in _find_moves(lake, loads, since, until):
             _store_new_numbers(lake, tables, moved, since)
+
+
+def _recorded_late_times(lake: Lake) -> list[int]:
+    """Return the times, in microseconds, that `mark_late` has recorded."""
+    return [
+        to_epoch_micros(change.put_time)
+        for change in recorded_changes(lake, ChangeKind.STALE)
+        if change.reason == _LATE_REASON
+    ]
+
+
+def _start_of_restatement(lake: Lake, restated_from: datetime | None) -> int:
+    """Return the time from which puts will be routed again, and so may change their numbers."""
+    period = preview(lake, restated_from).period
+    if period and period.since:
+        return period.since
+    return FIRST
+
+
+def _find_moves(
+    lake: Lake, loads: Sequence[Mapping[str, Any]], since: int, until: int
+) -> Iterator[DataFrame]:
+    """Yield the puts between two times that need new numbers, one kind of number at a time.
+
+    Numbers that clwl generated are exchanged. Numbers that the user gave get a prefix.
+    """
+    generated = {load[loading.LOAD_ID] for load in loads if load[loading.NUMBERED]}
+    given = {load[loading.LOAD_ID] for load in loads if not load[loading.NUMBERED]}
+
+    def puts_of(load_ids: Collection[str]) -> DataFrame:
+        messages = lake.read_period(MESSAGES.name, Period(since))
+        messages = where_in(messages, loading.LOAD_ID, sorted(load_ids))
+        return messages.where(F.unix_micros(c.PUT_TIME) <= until)
+
+    if generated:
+        yield checkpoint(_exchanged_numbers(puts_of(generated)))
+    if given:
+        yield checkpoint(_prefixed_numbers(puts_of(given)))
 
 
 def _store_new_numbers(lake: Lake, tables: Sequence[Table], moved: DataFrame, since: int) -> None:

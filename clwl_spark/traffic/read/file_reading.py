@@ -161,13 +161,7 @@ def _defer_incomplete_record(
     record_line = min(cut_line or line_count, line_count)
     record_start = start_of_line(data, line_count - record_line)
 
-    rejected_lines = {reject.line for reject in file.rejects}
-    # Line 0 rejects all new content, which can be just that record.
-    is_rejected_alone = record_start == file.part.start and 0 in rejected_lines
-    is_rejected = record_line in rejected_lines or is_rejected_alone
-    # A line of JSON may hold puts that are loaded as well as the reject.
-    is_partly_loaded = record_start < file.part.start or file.last_line >= record_line
-    if is_partly_loaded or not is_rejected:
+    if not _is_wholly_rejected(file, record_line, record_start):
         return
 
     # Record the file as if it ended before that record.
@@ -179,6 +173,17 @@ def _defer_incomplete_record(
             # Later steps recognize an incomplete record by the ending WHEN_WHOLE.
             reason = f"{reject.reason}; {_STILL_WRITTEN}; {WHEN_WHOLE}"
             file.rejects[index] = replace(reject, reason=reason)
+
+
+def _is_wholly_rejected(file: LoadFile, line: int, start: int) -> bool:
+    """Return whether the last record, at this line and byte, is rejected with no part loaded."""
+    rejected_lines = {reject.line for reject in file.rejects}
+    # Line 0 rejects all new content, which can be just that record.
+    is_rejected_alone = start == file.part.start and 0 in rejected_lines
+    is_rejected = line in rejected_lines or is_rejected_alone
+    # A line of JSON may hold puts that are loaded as well as the reject.
+    is_partly_loaded = start < file.part.start or file.last_line >= line
+    return is_rejected and not is_partly_loaded
 
 
 def _split_record_file(

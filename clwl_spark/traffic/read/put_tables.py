@@ -212,31 +212,37 @@ class FieldContents:
         messages of a group. A put_seq does not repeat within a queue manager.
         """
         qmgr_field = map_fields(self.table.fields, {}).get(c.QMGR)
-        # A file that has grown is judged by its first rows, so that each of its loads decides
-        # alike.
-        rows = self.table.earlier() if self.table.earlier else self.table.rows
-        needed_fields = {field, qmgr_field or field}
-        if not rows.num_rows or not needed_fields <= set(rows.column_names):
-            rows = self.table.rows
+        rows = self._first_rows_with({field, qmgr_field or field})
         cells = decode_cells(rows[field][:SLICE].combine_chunks())
         numbers, is_invalid = convert_column(c.PUT_SEQ, cells)
-
-        # MsgSeqNumber is 1 outside a group, and counts from 1 within one.
-        extremes = pc.min_max(numbers).as_py()
         is_mostly_invalid = 2 * is_invalid.true_count > len(numbers)
-        if extremes["max"] in (None, 1) or is_mostly_invalid:
-            return False
-        if extremes["min"] == 1 and self._has_field_for(c.GROUP_ID) and "number" in field.lower():
+        if is_mostly_invalid or self._may_be_msg_seq_number(field, numbers):
             return False
 
-        # Check that no queue manager has a number twice. Without that field, all rows count as
-        # one's.
+        # Without a field for the queue manager, all rows count as one's.
         if qmgr_field:
             qmgrs = cells_as_text(rows[qmgr_field][:SLICE].combine_chunks())
         else:
             qmgrs = pa.nulls(len(numbers))
         keys = pa.table({c.QMGR: qmgrs.cast(pa.string()).fill_null(""), c.PUT_SEQ: numbers})
         return not len(repeated_keys(keys))
+
+    def _first_rows_with(self, fields: set[str]) -> pa.Table:
+        """Return a grown file's earlier rows if they have these fields, or else the new rows.
+
+        A file is judged by its first rows, so that each of its loads decides alike.
+        """
+        rows = self.table.earlier() if self.table.earlier else self.table.rows
+        has_fields = rows.num_rows > 0 and fields <= set(rows.column_names)
+        return rows if has_fields else self.table.rows
+
+    def _may_be_msg_seq_number(self, field: str, numbers: pa.Array) -> bool:
+        """Return whether the numbers fit MsgSeqNumber: 1 outside a group, and from 1 within one."""
+        extremes = pc.min_max(numbers).as_py()
+        if extremes["max"] in (None, 1):
+            return True
+        starts_at_one = extremes["min"] == 1
+        return starts_at_one and self._has_field_for(c.GROUP_ID) and "number" in field.lower()
 
 
 _SMF_FIELDS: Final = frozenset({"date", "time", "lpar", "qmgr"})
@@ -290,6 +296,27 @@ def duplicate_warning(file: str, line: int, qmgr: str, put_seq: int, rows: int) 
     return LoadWarning(file, line, why, rows)
 
 
+def _as_reject_texts(rows: pa.Table) -> list[pa.Array]:
+    """Return each column as text without nulls, cut to the length that a reject stores."""
+    columns = []
+    for column in rows.columns:
+        texts = cells_as_text(column.combine_chunks()).fill_null("")
+        columns.append(pc.utf8_slice_codeunits(texts, 0, MAX_REJECT_TEXT))
+    return columns
+
+
+def _keys_to_check(
+    files: Sequence[LoadFile], restarted: Sequence[str]
+) -> list[tuple[str, pa.Table]]:
+    """Return the name and `keys` of each file with put_seq, without the `restarted` senders."""
+    keys_by_file = [(file.name, file.keys) for file in files if file.keys is not None]
+    if not restarted:
+        return keys_by_file
+    # Their numbers got a prefix, which has made them distinct.
+    is_plain = ~pc.field(c.QMGR).isin(restarted)
+    return [(name, keys.filter(is_plain)) for name, keys in keys_by_file]
+
+
 def warn_of_duplicate_put_seq(
     files: Sequence[LoadFile], restarted: Sequence[str] = ()
 ) -> Iterator[LoadWarning]:
@@ -299,12 +326,9 @@ def warn_of_duplicate_put_seq(
     supplies no put_seq. `restarted` names the queue managers whose numbers start again, such as
     each day.
     """
-    keys_by_file = [(file.name, file.keys) for file in files if file.keys is not None]
+    keys_by_file = _keys_to_check(files, restarted)
     if not keys_by_file:
         return
-    if restarted:  # Their numbers got a prefix, which has made them distinct.
-        is_plain = ~pc.field(c.QMGR).isin(restarted)
-        keys_by_file = [(name, keys.filter(is_plain)) for name, keys in keys_by_file]
     repeats = repeated_keys(pa.concat_tables([keys for _, keys in keys_by_file]))
 
     start = 0
@@ -508,13 +532,9 @@ class _PutTable:
         """Add invalid input rows to the rejects, except empty rows and repeated headers."""
         if not cells.reasons:
             return
-        # `reasons` has the error of each invalid row, by index. A reject's text is its cells,
-        # joined by commas.
+        # `reasons` has the error of each invalid row, by index.
         invalid = sorted(cells.reasons)
-        columns = []
-        for column in rows.take(np.array(invalid)).columns:
-            texts = cells_as_text(column.combine_chunks()).fill_null("")
-            columns.append(pc.utf8_slice_codeunits(texts, 0, MAX_REJECT_TEXT))
+        columns = _as_reject_texts(rows.take(np.array(invalid)))
         joined = pc.binary_join_element_wise(*columns, ",")
         # A row with a time is data, which saves the slow check of each cell.
         has_time = cells_matching(joined, r"\d[:.]\d\d|\d{6}").to_pylist()

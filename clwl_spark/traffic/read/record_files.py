@@ -172,20 +172,28 @@ def is_in_lake(
         return is_stored
     for start in range(0, len(to_check), _LOOKUP_ROWS):
         rows = to_check[start : start + _LOOKUP_ROWS]
-        part = keys.take(pa.array(rows))
-        times = pc.min_max(part[c.PUT_TIME]).as_py()
-        period = (times["min"], times["max"])
-        stored: list[pa.Table] = []
-        for table in tables:
-            stored += read_rows_in_period(lake, table, keys.column_names, period, without)
-        if not stored:
-            continue
-        existing = pa.concat_tables(stored).cast(keys.schema)
-        matches = part.append_column(_ROW, pa.array(rows)).join(
-            existing, keys.column_names, join_type="left semi", use_threads=False
-        )
-        is_stored[matches[_ROW].to_numpy()] = True
+        is_stored[_stored_among(lake, tables, keys, rows, without)] = True
     return is_stored
+
+
+def _stored_among(
+    lake: Lake, tables: Sequence[str], keys: pa.Table, rows: Longs, without: Sequence[str]
+) -> Longs:
+    """Return those of the indices `rows` whose row of `keys` is in one of the lake's `tables`."""
+    wanted = keys.take(pa.array(rows))
+    times = pc.min_max(wanted[c.PUT_TIME]).as_py()
+    period = (times["min"], times["max"])
+    stored: list[pa.Table] = []
+    for table in tables:
+        stored += read_rows_in_period(lake, table, keys.column_names, period, without)
+    if not stored:
+        return rows[:0]
+    existing = pa.concat_tables(stored).cast(keys.schema)
+    matches = wanted.append_column(_ROW, pa.array(rows)).join(
+        existing, keys.column_names, join_type="left semi", use_threads=False
+    )
+    indices: Longs = matches[_ROW].to_numpy()
+    return indices
 
 
 _NO_MESSAGE: Final = -1
@@ -309,31 +317,14 @@ def add_traced_puts(
         return TraceNotes(), None
     trace = derive_traced_puts(operations, [file.name for file in files])
     trace = _with_stored_opens(lake, trace)
-    # Find out which of the traced rows the lake already has.
-    interrupted = interrupted_loads(files)
-    stored_puts = _puts_in_lake(lake, trace, interrupted)
-    stored_routes = _routes_in_lake(lake, trace, stored_puts)
-    stored_failures = _failures_in_lake(lake, trace, interrupted)
-    in_lake = _LakeRows(stored_puts, stored_failures, stored_routes)
+    in_lake = _find_in_lake(lake, trace, interrupted_loads(files))
 
-    # Give each file its part of the trace. `messages_of`, `routes_of`, `repeated` and `backed_out`
-    # are counts by file.
-    message_starts = np.cumsum([0, *trace.messages_of])
-    route_starts = np.cumsum([0, *trace.routes_of])
-    for number, file in enumerate(files):
-        file.repeated += int(trace.repeated[number])
-        file.needless += Counter({"backed-out put": int(trace.backed_out[number])})
-        has_puts = bool(trace.messages_of[number] or trace.repeated[number])
-        # If the traces repeat each other's puts, all those with puts form one load.
-        file.is_joint = has_puts and bool(trace.repeated.any())
-        messages = slice(message_starts[number], message_starts[number + 1])
-        routes = slice(route_starts[number], route_starts[number + 1])
-        _add_new_traced_rows(file, trace, in_lake, messages, routes)
+    _divide_among_files(files, trace, in_lake)
     for number, line, text, reason in trace.refused:
         files[number].add_rejects([RejectedRecord(line, text, reason)])
     _add_units(files, trace)
 
-    repeated = trace.repeated.sum() + stored_puts.sum() + stored_failures.sum()
+    repeated = trace.repeated.sum() + in_lake.messages.sum() + in_lake.failures.sum()
     return TraceNotes(int(repeated), trace.unopened, trace.set_back), trace.opens
 
 
@@ -400,6 +391,29 @@ class _LakeRows:
     routes: Mask
 
 
+def _find_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> _LakeRows:
+    messages = _puts_in_lake(lake, trace, without)
+    routes = _routes_in_lake(lake, trace, messages)
+    failures = _failures_in_lake(lake, trace, without)
+    return _LakeRows(messages=messages, failures=failures, routes=routes)
+
+
+def _divide_among_files(files: Sequence[LoadFile], trace: ActivityRows, in_lake: _LakeRows) -> None:
+    """Give each file its counts, and its new messages and routes, from the trace of all files."""
+    # `messages_of`, `routes_of`, `repeated` and `backed_out` are counts by file.
+    message_starts = np.cumsum([0, *trace.messages_of])
+    route_starts = np.cumsum([0, *trace.routes_of])
+    for number, file in enumerate(files):
+        file.repeated += int(trace.repeated[number])
+        file.needless += Counter({"backed-out put": int(trace.backed_out[number])})
+        has_puts = bool(trace.messages_of[number] or trace.repeated[number])
+        # If the traces repeat each other's puts, all those with puts form one load.
+        file.is_joint = has_puts and bool(trace.repeated.any())
+        messages = slice(message_starts[number], message_starts[number + 1])
+        routes = slice(route_starts[number], route_starts[number + 1])
+        _add_new_traced_rows(file, trace, in_lake, messages, routes)
+
+
 def _add_new_traced_rows(
     file: LoadFile, trace: ActivityRows, in_lake: _LakeRows, messages: slice, routes: slice
 ) -> None:
@@ -410,8 +424,10 @@ def _add_new_traced_rows(
     is_stored = in_lake.messages[messages]
     is_stored_failure = in_lake.failures[routes]
     file.repeated += int(np.count_nonzero(is_stored)) + int(np.count_nonzero(is_stored_failure))
-    # This also extends `file.message_of`, and must run before the rows are appended.
-    is_new_route = _link_new_routes(file, trace, in_lake, messages, routes)
+    route_messages = _RouteMessages(trace.message_of[routes], messages.start, is_stored)
+    is_new_route = _routes_to_store(route_messages, is_stored_failure, in_lake.routes[routes])
+    # This counts the file's earlier rows, so it must run before the new ones are appended.
+    _link_new_routes(file, route_messages, is_new_route)
 
     if is_stored.any():
         file.note_repeats(trace.messages[messages], is_stored.astype(np.int64))
@@ -420,41 +436,64 @@ def _add_new_traced_rows(
     append_rows(file, OBSERVED_ROUTES.name, rows_where(trace.routes[routes], is_new_route))
 
 
-def _link_new_routes(
-    file: LoadFile, trace: ActivityRows, in_lake: _LakeRows, messages: slice, routes: slice
-) -> Mask:
-    """Choose which of a file's traced routes to store, and link each to its message.
+@dataclass(frozen=True, slots=True)
+class _RouteMessages:
+    """The messages of one file's traced routes.
 
-    A route is left out if it is a failure that the lake has, or if the lake has both the route and
-    its put. The links are appended to `file.message_of`, and the result is a mask of the routes to
-    store. `messages` and `routes` are the file's part of the `trace`.
+    Attributes:
+        message_of: for each route, its message's index among those of all files; -1 = none.
+        first_message: that index for the file's first message.
+        is_stored: for each of the file's messages, whether the lake already has it.
     """
-    is_stored = in_lake.messages[messages]
-    # The file may have rows already, from spans or events.
-    new_indices = _indices_of_new(is_stored, first=file.counts.get(MESSAGES.name, 0))
-    earlier_routes = file.counts.get(OBSERVED_ROUTES.name, 0)
 
-    # `links` is the new `file.message_of`: the existing links, and then one for each route that is
-    # stored.
-    is_new_route: Mask = ~in_lake.failures[routes]
-    links = scratch_array(earlier_routes + len(is_new_route))
-    links[:earlier_routes] = file.message_of if len(file.message_of) else _NO_MESSAGE
-    link_count = earlier_routes
-    for part in index_slices(len(is_new_route)):
-        # These indices count through the messages of all files.
-        message_of = trace.message_of[routes][part]
+    message_of: Longs
+    first_message: int
+    is_stored: Mask
+
+    def look_up(self, by_message: np.ndarray, routes: slice, *, default: int) -> np.ndarray:
+        """Return for some routes the value of their message, or `default` if they have none.
+
+        `by_message` has a value for each of the file's messages.
+        """
+        message_of = self.message_of[routes]
         has_message = message_of >= 0
-        # A route of a stored put gets no link, because its message ID matches that put.
-        new_links = np.full(len(message_of), _NO_MESSAGE)
-        new_links[has_message] = new_indices[message_of[has_message] - messages.start]
-        has_stored_put = has_message & (new_links == _NO_MESSAGE)
-        is_new_route[part] &= ~(has_stored_put & in_lake.routes[routes][part])
+        values = np.full(len(message_of), default, by_message.dtype)
+        values[has_message] = by_message[message_of[has_message] - self.first_message]
+        return values
 
-        new_links = new_links[is_new_route[part]]
-        links[link_count : link_count + len(new_links)] = new_links
-        link_count += len(new_links)
-    file.message_of = links[:link_count]
-    return is_new_route
+
+def _routes_to_store(
+    messages: _RouteMessages, is_stored_failure: Mask, is_stored_route: Mask
+) -> Mask:
+    """Return a mask of the routes of a file that are new.
+
+    A route is not new if it is a failure that the lake has, or if the lake has both it and its put.
+    """
+    is_new: Mask = ~is_stored_failure
+    for part in index_slices(len(is_new)):
+        has_stored_put = messages.look_up(messages.is_stored, part, default=False)
+        is_new[part] &= ~(has_stored_put & is_stored_route[part])
+    return is_new
+
+
+def _link_new_routes(file: LoadFile, messages: _RouteMessages, is_new_route: Mask) -> None:
+    """Append to `file.message_of`, for each new route, the index that its message will have.
+
+    A route of a stored put gets _NO_MESSAGE. Its message ID is enough to match it with that put.
+    """
+    # The file may already have messages and routes, from spans or events.
+    earlier_messages = file.counts.get(MESSAGES.name, 0)
+    earlier_routes = file.counts.get(OBSERVED_ROUTES.name, 0)
+    new_indices = _indices_of_new(messages.is_stored, first=earlier_messages)
+
+    links = scratch_array(earlier_routes + int(np.count_nonzero(is_new_route)))
+    links[:earlier_routes] = file.message_of if len(file.message_of) else _NO_MESSAGE
+    filled = earlier_routes
+    for part in index_slices(len(is_new_route)):
+        new_links = messages.look_up(new_indices, part, default=_NO_MESSAGE)[is_new_route[part]]
+        links[filled : filled + len(new_links)] = new_links
+        filled += len(new_links)
+    file.message_of = links
 
 
 def _indices_of_new(is_stored: Mask, first: int) -> Longs:

@@ -143,28 +143,47 @@ def counts_from_readings(lake: Lake, fresh: pa.Table) -> ReadingCounts:
     stored = _by_reading_key(lake.in_memory(COUNTER_READINGS.name, c.QMGR, qmgrs)) if qmgrs else {}
     readings = stored | new
 
-    # Find the counts that involve a new reading, and the cases that are reported to the user:
-    # restarts, and counters that have too few readings for a count.
-    read_once = 0
-    restarts = 0
-    touched_keys = set()
-    for history in _group_by_counter(readings):
-        differences = _differences(history, new)
-        touched_keys |= {_count_key(count) for count in differences.counts}
-        restarts += differences.restarts
-        has_one_new_reading = len(history) == 1 and _reading_key(history[0]) in new
-        read_once += has_one_new_reading and not differences.counts
+    effects = _effects_of_new(readings, new)
 
     # A count replaces the stored one, so it must sum all counters, whenever these were loaded.
     before = _derive_all_counts(stored)
     after = _derive_all_counts(readings)
     rows = [
-        count for key, count in after.items() if key in touched_keys or before.get(key) != count
+        count for key, count in after.items() if key in effects.touched or before.get(key) != count
     ]
     # A count that no longer results had its interval divided by a new reading.
     split = tuple(count for key, count in before.items() if key not in after)
-    schema = OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names)
-    return ReadingCounts(pa.Table.from_pylist(rows, schema), read_once, restarts, split)
+    table = pa.Table.from_pylist(rows, OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names))
+    return ReadingCounts(table, effects.read_once, effects.restarts, split)
+
+
+class _Effects(NamedTuple):
+    """What some new readings lead to.
+
+    Attributes:
+        touched: the keys of the counts that involve one of them.
+        read_once: counters whose only reading is a new one, which gives no count.
+        restarts: how often a counter restarted just before or after one of them.
+    """
+
+    touched: set[tuple[Any, ...]]
+    read_once: int
+    restarts: int
+
+
+def _effects_of_new(readings: Mapping[Any, Row], new: Container[Any]) -> _Effects:
+    """Go through all `readings` by counter. `new` has the keys of those that are not stored."""
+    touched: set[tuple[Any, ...]] = set()
+    read_once = 0
+    restarts = 0
+    for history in _group_by_counter(readings):
+        differences = _differences(history, new)
+        touched.update(map(_count_key, differences.counts))
+        restarts += differences.restarts
+        has_one_new_reading = len(history) == 1 and _reading_key(history[0]) in new
+        if has_one_new_reading and not differences.counts:
+            read_once += 1
+    return _Effects(touched, read_once, restarts)
 
 
 def _by_reading_key(readings: pa.Table) -> dict[tuple[Any, ...], Row]:
@@ -217,19 +236,28 @@ def _differences(history: list[Row], fresh: Container[Any]) -> _Differences:
     for before, after in pairwise(history):
         if _reading_key(before) not in fresh and _reading_key(after) not in fresh:
             continue
-        since = before[loading.AT]
-        source = f"{before[c.SOURCE]} to {after[c.SOURCE]}"
-        if after[loading.SINCE_LAST]:  # The reading is already a count since the previous one.
-            counts += _count_row(after, since, after[loading.VALUE], source)
-        elif _is_same_run(before, after):
-            increase = after[loading.VALUE] - before[loading.VALUE]
-            counts += _count_row(after, since, increase, source)
+        if after[loading.SINCE_LAST] or _is_same_run(before, after):
+            counts += _count_between(before, after)
         else:
             restarts += 1
-            # The count since the restart is usable only if it does not overlap the earlier one.
-            if after[loading.BEGAN] and after[loading.BEGAN] >= since:
-                counts += _count_since_start(after)
+            counts += _count_since_restart(before, after)
     return _Differences(counts, restarts)
+
+
+def _count_between(before: Row, after: Row) -> Iterator[Row]:
+    """Yield the count between two consecutive readings of a counter that has not restarted."""
+    messages = after[loading.VALUE]
+    # With SINCE_LAST, the reading is already a count since the previous one.
+    if not after[loading.SINCE_LAST]:
+        messages -= before[loading.VALUE]
+    source = f"{before[c.SOURCE]} to {after[c.SOURCE]}"
+    return _count_row(after, before[loading.AT], messages, source)
+
+
+def _count_since_restart(before: Row, after: Row) -> Iterator[Row]:
+    """Yield the count since a restart, if its time is known and does not overlap `before`."""
+    if after[loading.BEGAN] and after[loading.BEGAN] >= before[loading.AT]:
+        yield from _count_since_start(after)
 
 
 def _count_since_start(reading: Row) -> Iterator[Row]:
@@ -314,7 +342,7 @@ def synthesize_puts(counts: Iterable[Mapping[str, Any]], seed: int) -> pa.Table:
         _draw_put_times(count, digest, seed)
         for count, digest in zip(count_rows, hashes, strict=True)
     ]
-    sizes = [len(times) for times in put_times]
+    sizes = list(map(len, put_times))
     count_of_put = pa.array(np.repeat(np.arange(len(count_rows)), sizes))
     put_count = len(count_of_put)
 
@@ -331,6 +359,11 @@ def synthesize_puts(counts: Iterable[Mapping[str, Any]], seed: int) -> pa.Table:
         c.OBJECT_NAME: repeated(c.OBJECT_NAME),
         c.SYNTHETIC: pa.repeat(pa.scalar(value=True), put_count),
     }
+    return _as_messages(columns, put_count)
+
+
+def _as_messages(columns: Mapping[str, pa.Array], put_count: int) -> pa.Table:
+    """Build rows of `messages` from some of its columns. The others are null."""
     schema = MESSAGES.arrow(MESSAGES.names)
     arrays = []
     for field in schema:

@@ -244,14 +244,10 @@ def _date_other_calls(
     """
     if not columns[TIME].null_count:
         return columns[TIME]
-    # A time of 0 stands for a call that is not dated yet. One dated call of each event is enough to
-    # show that event's offset from UTC.
+    # A time of 0 stands for a call that is not dated yet.
     times = columns[TIME].cast(pa.int64()).fill_null(0).to_numpy().copy()
     event = columns[EVENT].to_numpy()
-    dated = np.flatnonzero(times)
-    first_dated_of_event = dated[run_starts(event[dated])].tolist()
-    exact_times = {row: int(times[row]) for row in first_dated_of_event}
-    clock = TraceClock(operations, fields, exact_times, zone)
+    clock = TraceClock(operations, fields, _first_time_of_each_event(times, event), zone)
     is_other = columns[KIND].to_numpy() < OperationKind.PUT
     for row in np.flatnonzero(is_other & (times == 0)).tolist():
         time = clock.time_of(row) or 0
@@ -262,6 +258,13 @@ def _date_other_calls(
         times[row] = time
     is_invalid = (times <= 0) | (times >= _MAX_MICROS)
     return pa.array(times, mask=is_invalid).cast(_TIMESTAMP)
+
+
+def _first_time_of_each_event(times: np.ndarray, event: np.ndarray) -> dict[int, int]:
+    """Return the time of each event's first dated call, by row. It shows the offset from UTC."""
+    dated = np.flatnonzero(times)
+    first_rows = dated[run_starts(event[dated])].tolist()
+    return {row: int(times[row]) for row in first_rows}
 
 
 def _reject_undated_failures(columns: Mapping[str, pa.Array], errors: RowErrors) -> None:
@@ -456,18 +459,26 @@ def _operation_times(
     is_exact = [False] * row_count
     calls = zip(fields[KIND], fields["highrestime"], options.to_pylist(), strict=True)
     for row, (kind, highres_time, put_options) in enumerate(calls):
+        is_put = kind >= OperationKind.PUT
         try:
             if highres_time is not None:
                 times[row] = _parse_highres_time(highres_time)
                 is_exact[row] = True
-            elif kind >= OperationKind.PUT:
-                time_fields = [fields[name][row] for name in _TIME_FIELDS]
-                by_putter = bool((put_options or 0) & _SET_BY_PUTTER)
-                times[row] = _parse_put_time(time_fields, zone, by_putter=by_putter)
+            elif is_put:
+                times[row] = _put_time_at(row, fields, put_options, zone)
         except (ValueError, TypeError, OverflowError) as error:
-            if kind >= OperationKind.PUT:
+            if is_put:
                 errors.setdefault(row, str(error) or "the traced MQI call has an invalid timestamp")
     return pa.array(times, pa.int64()).cast(_TIMESTAMP), pa.array(is_exact)
+
+
+def _put_time_at(
+    row: int, fields: Mapping[str, Sequence[Any]], put_options: int | None, zone: ZoneInfo | None
+) -> int:
+    """Return the time of a put without a highresTime, from its MQMD or its operation's time."""
+    time_fields = [fields[name][row] for name in _TIME_FIELDS]
+    by_putter = bool((put_options or 0) & _SET_BY_PUTTER)
+    return _parse_put_time(time_fields, zone, by_putter=by_putter)
 
 
 def _exact_times_of_all_puts(fields: Mapping[str, Sequence[Any]]) -> pa.Array | None:

@@ -80,22 +80,12 @@ def rows_from_records(
     rejects = list(parsed.refused)
     rows_by_table: dict[str, list[_LineRow]] = {}
     for line, record in parsed.records:
-        values = _values_in_utc(record, options.zone)
-        if values is None:
-            why = "the timestamps have no time zone: use --time-zone"
-            rejects.append(RejectedRecord(line, record.table, why))
-            continue
-        # A record that names no queue manager belongs to the one from --observer.
-        values[c.QMGR] = values.get(c.QMGR) or options.observer
-        if values[c.QMGR] is None:
-            why = "the record does not name a queue manager: specify one with --observer"
-            rejects.append(RejectedRecord(line, record.table, why))
-            continue
-        # A kind such as "accounting" is stored as part of `source`, where later steps look for it.
-        if c.SOURCE in TABLES[record.table].names:
-            kind_suffix = f" ({record.kind})" if record.kind else ""
-            values[c.SOURCE] = f"{file}:{line}{kind_suffix}"
-        rows_by_table.setdefault(record.table, []).append((line, values))
+        try:
+            row = _row_of(record, file, line, options)
+        except _IncompleteRecordError as error:
+            rejects.append(RejectedRecord(line, record.table, str(error)))
+        else:
+            rows_by_table.setdefault(record.table, []).append((line, row))
 
     if STATUS_EVENTS.name in rows_by_table:
         events = rows_by_table[STATUS_EVENTS.name]
@@ -105,6 +95,27 @@ def rows_from_records(
     operations, rejected_calls = operations_table(parsed.operations, options.zone)
     rejects = sorted([*rejects, *rejected_calls], key=lambda reject: reject.line)
     return RecordedRows(tables, rejects, parsed.needless + parsed.operations.others, operations)
+
+
+class _IncompleteRecordError(Exception):
+    """A record lacks a time zone or a queue manager, and the user has not supplied it."""
+
+
+def _row_of(record: Record, file: str, line: int, options: ReadOptions) -> dict[str, Any]:
+    """Return a record's values with UTC times, its queue manager, and its place in the file."""
+    values = _values_in_utc(record, options.zone)
+    if values is None:
+        raise _IncompleteRecordError("the timestamps have no time zone: use --time-zone")
+    values[c.QMGR] = values.get(c.QMGR) or options.observer
+    if values[c.QMGR] is None:
+        raise _IncompleteRecordError(
+            "the record does not name a queue manager: specify one with --observer"
+        )
+    # A kind such as "accounting" is stored as part of `source`, where later steps look for it.
+    if c.SOURCE in TABLES[record.table].names:
+        kind_suffix = f" ({record.kind})" if record.kind else ""
+        values[c.SOURCE] = f"{file}:{line}{kind_suffix}"
+    return values
 
 
 def _without_redundant_starts(events: list[_LineRow]) -> list[_LineRow]:
@@ -276,13 +287,7 @@ def split_into_parts(data: Bytes, file: FilePart) -> Iterator[FilePart]:
     record_start = record_start_pattern(data)
     head = decode(data[:HEAD_BYTES]) if file.start else ""
     if record_start is None:  # This format cannot be split.
-        # The whole new content becomes one part.
-        text = decode_records(data[: file.stop], file.start)
-        # The first line is counted back from the end, because `text` may begin with lines that were
-        # copied from the loaded part.
-        last_line = 1 + count_line_feeds(data, 0, file.stop)
-        first_line = max(1, last_line - text.count("\n"))
-        yield replace(file, line=first_line, data=text.encode(errors="replace"), head=head)
+        yield replace(_as_one_part(data, file), head=head)
         return
 
     begin = 0 if _may_have_handles(data) else file.start
@@ -302,6 +307,16 @@ def split_into_parts(data: Bytes, file: FilePart) -> Iterator[FilePart]:
             head=head,
         )
         line += count_line_feeds(data, start, stop)
+
+
+def _as_one_part(data: Bytes, file: FilePart) -> FilePart:
+    """Return all of a file's new content as one part, which has its own bytes."""
+    text = decode_records(data[: file.stop], file.start)
+    # The first line is counted back from the end, because `text` may begin with lines that were
+    # copied from the loaded part.
+    last_line = 1 + count_line_feeds(data, 0, file.stop)
+    first_line = max(1, last_line - text.count("\n"))
+    return replace(file, line=first_line, data=text.encode(errors="replace"))
 
 
 def _may_have_handles(data: Bytes) -> bool:

@@ -16,7 +16,7 @@ Source: IBM MQ documentation, "Application activity trace message reference"; MQ
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
@@ -162,18 +162,8 @@ def match_puts_to_opens(operations: pa.Table) -> Handles:
     connections = Connections()
     is_duplicate, is_ordered = find_duplicate_operations(operations, connections)
     walk = _HandleWalk(connections, is_duplicate)
-    calls = operations.select(_COLUMNS)
-    # Each connection's calls must be scanned in the order in which they were made. If the files are
-    # not in that order, the calls are sorted first.
-    if is_ordered:
-        for start, part in table_slices(calls):
-            walk.advance(part, np.arange(start, start + part.num_rows))
-    else:
-        order = _order_by_sequence(operations)
-        source = Gatherer(calls)
-        for positions in index_slices(len(order)):
-            rows = order[positions]
-            walk.advance(source.take(rows), rows)
+    for calls, rows in _slices_in_call_order(operations, is_ordered=is_ordered):
+        walk.advance(calls, rows)
 
     # The queue managers are reported in the order of the trace, however it was sliced.
     qmgrs = dict.fromkeys(qmgr or "" for qmgr, _ in connections.names)
@@ -187,6 +177,25 @@ def match_puts_to_opens(operations: pa.Table) -> Handles:
         left_open=left_open,
         units=walk.units,
     )
+
+
+def _slices_in_call_order(
+    operations: pa.Table, *, is_ordered: bool
+) -> Iterator[tuple[pa.Table, Longs]]:
+    """Yield slices of the calls with their rows, in the order in which each connection made them.
+
+    The calls are sorted first, unless the files are in that order already (`is_ordered`).
+    """
+    calls = operations.select(_COLUMNS)
+    if is_ordered:
+        for start, part in table_slices(calls):
+            yield part, np.arange(start, start + part.num_rows)
+        return
+    order = _order_by_sequence(operations)
+    source = Gatherer(calls)
+    for positions in index_slices(len(order)):
+        rows = order[positions]
+        yield source.take(rows), rows
 
 
 def _order_by_sequence(operations: pa.Table) -> Longs:

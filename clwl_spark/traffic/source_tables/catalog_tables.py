@@ -103,18 +103,31 @@ def add_frame_puts(file: LoadFile, rows: DataFrame, options: FileOptions) -> Non
     rows = rows.select(*map(_quoted_column, used_fields))
     sample = pa.concat_tables([sample.select(used_fields), *_timestamp_examples(rows, fields)])
 
-    # Without kept columns, the rows may need no conversion at all.
-    if kept.fields:  # The executors must not map a kept field that the driver has left out.
+    if kept.fields:
+        # The executors must not map a kept field that the driver has left out.
         fields = dict.fromkeys(COLUMNS, "") | fields
-    else:
-        tidy = tidy_puts(file, rows, sample, replace(options, fields=fields))
-        if tidy is not None:
-            file.frames[MESSAGES.name] = tidy
-            return
+    _add_mapped_puts(
+        file, rows, sample, replace(options, fields=fields), has_kept_fields=bool(kept.fields)
+    )
 
-    # Convert on the executors. The added ID orders the rows, and gives the rejects their row
-    # numbers.
-    converter = _Converter(file.name, file.part, sample, replace(options, fields=fields))
+
+def _add_mapped_puts(
+    file: LoadFile,
+    rows: DataFrame,
+    sample: pa.Table,
+    options: FileOptions,
+    *,
+    has_kept_fields: bool,
+) -> None:
+    """Convert rows on the executors, as `options.fields` maps them, and add them to `file`."""
+    # Without kept fields, the rows may need no conversion at all.
+    tidy = None if has_kept_fields else tidy_puts(file, rows, sample, options)
+    if tidy is not None:
+        file.frames[MESSAGES.name] = tidy
+        return
+
+    converter = _Converter(file.name, file.part, sample, options)
+    # The added ID orders the rows, and gives the rejects their row numbers.
     numbered = rows.select("*", F.monotonically_increasing_id())
     converted = numbered.mapInArrow(converter, from_arrow_schema(_SCHEMA))
     _collect_converted(file, checkpoint(converted, on_disk=True))
@@ -305,22 +318,48 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
     """
     reports = list(map(_Report.from_json, _collect_json(converted, _REPORT)))
     reports.sort(key=attrgetter("partition"))
-    totals: Counter[str] = Counter()
-    for report in reports:
-        if report.error:
-            raise UnreadableFileError(report.error)
-        totals += report.totals
+    totals = _totals_or_raise(reports)
     _check_reject_limit(converted, totals["rejects"])
 
     # The executors know a row only by its partition and its position in it.
     first_rows = _first_rows(reports)
     if totals["rejects"]:
-        rejects = []
-        for reject in _collect_json(converted, _REJECT):
-            reject[LINE] = _row_number(reject[LINE], first_rows)
-            rejects.append(LoadReject(**reject))
-        file.rejects += sorted(rejects, key=attrgetter("line"))
+        file.rejects += _collect_rejects(converted, first_rows)
+    _add_findings(file, reports, first_rows)
+    file.outside = totals["outside"]
+    file.loaded_before = totals["before"]
 
+    puts = converted.where(F.col(LINE).isNotNull()).select(*MESSAGES.names, LINE)
+    if totals["closes"]:
+        puts, file.closes = _separate_closes(puts)
+    file.frames[MESSAGES.name] = CountedFrame(puts, totals["puts"])
+
+
+def _totals_or_raise(reports: Sequence[_Report]) -> Counter[str]:
+    """Add up the partitions' totals, or raise if one of them found the table unusable."""
+    totals: Counter[str] = Counter()
+    for report in reports:
+        if report.error:
+            raise UnreadableFileError(report.error)
+        totals += report.totals
+    return totals
+
+
+def _collect_rejects(
+    converted: DataFrame, first_rows: Mapping[int | None, int]
+) -> list[LoadReject]:
+    """Collect the rejected rows in the table's order, each with its row number."""
+    rejects = []
+    for reject in _collect_json(converted, _REJECT):
+        reject[LINE] = _row_number(reject[LINE], first_rows)
+        rejects.append(LoadReject(**reject))
+    return sorted(rejects, key=attrgetter("line"))
+
+
+def _add_findings(
+    file: LoadFile, reports: Sequence[_Report], first_rows: Mapping[int | None, int]
+) -> None:
+    """Give `file` the partitions' warnings, skipped records and ambiguous local times."""
     warnings = []
     for report in reports:
         for warning in report.warnings:
@@ -330,18 +369,17 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
         for repeated_hour in report.repeated_hours:
             file.note_repeated_hour(*repeated_hour)
     file.warnings += _merge_warnings(warnings)
-    file.outside = totals["outside"]
-    file.loaded_before = totals["before"]
 
-    puts = converted.where(F.col(LINE).isNotNull()).select(*MESSAGES.names, LINE)
-    # MQCLOSEs are still among the puts. Take them out, and give a new open_id to each put that
-    # follows a close of its handle.
-    if totals["closes"]:
-        is_close = F.col(c.OBJECT_TYPE).eqNullSafe(CLOSE)
-        calls = checkpoint(mark_closes(puts, is_close, LINE), on_disk=True)
-        file.closes = last_marked_closes(calls.where(is_close))
-        puts = with_separate_opens(calls.where(~is_close))
-    file.frames[MESSAGES.name] = CountedFrame(puts, totals["puts"])
+
+def _separate_closes(calls: DataFrame) -> tuple[DataFrame, DataFrame]:
+    """Divide MQI calls into the puts, and the last MQCLOSE of each handle.
+
+    A put that follows a close of its handle gets a new open_id.
+    """
+    is_close = F.col(c.OBJECT_TYPE).eqNullSafe(CLOSE)
+    marked = checkpoint(mark_closes(calls, is_close, LINE), on_disk=True)
+    closes = last_marked_closes(marked.where(is_close))
+    return with_separate_opens(marked.where(~is_close)), closes
 
 
 def _collect_json(converted: DataFrame, column: str) -> list[dict[str, Any]]:

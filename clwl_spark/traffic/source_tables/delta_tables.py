@@ -141,19 +141,23 @@ class FolderTable:
         newest = self._table_at(self.version)
         schema = arrow_schema(newest)
         partitions = newest.metadata().partition_columns
-        metadata_change_versions = [
+        metadata_changes = [
             version for version in history.changes if self._actions(version, "metaData")
         ]
         files: list[AddedFile] = []
         for run in history.runs:
             # Opening a version takes many requests, so do that only if its columns can differ.
-            if any(version > run.last for version in metadata_change_versions):
-                earlier = self._table_at(run.last)
-                has_same_columns = all(field in list(schema) for field in arrow_schema(earlier))
-                if not has_same_columns or earlier.metadata().partition_columns != partitions:
-                    return None
+            may_differ = any(version > run.last for version in metadata_changes)
+            if may_differ and not self._fits_layout(run.last, schema, partitions):
+                return None
             files += self._files_of(run)
         return spool_tables(schema, scan_files(self._table_at(self.version), files))
+
+    def _fits_layout(self, version: int, schema: pa.Schema, partitions: list[str]) -> bool:
+        """Return whether a version has only columns of `schema`, and these partition columns."""
+        table = self._table_at(version)
+        has_same_columns = all(field in list(schema) for field in arrow_schema(table))
+        return has_same_columns and table.metadata().partition_columns == partitions
 
     def rows_at(self, version: int, field: str = "", times: TimeRanges = ALWAYS) -> pa.Table:
         """Return the table's rows at a version.

@@ -23,7 +23,7 @@ of puts with their first and last time.
 
 import hashlib
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cached_property, reduce
@@ -32,7 +32,7 @@ from typing import Final, Generic, Protocol, TypeVar
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
@@ -123,6 +123,25 @@ def with_zone_margin(times: TimeRanges, *, has_zone: bool) -> TimeRanges:
     return TimeRanges.of((start - margin, end + margin) for start, end in times.ranges)
 
 
+@dataclass(frozen=True, slots=True)
+class _Versions:
+    """The versions of a source table that are compared with the lake.
+
+    Attributes:
+        parts: the converted rows of each version; None if it can no longer be read.
+        times: the put times to compare.
+        expected_puts: how many new puts the log or the written rows suggest; None = unknown.
+    """
+
+    parts: Mapping[int, LoadFile | None]
+    times: TimeRanges
+    expected_puts: int | None
+
+    @property
+    def readable(self) -> dict[int, LoadFile]:
+        return {version: part for version, part in self.parts.items() if part}
+
+
 @dataclass(frozen=True)
 class TableReader(Generic[Rows]):
     """Reads the new puts of a source table. `convert` adds the puts in some rows to a file."""
@@ -140,30 +159,47 @@ class TableReader(Generic[Rows]):
             return None
         is_first_load = not (file.part.start or self._loads_of_predecessors)
         if is_first_load:
-            self.convert(file, self.source.rows_at(self.source.version), self.options)
-            return file
+            return self._with_all_rows(file)
 
         loaded_version = file.part.start - 1
         history = self.source.history(loaded_version) if file.part.start else None
-        written = history and self._read_written(history)  # the puts written since the last load
-        # Rows that were deleted before an earlier load can be appended again.
-        was_rewritten = any(load[loading.REWRITTEN] for load in self._table_loads)
-        has_only_grown = bool(history and history.only_appends and not was_rewritten)
+        written = history and self._read_written(history)
+        has_only_grown = self._has_only_grown(history)
         # This is the usual case: all appended rows are new, so nothing is compared.
         if written and has_only_grown and not self._loads_of_predecessors:
             return written
 
-        is_whole = written is None  # Whether `file` gets all rows of the newest version.
-        if is_whole:  # The log or some files are gone, so all rows have to be compared.
-            self.convert(file, self.source.rows_at(self.source.version), self.options)
-        file = written or file
+        # If the log or some of the written files are gone, all rows have to be compared.
+        file = written or self._with_all_rows(file)
         file.is_rewritten = not has_only_grown
+        self._handle_loaded_rows(file, history, is_whole=written is None)
+        return file
+
+    def _with_all_rows(self, file: LoadFile) -> LoadFile:
+        """Add all rows of the newest version to an empty file, and return it."""
+        self.convert(file, self.source.rows_at(self.source.version), self.options)
+        return file
+
+    def _has_only_grown(self, history: History | None) -> bool:
+        """Return whether the table has had nothing but appends since its first load."""
+        # Rows that were deleted before an earlier load can be appended again.
+        was_rewritten = any(load[loading.REWRITTEN] for load in self._table_loads)
+        return bool(history and history.only_appends and not was_rewritten)
+
+    def _handle_loaded_rows(
+        self, file: LoadFile, history: History | None, *, is_whole: bool
+    ) -> None:
+        """Make sure that the file's rows which an earlier load supplied are not stored again.
+
+        If `is_whole`, the file has all rows of the newest version. Otherwise it has the rows that
+        were written since the last load.
+        """
+        may_have_old_rows = is_whole or (history and history.rewrites_rows)
         if file.fields:
             self._keep_new_puts(file, history, is_whole=is_whole)
-        # Repeated spans are skipped by a later step, so only check that it can recognize them.
-        elif file.has_spans and (is_whole or (history and history.rewrites_rows)):
+        elif file.has_spans and may_have_old_rows:
+            # Repeated spans are skipped by a later step, so only check that it can recognize them.
             self._check_spans(file)
-        return file
 
     @cached_property
     def _hashes(self) -> dict[int, str]:
@@ -247,47 +283,43 @@ class TableReader(Generic[Rows]):
         is recorded for whatever the comparison cannot settle.
         """
         file.apply_bounds(self.options.bounds)
-        # These versions have the rows that were written and removed again since the last load.
-        older_versions = history.before_removals if history else []
-        # Read the versions to compare, and find the put times to compare them for. `expected_puts`
-        # is how many new puts the log or the written rows suggest; None means unknown.
-        if is_whole:
-            expected_puts = history.inserted if history else None
-            by_version = {
-                version: self._read_version(version, "", ALWAYS) for version in older_versions
-            }
-            by_version[self.source.version] = file
-            times = self._put_times_of(filter(None, by_version.values()))
-        else:
-            expected_puts = file.counts.get(MESSAGES.name, 0)
-            written = self._frame_of(file)
-            times = _put_times(written)
-            # There is nothing to compare if no put was written, or if all of them are new.
-            if not times or (history and self._are_all_new(written, times, history)):
-                return
-            field = _field_to_filter_by(file)
-            versions = [*older_versions, self.source.version]
-            by_version = {
-                version: self._read_version(version, field, times) for version in versions
-            }
+        read_versions = self._read_whole_versions if is_whole else self._read_written_times
+        versions = read_versions(file, history)
+        if versions is None:  # All puts of the file are new.
+            return
 
-        # A version is None if it could not be read. The comparison replaces the file's rows.
-        readable = {version: part for version, part in by_version.items() if part}
-        file.kept_types = _common_kept_types(file, readable.values())
-        comparison = self._compare(file, readable, times, history)
-        # The lake already has puts of this table at those times.
-        if comparison.stored:
+        file.kept_types = _common_kept_types(file, versions.readable.values())
+        comparison = self._compare(file, versions.readable, versions.times, history)
+        if comparison.stored:  # The lake already has puts of this table at those times.
             self._continue_earlier_loads(file)
-
-        # Rows may have been written and removed again unseen, if the log or a version is gone.
-        has_lost_log = history is None and file.part.start > 0
-        has_lost_versions = len(readable) < len(by_version) or has_lost_log
-        has_expected_puts = (
-            expected_puts is not None and file.counts[MESSAGES.name] >= expected_puts
-        )
-        # If the table still has a loaded put, its retention has not reached the later ones.
-        may_have_gap = has_lost_versions and not has_expected_puts and not comparison.known
+        may_have_gap = _may_have_gap(file, versions, comparison, history)
         self._note_doubts(file, comparison, history, may_have_gap=may_have_gap)
+
+    def _read_whole_versions(self, newest: LoadFile, history: History | None) -> _Versions:
+        """Return all rows of the versions to compare. `newest` has those of the newest one."""
+        expected_puts = history.inserted if history else None
+        parts = {
+            version: self._read_version(version, "", ALWAYS)
+            for version in _versions_with_removed_rows(history)
+        }
+        parts[self.source.version] = newest
+        times = self._put_times_of(filter(None, parts.values()))
+        return _Versions(parts, times, expected_puts)
+
+    def _read_written_times(self, written: LoadFile, history: History | None) -> _Versions | None:
+        """Return the rows that the versions to compare have at the times of the `written` puts.
+
+        The result is None if there is nothing to compare: no put was written, or all are new.
+        """
+        expected_puts = written.counts.get(MESSAGES.name, 0)
+        puts = self._frame_of(written)
+        times = _put_times(puts)
+        if not times or (history and self._are_all_new(puts, times, history)):
+            return None
+        field = _field_to_filter_by(written)
+        versions = [*_versions_with_removed_rows(history), self.source.version]
+        parts = {version: self._read_version(version, field, times) for version in versions}
+        return _Versions(parts, times, expected_puts)
 
     def _put_times_of(self, parts: Iterable[LoadFile]) -> TimeRanges:
         """Return a few time ranges that include all puts of some converted versions."""
@@ -374,21 +406,10 @@ class TableReader(Generic[Rows]):
         They can be in `messages`, `repeated_puts` or `sightings`. A repeated put may have been
         stored with another source's time; it gets back the time that it has in `puts`.
         """
-        load_ids = sorted({load[loading.LOAD_ID] for load in self._table_loads})
-        is_from_table = F.col(loading.LOAD_ID).isin(load_ids)
-        if any(load[loading.TRANSACTION_ID] is None for load in self._table_loads):
-            # The first releases did not give their rows a load ID.
-            is_from_table |= F.isnull(loading.LOAD_ID)
-
+        is_from_table = self._is_from_table()
         stored = self.lake.read_times(MESSAGES.name, times).where(is_from_table)
         if self.lake.exists(REPEATED_PUTS.name):
-            # A repeat can have taken another source's time, up to a second from the table's.
-            around = TimeRanges.of((start - SECOND, end + SECOND) for start, end in times.ranges)
-            repeats = self.lake.read_times(REPEATED_PUTS.name, around).where(is_from_table)
-            if puts is not None:
-                identities = puts.where(has_message_id()).select(*IDENTITY).distinct()
-                repeats = with_aligned_times(repeats, identities)
-            stored = _union(stored, repeats.where(times.condition))
+            stored = _union(stored, self._stored_repeats(times, puts))
         if self.lake.exists(SIGHTINGS.name):
             sightings = self.lake.read_times(SIGHTINGS.name, times).where(is_from_table)
             # A channel's put without an origin is in `messages` too, so it has been read already.
@@ -396,6 +417,25 @@ class TableReader(Generic[Rows]):
         # IS_RECENT marks the puts of the table's last load.
         is_recent = F.col(loading.LOAD_ID) == self._table_loads[-1][loading.LOAD_ID]
         return stored.select(*COMPARED, is_recent.alias(IS_RECENT))
+
+    def _is_from_table(self) -> Column:
+        """Return the condition that an earlier load of this table supplied a stored row."""
+        load_ids = sorted({load[loading.LOAD_ID] for load in self._table_loads})
+        is_from_table = F.col(loading.LOAD_ID).isin(load_ids)
+        if any(load[loading.TRANSACTION_ID] is None for load in self._table_loads):
+            # The first releases did not give their rows a load ID.
+            is_from_table |= F.isnull(loading.LOAD_ID)
+        return is_from_table
+
+    def _stored_repeats(self, times: TimeRanges, puts: DataFrame | None) -> DataFrame:
+        """Return this table's `repeated_puts` within `times`, at the times they have in `puts`."""
+        # A repeat can have taken another source's time, up to a second from the table's.
+        around = TimeRanges.of((start - SECOND, end + SECOND) for start, end in times.ranges)
+        repeats = self.lake.read_times(REPEATED_PUTS.name, around).where(self._is_from_table())
+        if puts is not None:
+            identities = puts.where(has_message_id()).select(*IDENTITY).distinct()
+            repeats = with_aligned_times(repeats, identities)
+        return repeats.where(times.condition)
 
     def _continue_earlier_loads(self, file: LoadFile) -> None:
         """Mark a file as continuing the loads of this table and of its predecessors.
@@ -522,6 +562,27 @@ class TableReader(Generic[Rows]):
                 "its spans were rewritten, and their times are too coarse to recognize the loaded "
                 "ones. Load the table with --since and a time after the last loaded span"
             )
+
+
+def _versions_with_removed_rows(history: History | None) -> Sequence[int]:
+    """Return the versions with the rows that were written and removed again since the last load."""
+    return history.before_removals if history else []
+
+
+def _may_have_gap(
+    file: LoadFile, versions: _Versions, comparison: Comparison, history: History | None
+) -> bool:
+    """Return whether rows may have been written and removed again before any load saw them.
+
+    `file` has the new puts that the `comparison` found.
+    """
+    has_lost_log = history is None and file.part.start > 0
+    has_lost_version = len(versions.readable) < len(versions.parts)
+    expected_puts = versions.expected_puts
+    has_expected_puts = expected_puts is not None and file.counts[MESSAGES.name] >= expected_puts
+    # If the table still has a loaded put, its retention has not reached the later ones.
+    has_loaded_put = bool(comparison.known)
+    return (has_lost_log or has_lost_version) and not (has_expected_puts or has_loaded_put)
 
 
 def _field_to_filter_by(file: LoadFile) -> str:

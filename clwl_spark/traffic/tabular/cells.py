@@ -144,17 +144,9 @@ def convert_to_messages(
     result = ConvertedRows(_SCHEMA.empty_table(), usable=np.ones(rows.num_rows, dtype=np.bool_))
     columns = {column.name: pa.nulls(rows.num_rows, column.type) for column in _SCHEMA}
 
-    # Convert each mapped column. The names (`NAMES`) and the put time depend on other columns, so
-    # they follow separately.
-    if OPERATION in cells:
-        columns[OPERATION] = _keep_puts(cells[OPERATION], result)
-    for name in MESSAGES.names:
-        if name in cells and name not in (*NAMES, c.PUT_TIME):
-            columns[name] = _convert_and_check(name, cells[name], result)
-    # MQ's handles 0 and -1 mean that no object is open.
+    columns |= _convert_independent_columns(cells, result)
     if is_handle_field(fields.get(c.OPEN_ID, "")):
-        has_no_handle = pc.is_in(columns[c.OPEN_ID], _NO_HANDLE)
-        columns[c.OPEN_ID] = pc.if_else(has_no_handle, None, columns[c.OPEN_ID])
+        columns[c.OPEN_ID] = _without_unusable_handles(columns[c.OPEN_ID])
     if c.PUT_TIME in cells:
         clock = clock or timestamp_reader(fields, options, lambda field: rows[field].chunks)
         columns[c.PUT_TIME] = _parse_put_times(
@@ -172,6 +164,24 @@ def convert_to_messages(
     _reject_unroutable(columns, result)
     result.rows = pa.table(columns, schema=_SCHEMA)
     return result
+
+
+def _convert_independent_columns(
+    cells: Mapping[str, pa.Array], result: ConvertedRows
+) -> dict[str, pa.Array]:
+    """Convert the mapped columns, except the names and the put time, which depend on others."""
+    columns = {}
+    if OPERATION in cells:
+        columns[OPERATION] = _keep_puts(cells[OPERATION], result)
+    for name in MESSAGES.names:
+        if name in cells and name not in (*NAMES, c.PUT_TIME):
+            columns[name] = _convert_and_check(name, cells[name], result)
+    return columns
+
+
+def _without_unusable_handles(handles: pa.Array) -> pa.Array:
+    """Replace MQ's handles 0 and -1, which mean that no object is open, by null."""
+    return pc.if_else(pc.is_in(handles, _NO_HANDLE), None, handles)
 
 
 def _name_texts(

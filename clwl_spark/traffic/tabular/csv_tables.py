@@ -286,8 +286,12 @@ class _CsvReader:
                 self._reject(match["text"], len(cells), has_open_quote=has_open_quote)
             self._line += _line_count(match.group())
             offset = match.end()
+        return self._as_table(rows, lines), offset
+
+    def _as_table(self, rows: list[list[str]], lines: list[int]) -> pa.Table:
+        """Convert rows of cells and their line numbers to Arrow. An empty cell becomes null."""
         columns = [[row[index] or None for row in rows] for index in range(len(self._names))]
-        return pa.table([*columns, lines], schema=self._schema), offset
+        return pa.table([*columns, lines], schema=self._schema)
 
     def _read_record(self, offset: int) -> tuple[re.Match[bytes], list[str], bool]:
         """Return the record at an offset, its cells, and whether a quote in it stays open."""

@@ -366,26 +366,32 @@ class JsonRecords:
             try:
                 value, end = DECODER.raw_decode(self._text, self._cursor)
             except json.JSONDecodeError as error:
-                # The error may only mean that the window ends within the value.
-                is_near_end = error.pos > len(self._text) - 16
-                may_be_cut = is_near_end or error.msg.startswith("Unterminated")
-                if not (has_more and may_be_cut):
+                if not (has_more and self._may_be_cut_by_window(error)):
                     raise
             else:
-                # A number may continue after the window's end.
-                if not has_more or end < len(self._text) - 2 or start in '{["':
+                # An object, list or string has a closing character, but a number may continue.
+                may_continue = has_more and end >= len(self._text) - 2 and start not in '{["'
+                if not may_continue:
                     return value, end
             size = len(self._text) - self._cursor
             if start in "{[" and size >= WHOLE_BYTES:
                 return _LARGE, 0
-            if size >= limits.JSON_RECORD_BYTES:
-                limit = limits.format_limit(limits.JSON_RECORD_BYTES)
-                raise TableLimitError(
-                    f"a single JSON value exceeds the limit of {limit}. Check that this is the "
-                    "right file, and write one record per line",
-                    self.line,
-                )
+            self._check_value_size(size)
             self._extend_window(size)
+
+    def _may_be_cut_by_window(self, error: json.JSONDecodeError) -> bool:
+        """Return whether an error may only mean that the window ends within the value."""
+        is_near_end = error.pos > len(self._text) - 16
+        return is_near_end or error.msg.startswith("Unterminated")
+
+    def _check_value_size(self, size: int) -> None:
+        if size >= limits.JSON_RECORD_BYTES:
+            limit = limits.format_limit(limits.JSON_RECORD_BYTES)
+            raise TableLimitError(
+                f"a single JSON value exceeds the limit of {limit}. Check that this is the "
+                "right file, and write one record per line",
+                self.line,
+            )
 
     def _next_token(self, *, at_top: bool = False) -> str:
         """Move the cursor to the next JSON token, and return its first character.

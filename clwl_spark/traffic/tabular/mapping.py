@@ -222,6 +222,22 @@ def map_fields(
     Raises:
         UsageError: the user names a field that the file does not have.
     """
+    _require_mapped_fields(fields, user_mapping)
+    unmapped = _unmapped_fields(fields, user_mapping)
+    chosen = {
+        column: _best_field(column, candidates, fits)
+        for column, candidates in _candidates_by_column(unmapped, user_mapping).items()
+    }
+    chosen.update(user_mapping)
+
+    # Resolve the columns that depend on each other.
+    start_field = user_mapping.get(c.PUT_TIME) or _start_field(unmapped)
+    chosen = _settle_series(chosen, start_field)
+    _settle_topic_and_date(chosen, user_mapping, fits)
+    return {column: chosen[column] for column in COLUMNS if chosen.get(column)}
+
+
+def _require_mapped_fields(fields: Sequence[str], user_mapping: Mapping[str, str]) -> None:
     for column, field in user_mapping.items():
         if field and field not in fields:
             raise UsageError(
@@ -229,27 +245,24 @@ def map_fields(
                 f"{did_you_mean(field, fields)}"
             )
 
+
+def _unmapped_fields(fields: Sequence[str], user_mapping: Mapping[str, str]) -> list[str]:
+    """Return the fields that the user has not mapped, and that are no copy of another field."""
     # Elasticsearch exports a text field twice.
     copies = {f"{field}.keyword" for field in fields}
-    unmapped = [
-        field for field in fields if field not in user_mapping.values() and field not in copies
-    ]
-    candidates_by_column: dict[str, list[_Candidate]] = {}
-    for field in unmapped:
+    return [field for field in fields if field not in user_mapping.values() and field not in copies]
+
+
+def _candidates_by_column(
+    fields: Sequence[str], user_mapping: Mapping[str, str]
+) -> dict[str, list[_Candidate]]:
+    """Group fields by the column that their names suggest, except for the user's columns."""
+    candidates: dict[str, list[_Candidate]] = {}
+    for field in fields:
         meaning = suggested_column(field)
         if meaning and meaning.column not in user_mapping:
-            candidate = _Candidate(field, meaning.match)
-            candidates_by_column.setdefault(meaning.column, []).append(candidate)
-
-    # Choose among each column's candidates, and then resolve the columns that depend on each other.
-    chosen = {
-        column: _best_field(column, candidates, fits)
-        for column, candidates in candidates_by_column.items()
-    }
-    chosen.update(user_mapping)
-    chosen = _settle_series(chosen, user_mapping.get(c.PUT_TIME) or _start_field(unmapped))
-    _settle_topic_and_date(chosen, user_mapping, fits)
-    return {column: chosen[column] for column in COLUMNS if chosen.get(column)}
+            candidates.setdefault(meaning.column, []).append(_Candidate(field, meaning.match))
+    return candidates
 
 
 def _start_field(fields: Iterable[str]) -> str:

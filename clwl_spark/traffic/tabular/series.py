@@ -89,10 +89,9 @@ def expand_series(
         firsts: the first put of each series, with the columns of `messages`.
         file_columns: the columns that the file has. Some others get a default.
     """
-    # Turn the series into an array for each field. The puts of all series are numbered
-    # consecutively, and `starts` and `ends` delimit those of each series.
-    by_field = np.array(series, dtype=np.int64).reshape(-1, len(Series._fields)).T
-    numbers, counts, steps, per_open, per_group = by_field
+    by_row = np.array(series, dtype=np.int64).reshape(-1, len(Series._fields))
+    counts = _SeriesArrays(*by_row.T).puts
+    # The puts of all series are numbered consecutively, and these delimit those of each series.
     ends = np.cumsum(counts)
     starts = ends - counts
     defaults = {column: value for column, value in _DEFAULTS.items() if column not in file_columns}
@@ -100,20 +99,35 @@ def expand_series(
     for some_puts in index_slices(int(counts.sum())):
         positions = np.arange(some_puts.start, some_puts.stop)
         source_rows = np.searchsorted(ends, positions, side="right")
+        series_of_puts = _SeriesArrays(*by_row[source_rows].T)
         index_in_series = positions - starts[source_rows]
-        puts = firsts.take(source_rows)
+        puts = _advance(firsts.take(source_rows), series_of_puts, index_in_series, defaults)
+        yield puts, source_rows
 
-        # Generated identifiers and defaults fill only the values that the row does not give.
-        identifiers = _identifiers(
-            numbers[source_rows], index_in_series, per_open[source_rows], per_group[source_rows]
-        )
-        columns = dict(zip(puts.column_names, puts.columns, strict=True))
-        for column, fallback in (identifiers | defaults).items():
-            columns[column] = pc.fill_null(puts[column], fallback)
-        delays = (index_in_series * steps[source_rows]).astype("timedelta64[us]")
-        columns[c.PUT_TIME] = pc.add(puts[c.PUT_TIME], delays)
-        columns[c.PUT_SEQ] = pc.add(puts[c.PUT_SEQ], index_in_series)
-        yield pa.table(columns, schema=puts.schema), source_rows
+
+class _SeriesArrays(NamedTuple):
+    """Many `Series`, with an array for each field."""
+
+    number: Longs
+    puts: Longs
+    step: Longs
+    per_open: Longs
+    per_group: Longs
+
+
+def _advance(
+    firsts: pa.Table, series: _SeriesArrays, index: Longs, defaults: Mapping[str, object]
+) -> pa.Table:
+    """Turn each copy of a series' first put into the put at `index` in that series."""
+    columns = dict(zip(firsts.column_names, firsts.columns, strict=True))
+    # Generated identifiers and defaults fill only the values that the row does not give.
+    identifiers = _identifiers(series.number, index, series.per_open, series.per_group)
+    for column, fallback in {**identifiers, **defaults}.items():
+        columns[column] = pc.fill_null(firsts[column], fallback)
+    delays = (index * series.step).astype("timedelta64[us]")
+    columns[c.PUT_TIME] = pc.add(firsts[c.PUT_TIME], delays)
+    columns[c.PUT_SEQ] = pc.add(firsts[c.PUT_SEQ], index)
+    return pa.table(columns, schema=firsts.schema)
 
 
 def _identifiers(

@@ -76,25 +76,37 @@ def detect_date_order(dates: Sequence[str]) -> str:
     Raises:
         DateOrderError: several orders fit and disagree, or none fits all dates.
     """
-    valid = [text for text in dates if any(_parse_numeric_date(text, order) for order in _ORDERS)]
+    valid = list(filter(_is_date_in_some_order, dates))
     orders = [order for order in _ORDERS if not _first_invalid(valid, order)]
-    if all("." in text for text in valid) and (not orders or "dmy" in orders):
+    all_have_dots = all("." in text for text in valid)
+    if all_have_dots and (not orders or "dmy" in orders):
         return "dmy"
-
     if not orders:
-        example = _first_invalid(valid, "dmy")
-        other = _first_invalid(valid, "mdy")
-        problem = f"dates {example!r} and {other!r} do not have the same order of day and month"
-        advice = _suggest_time_formats(example, ("dmy", "mdy"))
-        raise DateOrderError(f"{problem}: {advice}", example)
+        raise _mixed_orders_error(valid)
+    _require_same_dates(valid, orders)
+    return orders[0]
 
-    # If several orders fit, they must all give the same dates.
-    for example in valid:
+
+def _is_date_in_some_order(text: str) -> bool:
+    return any(_parse_numeric_date(text, order) for order in _ORDERS)
+
+
+def _mixed_orders_error(dates: Sequence[str]) -> DateOrderError:
+    """Return the error for dates of which some must be day first, and others month first."""
+    example = _first_invalid(dates, "dmy")
+    other = _first_invalid(dates, "mdy")
+    problem = f"dates {example!r} and {other!r} do not have the same order of day and month"
+    advice = _suggest_time_formats(example, ("dmy", "mdy"))
+    return DateOrderError(f"{problem}: {advice}", example)
+
+
+def _require_same_dates(dates: Sequence[str], orders: Sequence[str]) -> None:
+    """Raise unless all the `orders` read each date alike."""
+    for example in dates:
         readings = {_parse_numeric_date(example, order) for order in orders}
         if len(readings) > 1:
             advice = _suggest_time_formats(example, orders)
             raise DateOrderError(f"date {example!r} is ambiguous: {advice}", example)
-    return orders[0]
 
 
 def _first_invalid(dates: Iterable[str], order: str) -> str:
@@ -174,18 +186,26 @@ def parse_zone_suffix(suffix: str, default: ZoneInfo | None) -> tzinfo | None:
         return timezone(-offset if match["sign"] == "-" else offset)
 
     name = suffix.strip("()[]")
-    abbreviation = name.upper()
-    if default:  # The user's zone decides what its abbreviations for winter and summer mean.
+    return _zone_by_abbreviation(name.upper(), default) or _zone_by_name(name)
+
+
+def _zone_by_abbreviation(abbreviation: str, user_zone: ZoneInfo | None) -> tzinfo | None:
+    """Return the fixed offset that an abbreviation such as CEST means; None if it is unknown."""
+    if user_zone:  # The user's zone decides what its abbreviations for winter and summer mean.
         for month in (1, 7):
-            season = datetime(2026, month, 15, tzinfo=default)
+            season = datetime(2026, month, 15, tzinfo=user_zone)
             if season.tzname() == abbreviation:
                 return timezone(season.utcoffset() or timedelta())
     if abbreviation in _ABBREVIATIONS:
         return timezone(timedelta(hours=_ABBREVIATIONS[abbreviation]))
+    return None
 
-    is_like_zone_name = re.fullmatch(r"[A-Z][a-z]+(?:/\w+){1,2}", name, re.ASCII)
-    with suppress(ZoneInfoNotFoundError, ValueError, OSError):
-        return ZoneInfo(name) if is_like_zone_name else None
+
+def _zone_by_name(name: str) -> ZoneInfo | None:
+    """Return the zone with a name such as Europe/Paris; None if there is none."""
+    if re.fullmatch(r"[A-Z][a-z]+(?:/\w+){1,2}", name, re.ASCII):
+        with suppress(ZoneInfoNotFoundError, ValueError, OSError):
+            return ZoneInfo(name)
     return None
 
 

@@ -70,31 +70,38 @@ def apply_earlier_closes(lake: Lake, files: Sequence[LoadFile]) -> None:
     """Change the open_id of the files' puts whose handle was closed in an earlier file."""
     # `has_calls` means that the file is a table of MQI calls with their handles.
     call_files = sorted((file for file in files if file.has_calls), key=_first_put_time)
-    opens = []
-    new_closes = []
-    # Collect each file's opens, and the closes that a later file of this load can need.
-    for number, file in enumerate(call_files):
-        if isinstance(file.closes, pa.Table) and file is not call_files[-1]:
-            new_closes.append(_with_file_number(file.closes, number))
-        if MESSAGES.name in file.rows:
-            opens.append(_with_file_number(_first_puts(file.rows[MESSAGES.name]), number))
+    opens, new_closes = _opens_and_closes(call_files)
     if not opens or not (new_closes or lake.exists(CLOSED_HANDLES.name)):
         return
 
-    # Find the opens that follow a stored close, or a close in an earlier file of this load.
     closes = _stored_closes(lake, [file.load_id for file in call_files])
     if new_closes:
         closes = closes.unionByName(frame_from_arrow(lake.spark, pa.concat_tables(new_closes)))
     all_opens = frame_from_arrow(lake.spark, pa.concat_tables(opens))
     next_ids = to_arrow(_next_ids(all_opens, closes))
-
-    # Replace their open_ids in each affected file.
     for number in next_ids[_FILE].unique().to_pylist():
-        file = call_files[number]
-        ids_of_file = next_ids.filter(pc.field(_FILE) == number)
-        puts = file.rows[MESSAGES.name]
-        parts = (_with_next_ids(part, ids_of_file) for _, part in table_slices(puts))
-        file.rows[MESSAGES.name] = spool_tables(puts.schema, parts)
+        _replace_open_ids(call_files[number], next_ids.filter(pc.field(_FILE) == number))
+
+
+def _opens_and_closes(files: Sequence[LoadFile]) -> tuple[list[pa.Table], list[pa.Table]]:
+    """Return the files' opens, and the closes that a later one of these files can need.
+
+    The files are in time order, and each row gets its file's position in the column _FILE.
+    """
+    opens = []
+    closes = []
+    for number, file in enumerate(files):
+        if isinstance(file.closes, pa.Table) and file is not files[-1]:
+            closes.append(_with_file_number(file.closes, number))
+        if MESSAGES.name in file.rows:
+            opens.append(_with_file_number(_first_puts(file.rows[MESSAGES.name]), number))
+    return opens, closes
+
+
+def _replace_open_ids(file: LoadFile, next_ids: pa.Table) -> None:
+    puts = file.rows[MESSAGES.name]
+    parts = (_with_next_ids(part, next_ids) for _, part in table_slices(puts))
+    file.rows[MESSAGES.name] = spool_tables(puts.schema, parts)
 
 
 def with_earlier_closes(lake: Lake, puts: DataFrame, load_id: str) -> DataFrame:

@@ -166,17 +166,10 @@ def prepare_new_puts(  # noqa: PLR0913
     if load_id:
         puts = puts.withColumn(LOAD_ID, F.lit(load_id))
     tables = {}
-    times_with_id = [
-        time
-        for sender in senders
-        for time in (sender.first_with_id, sender.last_with_id)
-        if time is not None
-    ]
+    period_with_ids = _period_with_ids(senders)
     marked = None
-    if times_with_id and not keep_repeated:
-        marked = mark_repeats(
-            lake, puts, (min(times_with_id), max(times_with_id)), load_id, earlier_loads
-        )
+    if period_with_ids and not keep_repeated:
+        marked = mark_repeats(lake, puts, period_with_ids, load_id, earlier_loads)
     # There are no marks if the lake has no put that could be repeated.
     if marked is not None:
         repeats = marked.where(IS_REPEAT).select(*REPEATED_PUTS.names)
@@ -192,6 +185,17 @@ def prepare_new_puts(  # noqa: PLR0913
     return replace(new, tables=tables)
 
 
+def _period_with_ids(senders: Sequence[SenderSurvey]) -> tuple[int, int] | None:
+    """Return the times of the first and the last put with a message ID; None if no put has one."""
+    times = [
+        time
+        for sender in senders
+        for time in (sender.first_with_id, sender.last_with_id)
+        if time is not None
+    ]
+    return (min(times), max(times)) if times else None
+
+
 def _number_puts(
     lake: Lake, puts: DataFrame, senders: Sequence[SenderSurvey], *, fills_put_seq: bool
 ) -> tuple[DataFrame, NewPuts]:
@@ -200,34 +204,47 @@ def _number_puts(
     Numbers that restart get a prefix (see `loaded.numbering`). Missing numbers are generated if
     `fills_put_seq` is set.
     """
-    lowest_by_qmgr = {sender.qmgr: sender.lowest or 0 for sender in senders if sender.qmgr}
     needs_numbers = fills_put_seq and any(sender.numbered < sender.rows for sender in senders)
-    # If every put has its number, the stored puts with lower ones do not matter.
-    has_all_numbers = lowest_by_qmgr and fills_put_seq and not needs_numbers
-    lowest_of_all = min(lowest_by_qmgr.values()) if has_all_numbers else None
-    last_puts = read_last_puts(lake, list(lowest_by_qmgr), lowest_of_all) if lowest_by_qmgr else {}
+    has_all_numbers = fills_put_seq and not needs_numbers
+    last_puts = _read_last_puts_of(lake, senders, has_all_numbers=has_all_numbers)
+    reusing = _reusing_senders(senders, last_puts)
 
-    qmgrs_with_numbers = {sender.qmgr for sender in senders if sender.numbered}
-    # These queue managers supply a number that is not above their last one in the lake.
-    reusing = {
-        qmgr: last
-        for qmgr, last in last_puts.items()
-        if qmgr in qmgrs_with_numbers and lowest_by_qmgr[qmgr] <= last.put_seq
-    }
     new = NewPuts(senders=senders)
-    # This changes nothing unless a closer look confirms the restart. `restarts.plain` has an entry
-    # for each sender that does restart.
     if reusing or any(sender.may_restart for sender in senders):
+        # This changes nothing unless a closer look confirms the restart. `restarts.plain` has an
+        # entry for each sender that does restart.
         puts, restarts = prefix_restarted_frame(lake, puts, last_puts)
         new = replace(new, renumbered=tuple(sorted(restarts.plain)), late_times=restarts.late_times)
-    # Count the numbers that are still not above the lake's, after any prefix was added.
     if reusing:
+        # Count the numbers that are still not above the lake's, after any prefix was added.
         reused = _join_last_puts(puts, reusing).where(F.col(c.PUT_SEQ) <= F.col(_HIGHEST)).count()
         new = replace(new, reused=reused)
     if needs_numbers:
         puts = checkpoint(_assign_put_seq(puts, last_puts), on_disk=True)
         new = _with_order_counts(new, puts)
     return puts, new
+
+
+def _read_last_puts_of(
+    lake: Lake, senders: Sequence[SenderSurvey], *, has_all_numbers: bool
+) -> LastPuts:
+    """Read the lake's highest put_seq and latest put time for each of the senders."""
+    lowest_by_qmgr = {sender.qmgr: sender.lowest or 0 for sender in senders if sender.qmgr}
+    if not lowest_by_qmgr:
+        return {}
+    # If every put has its number, the stored puts with lower ones do not matter.
+    lowest = min(lowest_by_qmgr.values()) if has_all_numbers else None
+    return read_last_puts(lake, list(lowest_by_qmgr), lowest)
+
+
+def _reusing_senders(senders: Sequence[SenderSurvey], last_puts: LastPuts) -> LastPuts:
+    """Return the `last_puts` of the senders that supply a number which is not above their last."""
+    lowest_given = {sender.qmgr: sender.lowest or 0 for sender in senders if sender.numbered}
+    return {
+        qmgr: last
+        for qmgr, last in last_puts.items()
+        if qmgr in lowest_given and lowest_given[qmgr] <= last.put_seq
+    }
 
 
 def _with_order_counts(new: NewPuts, numbered: DataFrame) -> NewPuts:

@@ -127,9 +127,7 @@ def synthesize_new_puts(
         UsageError: the puts would not fit in this machine's memory.
     """
     counts = tables[OBSERVED_COUNTS.name].to_pylist() if OBSERVED_COUNTS.name in tables else []
-    # A count that lies within a split count whose messages exist is recorded with 0 messages.
-    split_with_messages = [count for count in split if loaded.has(count_hash(count), size=0)]
-    covered_counts = {count_hash(count): 0 for count in _counts_within(split_with_messages, counts)}
+    covered_counts = _covered_counts(counts, split, loaded)
     if options.seed is None:
         return SyntheticPuts(MESSAGES.arrow(MESSAGES.names).empty_table(), covered_counts)
 
@@ -137,17 +135,32 @@ def synthesize_new_puts(
     stored_counts = lake.in_memory(OBSERVED_COUNTS.name)
     counts = [*options.bounds.within(OBSERVED_COUNTS.name, stored_counts).to_pylist(), *counts]
     left_out = {*covered_counts, *map(count_hash, split)}
-    usable = {count_hash(count): count for count in counts if counts_application_puts(count)}
-    new_counts = {
-        digest: count
-        for digest, count in usable.items()
-        if digest not in left_out and not loaded.has(digest, size=0)
-    }
+    new_counts = _counts_without_puts(counts, loaded, left_out)
     puts_by_count = {digest: count["messages"] for digest, count in new_counts.items()}
     _check_puts_fit_in_memory(sum(puts_by_count.values()))
     why_none = "" if new_counts else _why_no_puts(counts, stored_counts.num_rows)
     puts = synthesize_puts(new_counts.values(), options.seed)
     return SyntheticPuts(puts, covered_counts | puts_by_count, why_none)
+
+
+def _covered_counts(
+    counts: Sequence[Row], split: Sequence[Row], loaded: LoadedContents
+) -> dict[str, int]:
+    """Map to 0 puts the hash of each count that is part of a `split` one whose puts exist."""
+    split_with_puts = [count for count in split if loaded.has(count_hash(count), size=0)]
+    return dict.fromkeys(map(count_hash, _counts_within(split_with_puts, counts)), 0)
+
+
+def _counts_without_puts(
+    counts: Sequence[Row], loaded: LoadedContents, left_out: set[str]
+) -> dict[str, Row]:
+    """Return, by hash, the counts of applications' puts that no earlier load has used."""
+    usable = {count_hash(count): count for count in filter(counts_application_puts, counts)}
+    return {
+        digest: count
+        for digest, count in usable.items()
+        if digest not in left_out and not loaded.has(digest, size=0)
+    }
 
 
 def _why_no_puts(counts: Sequence[Row], stored: int) -> str:
@@ -268,32 +281,52 @@ def write_load(
     A row of `loads` has no `loaded_at` until its table is written. The `split` counts are deleted
     before the readings are written, so that a retry finds them again.
     """
-    # `messages` is created even if the load has no puts.
-    table_names = [
-        name
-        for name in LOADED_TABLES
-        if name in tables and (tables[name].num_rows or name == MESSAGES.name)
-    ]
+    table_names = _tables_to_write(tables)
     lake.create([*(TABLES[name] for name in table_names), LOADS, LOAD_REJECTS])
     transaction_id = uuid.uuid4().hex
+    transaction = load_transaction(transaction_id)
     load_rows = [
         {**row, loading.TRANSACTION_ID: transaction_id} for row in _load_rows(files, synthetic)
     ]
-    transaction = load_transaction(transaction_id)
-    # The MQCLOSEs, the unfinished rows of `loads` and the rejects are stored before the rows.
-    usable = [file for file in files if file.has_valid_content]
-    store_closes(lake, [(file.load_id, file.closes) for file in usable if file.closes is not None])
+
+    _store_closes_of(lake, files)
     _write_loads(lake, load_rows, pending=table_names)
     _write_rejects(lake, rejects, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):
         _delete_counts(lake, split)
+
     for name in table_names:
         write_rows(lake, name, tables[name], transaction)
-        # A table in _LINKED is marked as written only after its puts are linked, below.
         if name not in _LINKED:
-            _write_loads(lake, [row for row in load_rows if row[c.TABLE] == name])
+            _mark_written(lake, load_rows, [name])
+    # The other tables count as written only after their puts are linked.
     _link_written(lake, files)
-    _write_loads(lake, [row for row in load_rows if row[c.TABLE] in _LINKED])
+    _mark_written(lake, load_rows, _LINKED)
+
+
+def _tables_to_write(tables: Mapping[str, pa.Table | CountedFrame]) -> list[str]:
+    """Return the names of the tables that have rows, in the order in which they are written."""
+    # `messages` is created even if the load has no puts.
+    return [
+        name
+        for name in LOADED_TABLES
+        if name in tables and (tables[name].num_rows or name == MESSAGES.name)
+    ]
+
+
+def _store_closes_of(lake: Lake, files: Sequence[LoadFile]) -> None:
+    """Store the MQCLOSEs of the files that have any."""
+    closes = [
+        (file.load_id, file.closes)
+        for file in files
+        if file.has_valid_content and file.closes is not None
+    ]
+    store_closes(lake, closes)
+
+
+def _mark_written(lake: Lake, load_rows: Sequence[Row], tables: Sequence[str]) -> None:
+    """Store the rows of `loads` for these tables again, now with their `loaded_at`."""
+    _write_loads(lake, [row for row in load_rows if row[c.TABLE] in tables])
 
 
 def _link_written(lake: Lake, files: Sequence[LoadFile]) -> None:
