@@ -170,14 +170,25 @@ def read_host_shares(
             paths = paths.where(F.col(c.QMGR) == sender)
         frames |= _narrowed(lake, paths, names, with_approach=with_approach)
         with open_views_over(lake, ["host_shares"], frames) as views:
-            stretches = _view(views, "choice_stretches")
-            named = stretches if with_approach else stretches.where(_is_named(names))
-            choosers = named.select(_CHOOSER, *_CHOOSER_COLUMNS).distinct()
-            shares = _view(views, "host_shares").join(choosers, list(_CHOOSER_COLUMNS), "left_semi")
-            rows = [_cut(_share(row), lake.span) for row in to_arrow(shares).to_pylist()]
-            intervals = (
-                _intervals(_view(views, "choice_intervals"), choosers, width) if width else []
-            )
+            choosers = _choosers(views, names, with_approach=with_approach)
+            return _collect_shares(views, choosers, lake.span, width)
+
+
+def _choosers(views: NamedFrames, names: Collection[str], *, with_approach: bool) -> DataFrame:
+    """Return the choosers that use one of the names, or with `with_approach` all on their paths."""
+    stretches = _view(views, "choice_stretches")
+    if not with_approach:
+        stretches = stretches.where(_is_named(names))
+    return stretches.select(_CHOOSER, *_CHOOSER_COLUMNS).distinct()
+
+
+def _collect_shares(
+    views: NamedFrames, choosers: DataFrame, period: TimeSpan, width: int | None
+) -> HostShares:
+    """Collect the shares of some choosers, and their intervals if a `width` is given."""
+    shares = _view(views, "host_shares").join(choosers, list(_CHOOSER_COLUMNS), "left_semi")
+    rows = [_cut(_share(row), period) for row in to_arrow(shares).to_pylist()]
+    intervals = _intervals(_view(views, "choice_intervals"), choosers, width) if width else []
     return HostShares(sorted(rows, key=_order), sorted(intervals, key=_order))
 
 

@@ -82,14 +82,19 @@ def _objects_used(paths: Paths, flow: Flow) -> Iterator[tuple[str, str]]:
         for ending in own_flow.eventual:
             yield c.QUEUE, ending.queue
         for step in eventual_steps(paths, own_flow):
-            put = step.hop.place
-            plan = step.hop.plan
-            resolved = (*(plan[c.RESOLUTION_PATH] or ()), plan[c.RESOLVED_OBJECT])
-            for name in (put.object_name, put.object_qmgr, *resolved):
-                yield c.QUEUE, name
-            yield c.QMGR, put.qmgr
-            for crossing in step.crossings:
-                yield c.QUEUE, crossing.link.xmitq
-                yield c.CHANNEL, crossing.link.channel
-                yield c.QMGR, crossing.link.qmgr
-                yield c.QMGR, crossing.link.dest
+            yield from _objects_of_step(step)
+
+
+def _objects_of_step(step: Step) -> Iterator[tuple[str, str]]:
+    """Yield (kind, name) of what one hop resolves, and of the links by which messages leave it."""
+    put = step.hop.place
+    plan = step.hop.plan
+    resolved = (*(plan[c.RESOLUTION_PATH] or ()), plan[c.RESOLVED_OBJECT])
+    for name in (put.object_name, put.object_qmgr, *resolved):
+        yield c.QUEUE, name
+    yield c.QMGR, put.qmgr
+    for crossing in step.crossings:
+        yield c.QUEUE, crossing.link.xmitq
+        yield c.CHANNEL, crossing.link.channel
+        yield c.QMGR, crossing.link.qmgr
+        yield c.QMGR, crossing.link.dest

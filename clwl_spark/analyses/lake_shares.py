@@ -1,7 +1,7 @@
 """Calculate the expected load on each route of a lake's snapshot, and advise on its weights."""
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from typing import Any
 
@@ -104,17 +104,20 @@ def put_shares(
     mix = compute_balance(puts, snapshot_id, topology, rule_set)
     paths = Paths(open_network(context.source, snapshot_id), rule_set)
     traffic = {put.request(snapshot_id): put.messages for put in puts}
-    # This call fills `paths.plans`, which the loop below then edits.
-    paths.plans_of(traffic)
-    # The first hop has the shares of the mix, and not those of each object by itself.
-    for put, row in zip(puts, mix.requests, strict=True):
-        request = put.request(snapshot_id)
-        routes = [route | {EXPECTED_SHARE: route[SHARE]} for route in row["routes"]]
-        paths.plans[request] = replace(paths.plans[request], routes=routes)
+    _plan_with_shares_of_mix(paths, puts, mix)
     dispositions = expected_dispositions(
         paths, {Put.of(request): messages for request, messages in traffic.items()}
     )
     return SharesResult(snapshot_id, qmgr, mix, dispositions)
+
+
+def _plan_with_shares_of_mix(paths: Paths, puts: Sequence[PutVolume], mix: Balance) -> None:
+    """Give each put's plan in `paths` the shares that it has in the mix, instead of by itself."""
+    requests = [put.request(paths.network.snapshot_id) for put in puts]
+    paths.plans_of(requests)  # This fills `paths.plans`.
+    for request, row in zip(requests, mix.requests, strict=True):
+        routes = [route | {EXPECTED_SHARE: route[SHARE]} for route in row["routes"]]
+        paths.plans[request] = replace(paths.plans[request], routes=routes)
 
 
 def lake_traffic_shares(context: Context, snapshot_id: str) -> TrafficSharesResult:
@@ -193,28 +196,39 @@ def advise_weights_in_lake(
     Raises:
         NotAdvisableError: weights cannot give this ratio.
     """
-    lake = context.lake
     qmgr = put.qmgr
     rule_set = context.rule_set()
-    paths = Paths(open_network(lake, snapshot_id), rule_set)
+    paths = Paths(open_network(context.lake, snapshot_id), rule_set)
     check_qmgr(qmgr, paths.network.defined, snapshot_id)
     advice = weights.advise_weights(put, ratio, paths)
-    puts = count_puts(lake, paths)
+    stored_puts = count_puts(context.lake, paths)
+    if _forwards_any(qmgr, stored_puts, paths):
+        return _with_replay(context, advice, paths, qmgr, only_sender="")
+    if any(stored.qmgr == qmgr for stored in stored_puts):
+        return _with_replay(context, advice, paths, qmgr, only_sender=qmgr)
+    return advice
+
+
+def _forwards_any(qmgr: str, puts: Iterable[Put], paths: Paths) -> bool:
+    """Return whether a queue manager sends any put's messages over a channel on a later hop."""
     # Without a length, no MAXMSGL hides the later hops of shorter messages.
-    flows = paths.each_flow(replace(stored, length=0) for stored in puts)
-    # The sender forwards messages if it sends them over a channel on any hop after the first.
-    later = (step for flow in flows for step in flow.steps[1:])
-    forwards = any(step.hop.place.qmgr == qmgr and step.crossings for step in later)
-    if not forwards and all(put.qmgr != qmgr for put in puts):
-        return advice
+    flows = paths.each_flow(replace(put, length=0) for put in puts)
+    later_steps = (step for flow in flows for step in flow.steps[1:])
+    return any(step.hop.place.qmgr == qmgr and step.crossings for step in later_steps)
+
+
+def _with_replay(
+    context: Context, advice: Advice, paths: Paths, qmgr: str, *, only_sender: str
+) -> Advice:
+    """Replay the lake's messages with the advised weights, and add the shares of `qmgr`'s routes.
+
+    `only_sender` limits the replay to the messages that one queue manager put; '' means all.
+    """
     advised = {(row[c.DEST_QMGR], row[c.CHANNEL]): row["advised"] for row in advice.weights}
     changed = weights.with_weights(paths, advised)
     try:
-        # If the queue manager forwards messages, every sender's messages must be replayed.
-        # Otherwise its own are enough.
-        routed = replay.replay_traffic(
-            lake, changed, route_options(context.settings), "" if forwards else qmgr
-        )
+        options = route_options(context.settings)
+        routed = replay.replay_traffic(context.lake, changed, options, only_sender)
     except ClwlError as error:
         return replace(advice, warnings=[f"{qmgr}'s other traffic was not simulated: {error}"])
     own = without_deliveries(routed.routes.filter(pc.field(c.QMGR) == qmgr))

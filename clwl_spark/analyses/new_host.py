@@ -19,7 +19,7 @@ from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from itertools import chain, count
 from operator import itemgetter
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -33,7 +33,7 @@ from clwl_spark.mq.algorithm.rules import RECENTLY_USED
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH, End, QmType, QueueType
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import Put
+from clwl_spark.paths.model import Hop, Put
 from clwl_spark.paths.network import open_network
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
@@ -118,7 +118,7 @@ def classify_design(path: CurrentPath, rows: Sequence[Row]) -> Design:
     if path.asked_qmgr in path.hosts or _remotes_naming_a_host(path, rows):
         return Design.ONE_HOST_NAMED
     on_hosts = _host_definitions(path, rows)
-    if not any(row[c.CLUSTER] for row in on_hosts):
+    if not _is_shared(on_hosts):
         return Design.NOT_SHARED
     if any(row[c.QTYPE] != QueueType.QLOCAL and row[c.CLUSTER] for row in on_hosts):
         return Design.ALIAS_ON_EACH_HOST
@@ -133,26 +133,43 @@ def queue_needs(path: CurrentPath, rows: Sequence[Row], new: str) -> list[Need]:
 
     If the hosts differ in a name's type or alias target, the new host follows the majority.
     """
-    on_new: dict[str, list[Row]] = {}
-    for row in rows:
-        if row[c.QMGR] == new:
-            on_new.setdefault(row[c.QUEUE], []).append(row)
-    on_hosts: dict[str, list[Row]] = {}
-    for row in _host_definitions(path, rows):
-        on_hosts.setdefault(row[c.QUEUE], []).append(row)
+    on_new = _group_rows(_rows_of(new, rows), c.QUEUE)
+    definitions = _host_definitions(path, rows)
+    on_hosts = _group_rows(definitions, c.QUEUE)
     chosen = {queue: _majority_rows(models) for queue, models in sorted(on_hosts.items())}
-    targets = {
-        row[c.TARGET] for row in _host_definitions(path, rows) if row[c.QTYPE] == QueueType.QALIAS
-    }
-    # These queues are the targets only of aliases that lost the majority vote. The new host needs
-    # such a queue only if it is shared in a cluster itself.
-    unused = targets - {models[0][c.TARGET] for models in chosen.values()}
+    outvoted = _outvoted_targets(definitions, chosen.values())
     needs: list[Need] = []
     for queue, models in chosen.items():
-        is_shared = any(row[c.CLUSTER] for row in models)
-        if is_shared or queue not in unused:
+        # The new host needs the target of an outvoted alias only if that queue is shared itself.
+        if queue not in outvoted or _is_shared(models):
             needs += _match_queue(new, on_new.get(queue, []), models, path.hosts, on_hosts[queue])
     return needs
+
+
+def _rows_of(qmgr: str, rows: Iterable[Row]) -> list[Row]:
+    return [row for row in rows if row[c.QMGR] == qmgr]
+
+
+def _group_rows(rows: Iterable[Row], column: str) -> dict[str, list[Row]]:
+    groups: dict[str, list[Row]] = {}
+    for row in rows:
+        groups.setdefault(row[column], []).append(row)
+    return groups
+
+
+def _is_shared(definitions: Iterable[Row]) -> bool:
+    """Return whether any of these queue definitions is shared in a cluster."""
+    return any(row[c.CLUSTER] for row in definitions)
+
+
+def _clusters_of(definitions: Iterable[Row]) -> set[str]:
+    return {row[c.CLUSTER] for row in definitions} - {""}
+
+
+def _outvoted_targets(definitions: Iterable[Row], chosen: Iterable[Sequence[Row]]) -> set[str]:
+    """Return the queues that only the aliases which lost the majority vote have as their target."""
+    targets = {row[c.TARGET] for row in definitions if row[c.QTYPE] == QueueType.QALIAS}
+    return targets - {models[0][c.TARGET] for models in chosen}
 
 
 def _match_queue(
@@ -171,32 +188,42 @@ def _match_queue(
     """
     queue = models[0][c.QUEUE]
     qtype = models[0][c.QTYPE]
-    clusters = sorted({row[c.CLUSTER] for row in models} - {""})
-    if existing and existing[0][c.QTYPE] != qtype:
+    if not existing:
+        sharing, namelists = _sharing_of(queue, sorted(_clusters_of(models)), new)
+        yield from namelists
+        yield Need(new, _define_command(models, new, sharing), _likeness_text(models, hosts, every))
+    elif existing[0][c.QTYPE] != qtype:
         why = (
             f"{queue} already exists there as a {existing[0][c.QTYPE]}, but is a {qtype} on the "
             "existing hosts"
         )
         yield Need(new, "", why)
+    else:
+        yield from _share_existing_queue(new, existing, models)
+        yield from _alter_existing_queue(new, existing, models)
+
+
+def _sharing_of(name: str, clusters: Sequence[str], new: str) -> tuple[dict[str, str], list[Need]]:
+    """Return the attribute that puts an object in some clusters, and the steps for its namelist."""
+    sharing, namelists = cluster_attributes(clusters)
+    return sharing, [Need(new, command, f"lists the clusters of {name}") for command in namelists]
+
+
+def _share_existing_queue(
+    new: str, existing: Sequence[Row], models: Sequence[Row]
+) -> Iterator[Need]:
+    """Yield the steps that share the new host's queue in those clusters of the hosts it lacks."""
+    clusters = _clusters_of(models)
+    current_clusters = _clusters_of(existing)
+    if clusters <= current_clusters:
         return
-    current_clusters = {row[c.CLUSTER] for row in existing} - {""}
-    shared = sorted({*clusters, *current_clusters})
-    sharing, namelists = cluster_attributes(shared)
-    # Define the queue if it is missing. If it exists, share it in any clusters that it lacks.
-    if not existing:
-        yield from (
-            Need(new, definition, f"lists the clusters of {queue}") for definition in namelists
-        )
-        yield Need(new, _define_command(models, new, sharing), _likeness_text(models, hosts, every))
-    elif not current_clusters.issuperset(clusters):
-        yield from (
-            Need(new, definition, f"lists the clusters of {queue}") for definition in namelists
-        )
-        # CLUSTER and CLUSNL exclude each other.
-        attributes = {"CLUSTER": "", **sharing} if current_clusters else sharing
-        command = commands.alter(qtype, queue, **attributes)
-        yield Need(new, command, f"the queue exists but is not shared in {', '.join(clusters)}")
-    yield from _alter_existing_queue(new, existing, models)
+    queue = models[0][c.QUEUE]
+    sharing, namelists = _sharing_of(queue, sorted(clusters | current_clusters), new)
+    yield from namelists
+    # CLUSTER and CLUSNL exclude each other.
+    attributes = {"CLUSTER": "", **sharing} if current_clusters else sharing
+    command = commands.alter(models[0][c.QTYPE], queue, **attributes)
+    yield Need(new, command, f"the queue exists but is not shared in {', '.join(sorted(clusters))}")
 
 
 def _alter_existing_queue(
@@ -204,23 +231,29 @@ def _alter_existing_queue(
 ) -> Iterator[Need]:
     """Yield the ALTERs that a queue already on a new host needs in order to get messages.
 
-    `existing` has the new host's rows for the queue, and is empty if it has none.
+    `existing` has the new host's rows for the queue.
     """
     queue = models[0][c.QUEUE]
     qtype = models[0][c.QTYPE]
-    if existing and qtype == QueueType.QALIAS and existing[0][c.TARGET] != models[0][c.TARGET]:
+    if qtype == QueueType.QALIAS and existing[0][c.TARGET] != models[0][c.TARGET]:
         why = f"its current target is {existing[0][c.TARGET]}: check which applications use it"
         yield Need(new, commands.alter(qtype, queue, TARGET=models[0][c.TARGET]), why)
-    below = {}
+    higher = _higher_queue_attributes(models, existing)
+    if higher:
+        why = "match the existing hosts: an instance with lower values gets no messages"
+        yield Need(new, commands.alter(qtype, queue, **higher), why)
+    if any(row[c.PUT_ENABLED] is False for row in existing):
+        yield Need(new, commands.alter(qtype, queue, PUT=True), "puts to it are disabled")
+
+
+def _higher_queue_attributes(models: Sequence[Row], existing: Sequence[Row]) -> dict[str, int]:
+    """Return the models' highest CLWLRANK and CLWLPRTY, each only if `existing` has a lower one."""
+    higher = {}
     for keyword, column in RANKING_ATTRIBUTES:
         best = max(row[column] for row in models)
         if any(row[column] < best for row in existing):
-            below[keyword] = best
-    if below:
-        why = "match the existing hosts: an instance with lower values gets no messages"
-        yield Need(new, commands.alter(qtype, queue, **below), why)
-    if any(row[c.PUT_ENABLED] is False for row in existing):
-        yield Need(new, commands.alter(qtype, queue, PUT=True), "puts to it are disabled")
+            higher[keyword] = best
+    return higher
 
 
 def cluster_attributes(clusters: Sequence[str]) -> tuple[dict[str, str], list[str]]:
@@ -258,8 +291,7 @@ def needs_elsewhere(path: CurrentPath, rows: Sequence[Row]) -> list[Need]:
     if path.asked_qmgr in path.hosts:
         why = f"the put names queue manager {path.asked_qmgr}: leave the queue manager name blank"
         needs.append(Need("the application", "", why))
-    is_shared = any(row[c.CLUSTER] for row in _host_definitions(path, rows))
-    if not is_shared and not _remotes_naming_a_host(path, rows):
+    if not _is_shared(_host_definitions(path, rows)) and not _remotes_naming_a_host(path, rows):
         needs += [
             Need(row[c.QMGR], commands.alter(row[c.QTYPE], row[c.QUEUE], CLUSTER=...),
                  "it is not in a cluster: share it on each host, in a cluster they are all in")
@@ -349,25 +381,27 @@ def channel_needs(
         channels: the CLUSRCVRs in these clusters, and all of the new host's.
         senders: the new host's CLUSSDRs.
     """
-    needs: list[Need] = []
-    existing: dict[str, list[Row]] = {}
-    for row in channels:
-        if row[c.QMGR] == new:
-            existing.setdefault(row[c.CLUSTER], []).append(row)
+    existing = _group_rows(_rows_of(new, channels), c.CLUSTER)
     taken = {row[c.CHANNEL] for row in channels}
-    # The new host needs a CLUSSDR only in the clusters where it has no channel of either kind.
-    absent = sorted(set(clusters) - set(existing) - {row[c.CLUSTER] for row in senders})
+    needs: list[Need] = []
     for cluster in sorted(clusters):
         host_rows = [row for row in channels if row[c.QMGR] in hosts and row[c.CLUSTER] == cluster]
         if cluster in existing:
             needs += _alter_existing_channel(existing[cluster], host_rows)
-            continue
-        receiver = _unused_channel_name(cluster, new, taken)
-        taken.add(receiver)
-        attributes = {"CONNAME": ..., "CLUSTER": cluster, **_higher_attributes(host_rows, {})}
-        command = commands.define("CHANNEL", receiver, CHLTYPE="CLUSRCVR", **attributes)
-        needs.append(Need(new, command, f"{new} is not in cluster {cluster}"))
+        else:
+            name = _unused_channel_name(cluster, new, taken)
+            taken.add(name)
+            needs.append(_define_receiver(new, name, cluster, host_rows))
+    # The new host needs a CLUSSDR only in the clusters where it has no channel of either kind.
+    absent = sorted(set(clusters) - set(existing) - {row[c.CLUSTER] for row in senders})
     return [*needs, *_cluster_sender_needs(new, absent, channels, senders)]
+
+
+def _define_receiver(new: str, name: str, cluster: str, host_rows: Sequence[Row]) -> Need:
+    """Return the step that defines a CLUSRCVR with the best rank and priority of the hosts' own."""
+    attributes = {"CONNAME": ..., "CLUSTER": cluster, **_higher_attributes(host_rows, {})}
+    command = commands.define("CHANNEL", name, CHLTYPE="CLUSRCVR", **attributes)
+    return Need(new, command, f"{new} is not in cluster {cluster}")
 
 
 def _alter_existing_channel(existing: Sequence[Row], host_rows: Sequence[Row]) -> Iterator[Need]:
@@ -413,6 +447,14 @@ def _unused_channel_name(cluster: str, new: str, taken: Collection[str]) -> str:
     return next(name for name in chain(fitting, numbered) if name not in taken)
 
 
+class _Repository(NamedTuple):
+    """A full repository's CLUSRCVR. `conname` is blank if it is unknown."""
+
+    qmgr: str
+    channel: str
+    conname: str
+
+
 def _cluster_sender_needs(
     new: str, clusters: Sequence[str], channels: Sequence[Row], senders: Sequence[Row]
 ) -> Iterator[Need]:
@@ -420,32 +462,46 @@ def _cluster_sender_needs(
 
     `channels` are the CLUSRCVRs in these clusters, and `senders` are the new host's CLUSSDRs.
     """
-    by_repository: dict[tuple[str, str, str], list[str]] = {}
+    # One CLUSSDR serves all clusters that share a repository's channel.
+    by_repository: dict[_Repository, list[str]] = {}
     for cluster in clusters:
-        repositories = sorted(
-            (row[c.QMGR], row[c.CHANNEL], row[c.CONNAME] or "")
-            for row in channels
-            if row[c.CLUSTER] == cluster and row[c.QMTYPE] == QmType.REPOS.value
-        )
-        if repositories:
-            by_repository.setdefault(repositories[0], []).append(cluster)
+        repository = _first_repository(cluster, channels)
+        if repository:
+            by_repository.setdefault(repository, []).append(cluster)
         else:
             why = f"define a CLUSSDR to a full repository of {cluster}; the snapshot shows none"
             yield Need(new, "", why)
-    # One CLUSSDR serves all clusters that share a repository's channel. If it exists, it is
-    # altered.
-    for (qmgr, channel, conname), joined in by_repository.items():
-        current_clusters = [row[c.CLUSTER] for row in senders if row[c.CHANNEL] == channel]
-        sharing, namelists = cluster_attributes(sorted([*joined, *current_clusters]))
-        yield from (
-            Need(new, definition, f"lists the clusters of {channel}") for definition in namelists
-        )
-        attributes: Row = {"CLUSTER": ""} if current_clusters else {"CONNAME": conname or ...}
-        verb = "ALTER" if current_clusters else "DEFINE"
-        command = commands.command(
-            verb, "CHANNEL", channel, CHLTYPE="CLUSSDR", **{**attributes, **sharing}
-        )
-        yield Need(new, command, f"connects it to full repository {qmgr}")
+    for repository, joined in by_repository.items():
+        yield from _connect_to_repository(new, repository, joined, senders)
+
+
+def _first_repository(cluster: str, channels: Sequence[Row]) -> _Repository | None:
+    """Return the first by name of a cluster's full repositories; None if `channels` shows none."""
+    repositories = (
+        _Repository(row[c.QMGR], row[c.CHANNEL], row[c.CONNAME] or "")
+        for row in channels
+        if row[c.CLUSTER] == cluster and row[c.QMTYPE] == QmType.REPOS.value
+    )
+    return min(repositories, default=None)
+
+
+def _connect_to_repository(
+    new: str, repository: _Repository, clusters: Sequence[str], senders: Sequence[Row]
+) -> Iterator[Need]:
+    """Yield the steps that define a CLUSSDR for some clusters, or add them to an existing one."""
+    channel = repository.channel
+    current_clusters = [row[c.CLUSTER] for row in senders if row[c.CHANNEL] == channel]
+    sharing, namelists = _sharing_of(channel, sorted([*clusters, *current_clusters]), new)
+    yield from namelists
+    attributes: Row
+    if current_clusters:
+        verb = "ALTER"
+        attributes = {"CLUSTER": "", **sharing}  # CLUSTER and CLUSNL exclude each other.
+    else:
+        verb = "DEFINE"
+        attributes = {"CONNAME": repository.conname or ..., **sharing}
+    command = commands.command(verb, "CHANNEL", channel, CHLTYPE="CLUSSDR", **attributes)
+    yield Need(new, command, f"connects it to full repository {repository.qmgr}")
 
 
 _NOT_SEEN_AS_HOST: Final = "no queue manager on the route sees it as a host"
@@ -568,52 +624,85 @@ def advise_new_host(
     request = TraceRequest(put, snapshot_id, rules)
     traced = trace(lake, request)
     path = _current_path(traced)
-    if not path.hosts:
+    _check_new_host(put, new, snapshot_id, path.hosts)
+    definitions = _read_definitions(lake, traced, path, new, snapshot_id)
+    proposal = _propose(put, new, snapshot_id, path, definitions)
+    # The steps on other queue managers leave a decision open, so they cannot be simulated.
+    if not tries or proposal.on_others:
+        return proposal
+    mqsc = [need.command for need in proposal.on_new if need.command]
+    share, why = simulate_new_host(lake, request, new, mqsc)
+    return replace(proposal, share=share, why_nothing=why)
+
+
+def _check_new_host(put: Put, new: str, snapshot_id: str, hosts: Collection[str]) -> None:
+    """Raise `UsageError` if the put reaches no host, or if `new` is one already."""
+    if not hosts:
         raise UsageError(
             f"a put to {put.object_name} on {put.qmgr} does not reach a queue in snapshot "
             f"{snapshot_id}. Run `clwl trace` to see where it ends up"
         )
-    if new in path.hosts:
+    if new in hosts:
         raise UsageError(
-            f"{new} already hosts the queue (current hosts: {', '.join(sorted(path.hosts))}). Name "
+            f"{new} already hosts the queue (current hosts: {', '.join(sorted(hosts))}). Name "
             "a different queue manager as the new host"
         )
-    # Read the definitions on the path, and the channels of the clusters that the host must join.
+
+
+class _Definitions(NamedTuple):
+    """The definitions that decide what a new host needs.
+
+    Attributes:
+        queues: those of the names on the put's path, on all queue managers.
+        clusters: the clusters that the new host must be in.
+        receivers: the CLUSRCVRs in these clusters, and all of the new host's.
+        senders: the new host's CLUSSDRs.
+    """
+
+    queues: list[Row]
+    clusters: set[str]
+    receivers: list[Row]
+    senders: list[Row]
+
+
+def _read_definitions(
+    lake: TableSource, traced: Trace, path: CurrentPath, new: str, snapshot_id: str
+) -> _Definitions:
     topology = read_checked_topology(lake, [snapshot_id])
-    queues = topology.queues.where(F.col(c.QUEUE).isin(sorted(path.names)))
-    rows = _owners_rows(queues, c.QUEUE)
-    shared = {row[c.CLUSTER] for row in _host_definitions(path, rows) if row[c.CLUSTER]}
-    used = shared or _clusters_reaching(path.hosts, traced)
-    is_relevant = F.col(c.CLUSTER).isin(sorted(used)) | (F.col(c.QMGR) == new)
-    channels = _owners_rows(topology.cluster_channels.where(is_relevant), c.CHANNEL)
-    defined = lake.read_or_empty(CLUSTER_SENDERS.name, c.SNAPSHOT_ID, [snapshot_id])
-    of_new = defined.where((F.col(c.QMGR) == new) & (F.col(c.CLUSTER) != ""))
-    senders = [row.asDict() for row in of_new.collect()]
-    needs = [
-        *channel_needs(new, path.hosts, used, channels, senders),
-        *queue_needs(path, rows, new),
+    on_path = topology.queues.where(F.col(c.QUEUE).isin(sorted(path.names)))
+    queues = _owners_rows(on_path, c.QUEUE)
+    shared_in = {row[c.CLUSTER] for row in _host_definitions(path, queues) if row[c.CLUSTER]}
+    clusters = shared_in or _clusters_reaching(path.hosts, traced)
+
+    is_relevant = F.col(c.CLUSTER).isin(sorted(clusters)) | (F.col(c.QMGR) == new)
+    receivers = _owners_rows(topology.cluster_channels.where(is_relevant), c.CHANNEL)
+    all_senders = lake.read_or_empty(CLUSTER_SENDERS.name, c.SNAPSHOT_ID, [snapshot_id])
+    senders = all_senders.where((F.col(c.QMGR) == new) & (F.col(c.CLUSTER) != ""))
+    return _Definitions(queues, clusters, receivers, [row.asDict() for row in senders.collect()])
+
+
+def _propose(
+    put: Put, new: str, snapshot_id: str, path: CurrentPath, definitions: _Definitions
+) -> NewHost:
+    """Return the steps on the new host and elsewhere, without simulating them."""
+    queues, clusters, receivers, senders = definitions
+    on_new = [
+        *channel_needs(new, path.hosts, clusters, receivers, senders),
+        *queue_needs(path, queues, new),
     ]
-    on_new = _distinct_needs(needs)
-    elsewhere = needs_elsewhere(path, rows)
-    touched = {new, *(need.qmgr for need in elsewhere)}
-    members = {row[c.QMGR] for row in channels}
-    proposal = NewHost(
+    on_others = needs_elsewhere(path, queues)
+    members = {row[c.QMGR] for row in receivers}
+    changed = {new, *(need.qmgr for need in on_others)}
+    return NewHost(
         new=new,
         place=put,
         snapshot_id=snapshot_id,
-        design=classify_design(path, rows),
+        design=classify_design(path, queues),
         hosts=sorted(path.hosts),
-        on_new=on_new,
-        on_others=elsewhere,
-        unchanged=len(members - touched),
+        on_new=_distinct_needs(on_new),
+        on_others=on_others,
+        unchanged=len(members - changed),
     )
-    # The steps on other queue managers leave a decision open, so they cannot be simulated.
-    if not tries or elsewhere:
-        return proposal
-    share, why = simulate_new_host(
-        lake, request, new, [need.command for need in on_new if need.command]
-    )
-    return replace(proposal, share=share, why_nothing=why)
 
 
 def _distinct_needs(needs: Sequence[Need]) -> list[Need]:
@@ -636,17 +725,27 @@ def _owners_rows(table: DataFrame, name: str) -> list[Row]:
 
 def _current_path(traced: Trace) -> CurrentPath:
     """Return a traced put's final qmgrs, the object names it uses, and the qmgrs on the way."""
-    put = traced.request.place
     ends = [end for end in traced.ends if end.end == End.QUEUE]
     hosts = frozenset(end.qmgr for end in ends)
     names = {end.object_name for end in ends}
+    visited = set()
     for hop in traced.hops:
-        path = hop.plan[c.RESOLUTION_PATH] or ()
-        names |= {hop.place.object_name, hop.place.object_qmgr}
-        # An entry of the resolution path can have the form QUEUE@QMGR.
-        names |= {part for text in path for part in text.split("@")}
-    others = {hop.place.qmgr for hop in traced.hops} - hosts
-    return CurrentPath(hosts, frozenset(names - {"", *hosts}), frozenset(others), put.object_qmgr)
+        names |= _names_resolved_at(hop)
+        visited.add(hop.place.qmgr)
+    return CurrentPath(
+        hosts=hosts,
+        names=frozenset(names - {"", *hosts}),
+        others=frozenset(visited - hosts),
+        asked_qmgr=traced.request.place.object_qmgr,
+    )
+
+
+def _names_resolved_at(hop: Hop) -> set[str]:
+    """Return the queue and queue manager names that a hop puts to, or resolves on the way."""
+    names = {hop.place.object_name, hop.place.object_qmgr}
+    for entry in hop.plan[c.RESOLUTION_PATH] or ():
+        names.update(entry.split("@"))  # An entry can have the form QUEUE@QMGR.
+    return names
 
 
 def _clusters_reaching(hosts: frozenset[str], traced: Trace) -> set[str]:

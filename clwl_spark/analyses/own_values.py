@@ -76,14 +76,7 @@ def own_message_id(message_id: bytes | None) -> str | None:
 
 def puts_with_value(lake: Lake, text: str) -> DataFrame:
     """Return the period's rows of `messages` whose message ID or any kept value is a text."""
-    matches = F.lit(False)
-    message_id = stored_message_id(text)
-    if message_id:
-        # MQ's own records have the ID as it was sent, padded to its full length.
-        for padding in (b"", b"\0", b" "):
-            padded = message_id.ljust(MSGID_BYTES, padding) if padding else message_id
-            matches |= F.col(c.MESSAGE_ID) == F.lit(padded)
-
+    matches = _has_message_id(text)
     messages = lake.read_or_empty(MESSAGES.name)
     names = list(read_kept_types(lake))
     if not names:
@@ -98,14 +91,31 @@ def puts_with_value(lake: Lake, text: str) -> DataFrame:
     return rows.where(matches | has_value | F.col("is_repeated")).select(*messages.columns)
 
 
+def _has_message_id(text: str) -> Column:
+    """Return the condition that a row's message ID is the one that a text is stored as."""
+    matches = F.lit(False)
+    message_id = stored_message_id(text)
+    if message_id:
+        # MQ's own records have the ID as it was sent, padded to its full length.
+        padded = (message_id.ljust(MSGID_BYTES, b"\0"), message_id.ljust(MSGID_BYTES, b" "))
+        for form in (message_id, *padded):
+            matches |= F.col(c.MESSAGE_ID) == F.lit(form)
+    return matches
+
+
 def _kept_value(name: str) -> Column:
     return F.get_json_object(KEPT_VALUES, f"$.{name.lower()}")
 
 
 def _sole_repeats(repeats: DataFrame) -> DataFrame:
-    """Keep the repeated puts that have kept values and occur only once in their load."""
-    # COPIES is the number of identical rows that the load had.
-    return repeats.where(F.col(KEPT_VALUES).isNotNull() & (F.col(COPIES) == 1))
+    """Keep the rows of `repeated_puts` whose kept values belong to exactly one message.
+
+    A repeat is matched with its message by queue manager, time and message ID. If its load had
+    several copies of that put, nothing shows which copy's values belong to which message.
+    """
+    has_kept_values = F.col(KEPT_VALUES).isNotNull()
+    is_only_copy = F.col(COPIES) == 1
+    return repeats.where(has_kept_values & is_only_copy)
 
 
 def read_kept_values(lake: Lake, puts: Sequence[PutKey]) -> list[dict[str, str | None]]:
@@ -124,21 +134,30 @@ def read_kept_values(lake: Lake, puts: Sequence[PutKey]) -> list[dict[str, str |
     distinct = {(put.qmgr, put.put_time) for put in puts}
     wanted = frame_from_rows(lake.spark, distinct, f"{c.QMGR} string, {_TIME} bigint")
     values_by_put = _values_by_put(wanted, lake.read_times(MESSAGES.name, period))
-    repeats = _values_by_put(wanted, _sole_repeats(lake.read_or_empty(REPEATED_PUTS.name)))
-    # A repeat is matched by its message ID, without put_seq.
-    repeated = {
-        put._replace(put_seq=None): texts[0] for put, texts in repeats.items() if put.message_id
-    }
+    repeated = _values_of_repeats(lake, wanted)
 
     kept = []
     turns: dict[PutKey, int] = defaultdict(int)
     for put in puts:
         texts = values_by_put.get(put, [""])
-        values = _parse(repeated.get(put._replace(put_seq=None), ""))
-        values |= _parse(texts[turns[put] % len(texts)])
+        own_text = texts[turns[put] % len(texts)]
         turns[put] += 1
-        kept.append({name: values.get(name.lower()) for name in names})
+        repeat_text = repeated.get(put._replace(put_seq=None), "")
+        kept.append(_named_values(names, _parse(repeat_text) | _parse(own_text)))
     return kept
+
+
+def _values_of_repeats(lake: Lake, wanted: DataFrame) -> dict[PutKey, str]:
+    """Collect `kept_values` of the wanted repeats. They match by message ID, without put_seq."""
+    repeats = _values_by_put(wanted, _sole_repeats(lake.read_or_empty(REPEATED_PUTS.name)))
+    return {
+        put._replace(put_seq=None): texts[0] for put, texts in repeats.items() if put.message_id
+    }
+
+
+def _named_values(names: Sequence[str], values: dict[str, str]) -> dict[str, str | None]:
+    """Return the value of each kept column. Their keys in `values` are in lower case."""
+    return {name: values.get(name.lower()) for name in names}
 
 
 def _values_by_put(wanted: DataFrame, rows: DataFrame) -> dict[PutKey, list[str]]:

@@ -125,17 +125,23 @@ def _find_outdated(kinds: Sequence[Row], periods: Sequence[Period]) -> Iterator[
     """Yield each kind whose recorded choice is less likely in the replay than it really was."""
     for position, period in enumerate(periods):
         period_kinds = [kind for kind in kinds if kind[_PERIOD] == position]
-        if not (period_kinds and period.paths):
-            continue
-        real, replayed = period.paths()
-        period_kinds = [kind for kind in period_kinds if kind["qmgr"] in real.network.defined]
-        flows = real.flows(map(_put_of, period_kinds))
-        steps = replayed.steps_at({hop.place for flow in flows.values() for hop in flow.hops})
-        for kind in period_kinds:
-            hops = [(hop, steps[hop.place].hop) for hop in flows[_put_of(kind)].hops]
-            kept_share, rest = _compare_choices(kind[c.RECORDED_ROUTE], hops)
-            if kept_share < 1:
-                yield _Outdated(kind[_KIND], position, kept_share, rest)
+        if period_kinds and period.paths:
+            real, replayed = period.paths()
+            yield from _outdated_in_period(period_kinds, real, replayed)
+
+
+def _outdated_in_period(kinds: Sequence[Row], real: Paths, replayed: Paths) -> Iterator[_Outdated]:
+    """Compare the real and the replayed hops of each kind of one period."""
+    kinds = [kind for kind in kinds if kind["qmgr"] in real.network.defined]
+    flows = real.flows(map(_put_of, kinds))
+    places = {hop.place for flow in flows.values() for hop in flow.hops}
+    replayed_steps = replayed.steps_at(places)
+    for kind in kinds:
+        real_hops = flows[_put_of(kind)].hops
+        pairs = [(hop, replayed_steps[hop.place].hop) for hop in real_hops]
+        kept_share, rest = _compare_choices(kind[c.RECORDED_ROUTE], pairs)
+        if kept_share < 1:
+            yield _Outdated(kind[_KIND], kind[_PERIOD], kept_share, rest)
 
 
 def _put_of(kind: Row) -> Put:

@@ -18,6 +18,7 @@ from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.put_plans import PutPlan, shares_by_choice
 from clwl_spark.paths.steps import Step
 from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
+from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 
 WAITS: Final = "waits"
@@ -115,38 +116,62 @@ def first_hops(put: PutPlan) -> dict[FirstHop, float]:
     The shares add up to 1, for each copy if the put is a publication.
     """
     plan = put.plan
-    is_queue = plan[c.OBJECT_TYPE] != ObjectType.TOPIC
     # A put to a local queue, or to a transmission queue that a definition names, has no choice.
     if plan[c.REASON] == 0 and plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
-        is_local = plan[c.KIND] == PlanKind.LOCAL
-        qmgr = plan[c.QMGR if is_local else c.RESOLVED_QMGR]
-        queue = plan[c.RESOLVED_OBJECT] if is_queue else None
-        return {FirstHop(0, 0, qmgr, queue, is_local=is_local): 1.0}
+        return {_fixed_hop(plan): 1.0}
     if plan[c.REASON] != 0 and plan["choices"] == 1:
         return {FirstHop(0, plan[c.REASON]): 1.0}
-    # PUT_REASON is the reason code of a put that fails after this route has been chosen.
+
+    return _balanced_hops(put)
+
+
+def _balanced_hops(put: PutPlan) -> dict[FirstHop, float]:
+    """Return the share of each result of the choices that workload balancing makes for a put."""
+    plan = put.plan
     routes = shares_by_choice(put.candidates, put.clwlmruc or 1)
     shares: dict[FirstHop, float] = defaultdict(float)
     # Each copy of a publication is a choice of its own, and fails if no route in it works (R5).
     for choice in range(plan["choices"]):
-        reasons = (row[c.PUT_REASON] or 0 for row, _ in routes.get(choice, ()))
-        reason = min(reasons, default=Reason.NO_DESTINATIONS_AVAILABLE.value)
+        reason = _reason_if_all_fail(route for route, _ in routes.get(choice, ()))
         if reason:
             shares[FirstHop(choice, reason)] = 1.0
             continue
-        for row, share in routes[choice]:
-            if not share:
-                continue
-            is_local = row[c.IS_LOCAL]
-            hop = FirstHop(
-                choice,
-                0,
-                row[c.DEST_QMGR],
-                row[c.DEST_OBJECT] if is_queue else None,
-                None if is_local else row[c.CHANNEL],
-                is_local,
-                not is_local and row[c.STATUS_TIER] >= TIER_OF_WAITING,
-            )
-            outcome = FirstHop(choice, row[c.PUT_REASON]) if row[c.PUT_REASON] else hop
-            shares[outcome] += float(share)
+        for route, share in routes[choice]:
+            if share:
+                shares[_chosen_hop(plan, choice, route)] += float(share)
     return shares
+
+
+def _reason_if_all_fail(routes: Iterable[Row]) -> int:
+    """Return the lowest reason code of a choice's routes, which is 0 if one of them works."""
+    # PUT_REASON is the reason code of a put that fails after this route has been chosen.
+    reasons = (route[c.PUT_REASON] or 0 for route in routes)
+    return min(reasons, default=Reason.NO_DESTINATIONS_AVAILABLE.value)
+
+
+def _fixed_hop(plan: Row) -> FirstHop:
+    """Return the hop of a put that resolves to a local queue or to a transmission queue."""
+    is_local = plan[c.KIND] == PlanKind.LOCAL
+    qmgr = plan[c.QMGR] if is_local else plan[c.RESOLVED_QMGR]
+    return FirstHop(0, 0, qmgr, _queue_of(plan, plan[c.RESOLVED_OBJECT]), is_local=is_local)
+
+
+def _chosen_hop(plan: Row, choice: int, route: Row) -> FirstHop:
+    """Return the result of choosing a route: its destination, or the reason why the put fails."""
+    if route[c.PUT_REASON]:
+        return FirstHop(choice, route[c.PUT_REASON])
+    is_local = route[c.IS_LOCAL]
+    return FirstHop(
+        choice,
+        reason=0,
+        dest_qmgr=route[c.DEST_QMGR],
+        dest_object=_queue_of(plan, route[c.DEST_OBJECT]),
+        channel=None if is_local else route[c.CHANNEL],
+        is_local=is_local,
+        waits=not is_local and route[c.STATUS_TIER] >= TIER_OF_WAITING,
+    )
+
+
+def _queue_of(plan: Row, name: str | None) -> str | None:
+    """Return the name of a hop's destination queue; None for a publication, which has none."""
+    return None if plan[c.OBJECT_TYPE] == ObjectType.TOPIC else name

@@ -18,7 +18,7 @@ Source: SEMANTICS 3, 4, 7, P16; IBM's page on transmission queues.
 """
 
 import json
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import reduce
 from typing import Any, Final, NamedTuple
@@ -582,6 +582,15 @@ def possible_legs(
 
     `starts` are the applications' puts. A standby is a route that is used only if others are down.
     """
+    paths = _paths_with_standbys(network, rule_set)
+    paths.explore(starts)
+    hops = {put: step.hop for put, step in paths.steps.items()}
+    queues = _read_xmitq_configs({put.qmgr for put in hops}, network)
+    return {start: _legs_from(start, hops, queues) for start in starts}
+
+
+def _paths_with_standbys(network: Network, rule_set: RuleSet) -> Paths:
+    """Return paths that follow the standby routes too. A workload exit is not called."""
     chosen = Paths(network, replace(rule_set, exit_function=None))
 
     def with_standbys(requests: Collection[Request]) -> dict[Request, PutPlan]:
@@ -590,18 +599,15 @@ def possible_legs(
             for request, plan in chosen.plans_of(requests).items()
         }
 
-    # These paths get their plans from `with_standbys`, so they follow the standby routes too.
-    paths = Paths(network, chosen.rule_set, with_standbys)
-    paths.explore(starts)
-    hops = {put: step.hop for put, step in paths.steps.items()}
-    queues = _read_xmitq_configs({put.qmgr for put in hops}, network)
-    legs = {}
-    for start in starts:
-        reached, _ = walk_hops(start, lambda put: hops[put].onward, MAX_HOPS)
-        legs[start] = frozenset(
-            leg for put in reached for leg in _hop_legs(hops[put], queues[put.qmgr])
-        )
-    return legs
+    return Paths(network, chosen.rule_set, with_standbys)
+
+
+def _legs_from(
+    start: Put, hops: Mapping[Put, Hop], queues: Mapping[str, TransmissionQueues]
+) -> frozenset[Transport]:
+    """Return the legs of all hops that a put leads to. `queues` is by queue manager."""
+    reached, _ = walk_hops(start, lambda put: hops[put].onward, MAX_HOPS)
+    return frozenset(leg for put in reached for leg in _hop_legs(hops[put], queues[put.qmgr]))
 
 
 def _read_xmitq_configs(qmgrs: Iterable[str], network: Network) -> dict[str, TransmissionQueues]:

@@ -32,7 +32,7 @@ from clwl_spark.paths.changes.outages import (
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Endings, Flow, flow_of_stopped_sender
-from clwl_spark.paths.model import Ending, Put, rank_endings
+from clwl_spark.paths.model import Ending, Put, StatusOverride, rank_endings
 from clwl_spark.paths.put_plans import PutPlan, Statuses, replan_with_statuses
 from clwl_spark.paths.steps import Step
 from clwl_spark.paths.verdicts import Assessment, Verdict, describe_assumptions, verdict_on_endings
@@ -134,6 +134,20 @@ class _RequestGroup:
     hops: Mapping[FirstHop, float]
     messages: dict[str, float] = field(default_factory=lambda: defaultdict(float))
     requests: Counter[str] = field(default_factory=Counter)
+
+
+class _ChannelUse(NamedTuple):
+    """A channel as a candidate of one group of puts.
+
+    Attributes:
+        group: the group's index.
+        tier: the channel's status tier. A higher tier is a worse status.
+        matters: a worse status could change the group's routes.
+    """
+
+    group: int
+    tier: int
+    matters: bool
 
 
 class FirstHopCosts:
@@ -243,30 +257,16 @@ class FirstHopCosts:
         self, groups: Sequence[_RequestGroup], *, has_exit: bool
     ) -> Iterator[tuple[OutageCase, _RequestGroup, Statuses]]:
         """Yield each outage, each group of puts it can affect, and the new channel statuses."""
-        # For each channel, list the groups that have it as a candidate: the group's index, the
-        # channel's status tier, and whether a worse status could change the group's routes.
-        users: dict[tuple[str, str], list[tuple[int, int, bool]]] = defaultdict(list)
-        for index, group in enumerate(groups):
-            for row in group.plan.candidates:
-                if not row[c.IS_LOCAL]:
-                    matters = has_exit or row[c.ELIMINATED_BY] in _IN_PLAY
-                    users[row[c.DEST_QMGR], row[c.CHANNEL]].append(
-                        (index, row[c.STATUS_TIER], matters)
-                    )
-
+        uses = _uses_by_channel(groups, has_exit=has_exit)
         for case, hits in self._hits.items():
             statuses: dict[int, dict[tuple[str, str], str]] = defaultdict(dict)
             affected = set()
             for hit in hits:
                 channel = (hit.dest_qmgr, hit.channel)
-                for index, tier, matters in users.get(channel, ()):
-                    # A higher tier is a worse status. `hit.on` names the only sender that is hit,
-                    # if any.
-                    is_worse = hit.tier > tier and (not hit.on or hit.on in groups[index].messages)
-                    if is_worse:
-                        statuses[index][channel] = hit.status
-                    if is_worse and matters:
-                        affected.add(index)
+                for use in _worsened_uses(hit, uses.get(channel, ()), groups):
+                    statuses[use.group][channel] = hit.status
+                    if use.matters:
+                        affected.add(use.group)
             for index in sorted(affected):
                 yield case, groups[index], statuses[index]
 
@@ -283,16 +283,7 @@ class FirstHopCosts:
         requests = sum(group.requests[qmgr] for qmgr in senders)
         before = _shares_by_choice(group.hops)
         after = _shares_by_choice(hops)
-        moved = 0.0
-        waiting = 0.0
-        failing = 0.0
-        for number, new in after.items():
-            old = before[number]
-            # A message has moved unless it waits, fails, keeps its route or stays local as before.
-            kept = sum(min(share, old.sent.get(hop, 0.0)) for hop, share in new.sent.items())
-            moved += 1 - new.waiting - new.failing - kept - min(new.local, old.local)
-            waiting += max(new.waiting - old.waiting, 0.0)
-            failing += max(new.failing - old.failing, 0.0)
+        moved, waiting, failing = _changed_shares(before, after)
         cost = self.survivals[case]
         cost.messages_moved += messages * moved
         cost.messages_waiting += messages * waiting
@@ -302,6 +293,48 @@ class FirstHopCosts:
         cost.requests_stranded += requests * is_stranded
         _add_load(self._shifts[case], group.hops, -messages)
         _add_load(self._shifts[case], hops, messages)
+
+
+def _uses_by_channel(
+    groups: Sequence[_RequestGroup], *, has_exit: bool
+) -> dict[tuple[str, str], list[_ChannelUse]]:
+    """List the groups that have each channel as a candidate, by (queue manager, its channel)."""
+    uses = defaultdict(list)
+    for index, group in enumerate(groups):
+        for row in group.plan.candidates:
+            if not row[c.IS_LOCAL]:
+                matters = has_exit or row[c.ELIMINATED_BY] in _IN_PLAY
+                use = _ChannelUse(index, row[c.STATUS_TIER], matters)
+                uses[row[c.DEST_QMGR], row[c.CHANNEL]].append(use)
+    return uses
+
+
+def _worsened_uses(
+    hit: StatusOverride, uses: Iterable[_ChannelUse], groups: Sequence[_RequestGroup]
+) -> Iterator[_ChannelUse]:
+    """Yield the uses of a channel in which a hit makes its status worse."""
+    for use in uses:
+        # `hit.on` names the only sender that is hit, if any.
+        has_hit_sender = not hit.on or hit.on in groups[use.group].messages
+        if has_hit_sender and hit.tier > use.tier:
+            yield use
+
+
+def _changed_shares(
+    before: Mapping[int, _ChoiceShares], after: Mapping[int, _ChoiceShares]
+) -> tuple[float, float, float]:
+    """Return the shares of a put's messages that move, newly wait and newly fail in an outage."""
+    moved = 0.0
+    waiting = 0.0
+    failing = 0.0
+    for number, new in after.items():
+        old = before[number]
+        # A message has moved unless it waits, fails, keeps its route or stays local as before.
+        kept = sum(min(share, old.sent.get(hop, 0.0)) for hop, share in new.sent.items())
+        moved += 1 - new.waiting - new.failing - kept - min(new.local, old.local)
+        waiting += max(new.waiting - old.waiting, 0.0)
+        failing += max(new.failing - old.failing, 0.0)
+    return moved, waiting, failing
 
 
 def _shares_by_choice(hops: Mapping[FirstHop, float]) -> dict[int, _ChoiceShares]:
@@ -544,18 +577,19 @@ class SweepResult:
         """The verdict on whether there are single points of failure."""
         names = [case.name for case in self.cases if case.flows_harmed]
         if names:
-            more = f" and {len(names) - _MAX_EXAMPLES:,} more" if len(names) > _MAX_EXAMPLES else ""
-            count = f"{len(names):,} single point{'s' if len(names) > 1 else ''} of failure"
-            return Assessment(Verdict.HARM, f"{count}: {', '.join(names[:_MAX_EXAMPLES])}{more}.")
-
-        tallies = (self.old_problems, *(case.unknowns for case in self.cases))
-        gaps = (ending for tally in tallies for ending in tally.messages if ending.is_unknown)
-        gap = next(gaps, None)
+            return Assessment(Verdict.HARM, _describe_single_points(names))
+        gap = self._first_unknown_ending()
         if gap:
             text = f"cannot rule out single points of failure: {gap.detail}."
             return Assessment(Verdict.UNKNOWN, text)
         old = ", but some messages already do not arrive" if self.old_problems.messages else ""
         return Assessment(Verdict.OK, f"no single points of failure{old}.", self.assumption)
+
+    def _first_unknown_ending(self) -> Ending | None:
+        """Return an ending that is unknown, before any failure or during one; None if none is."""
+        tallies = (self.old_problems, *(case.unknowns for case in self.cases))
+        unknown = (ending for tally in tallies for ending in tally.messages if ending.is_unknown)
+        return next(unknown, None)
 
     def to_json(self) -> Row:
         """Return the document of `clwl what-if --sweep --json`."""
@@ -573,103 +607,141 @@ class SweepResult:
         }
 
 
+def _describe_single_points(names: Sequence[str]) -> str:
+    """Return a sentence that counts the single points of failure, and names the first few."""
+    noun = "points" if len(names) > 1 else "point"
+    listed = ", ".join(names[:_MAX_EXAMPLES])
+    if len(names) > _MAX_EXAMPLES:
+        listed += f" and {len(names) - _MAX_EXAMPLES:,} more"
+    return f"{len(names):,} single {noun} of failure: {listed}."
+
+
 def run_sweep(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgress) -> SweepResult:
     """Simulate the outage of each queue manager, channel or cluster in turn; rank them by harm."""
-    network = workload.paths.network
-    rules = workload.paths.rule_set
-    components = list_components(network)
-    costs = FirstHopCosts(components, [(outage,) for outage in components.outages(kinds)])
-    cases = {case: SweepCase(cost) for case, cost in costs.survivals.items()}
-    later = LaterHopCosts(cases)
-    uncounted = dict(workload.requests)
-    old_problems = ProblemTally()
-    # For each assumption that some flow relies on, keep one flow to describe it.
-    assumed = dict[str, Flow]()
+    sweep = _Sweep(workload, kinds)
     # Puts to the same name share their later hops, so they belong in the same batch.
     puts = sorted(workload.messages, key=lambda put: (put.object_name, put))
     for start in range(0, len(puts), _PUTS_AT_ONCE):
         progress("flows", start, len(puts))
-        paths = Paths(network, rules)
-        flows = paths.flows(puts[start : start + _PUTS_AT_ONCE])
-        for put, flow in flows.items():
-            old_problems.add(put, flow.problems, workload.messages[put])
-            assumed |= dict.fromkeys(flow.assumed, flow)
-        # Several puts share a request, which must be counted in only one batch.
-        requests = dict.fromkeys(put.request(network.snapshot_id) for put in flows)
-        new_requests = {
-            request: uncounted.pop(request) for request in requests if request in uncounted
-        }
-        costs.add(paths, new_requests)
-        _count_outage_effects(cases, paths, flows, workload, later)
-    costs.finish()
-    for case, result in cases.items():
-        result.all_hops = later.with_first_hops(case, costs)
+        sweep.add(puts[start : start + _PUTS_AT_ONCE])
+    sweep.finish()
     progress("flows", len(puts), len(puts))
-
-    def worst_first(case: SweepCase) -> tuple[Any, ...]:
-        waiting, not_put, *_ = case.survival.cost
-        return -round(case.messages_harmed, 6), waiting, not_put, case.all_hops.cost
-
-    return SweepResult(
-        snapshot_id=network.snapshot_id,
-        basis=workload.basis,
-        messages=sum(workload.requests.values(), 0.0),
-        copies=costs.copies,
-        waiting_already=(costs.waiting, costs.stranded),
-        failing_already=costs.failing,
-        old_problems=old_problems,
-        assumption=describe_assumptions(assumed.values()),
-        cases=sorted(cases.values(), key=worst_first),
-    )
+    return sweep.result()
 
 
-def _count_outage_effects(
-    cases: Mapping[OutageCase, SweepCase],
-    paths: Paths,
-    flows: Mapping[Put, Flow],
-    workload: Workload,
-    later: LaterHopCosts,
-) -> None:
-    """Add to each outage in `cases` the messages of a batch of puts that it stops or delays.
+class _Sweep:
+    """Adds up the effect of each single failure on a workload, one batch of puts at a time."""
 
-    `paths` and `flows` are those without any outage. `later` is updated with the cost on later
-    hops.
-    """
-    messages = workload.messages
-    snapshot_id = paths.network.snapshot_id
-    # Synthetic puts that name only a queue manager add no load.
-    counted = {
-        put: messages[put] * (put.request(snapshot_id) in workload.requests) for put in flows
-    }
-    # These puts cross a channel on a later hop.
-    forwarded = {
-        put
-        for put, flow in flows.items()
-        if counted[put] and any(step.crossings for step in flow.steps[1:])
-    }
-    for case, changes in flow_changes_during(paths, flows, list(cases), forwarded):
-        for change in changes:
-            cases[case].add(change, messages[change.put])
-            later.add(case, paths, change, counted[change.put])
-        # The first-hop figures come from cluster choices, so they lack the sender channels.
+    def __init__(self, workload: Workload, kinds: Iterable[OutageKind]) -> None:
+        self._workload = workload
+        self._network = workload.paths.network
+        components = list_components(self._network)
+        self._first = FirstHopCosts(components, [(outage,) for outage in components.outages(kinds)])
+        self._cases = {case: SweepCase(cost) for case, cost in self._first.survivals.items()}
+        self._later = LaterHopCosts(self._cases)
+        self._uncounted = dict(workload.requests)
+        self._old_problems = ProblemTally()
+        # For each assumption that some flow relies on, one flow that can describe it.
+        self._assumed: dict[str, Flow] = {}
+
+    def add(self, puts: Sequence[Put]) -> None:
+        """Follow a batch of puts without any failure, and then during each one."""
+        paths = Paths(self._network, self._workload.paths.rule_set)
+        flows = paths.flows(puts)
+        for put, flow in flows.items():
+            self._old_problems.add(put, flow.problems, self._workload.messages[put])
+            self._assumed |= dict.fromkeys(flow.assumed, flow)
+        self._first.add(paths, self._take_new_requests(flows))
+        loads = self._loads_of(flows)
+        self._add_changed_flows(paths, flows, loads)
+        self._add_usual_and_stopped_flows(paths, flows, loads)
+
+    def finish(self) -> None:
+        """Complete each case's costs, after the last batch."""
+        self._first.finish()
+        for case, result in self._cases.items():
+            result.all_hops = self._later.with_first_hops(case, self._first)
+
+    def result(self) -> SweepResult:
+        return SweepResult(
+            snapshot_id=self._network.snapshot_id,
+            basis=self._workload.basis,
+            messages=sum(self._workload.requests.values(), 0.0),
+            copies=self._first.copies,
+            waiting_already=(self._first.waiting, self._first.stranded),
+            failing_already=self._first.failing,
+            old_problems=self._old_problems,
+            assumption=describe_assumptions(self._assumed.values()),
+            cases=sorted(self._cases.values(), key=_worst_first),
+        )
+
+    def _take_new_requests(self, puts: Iterable[Put]) -> dict[Request, float]:
+        """Return the messages of the puts' requests that no earlier batch has counted."""
+        requests = {}
+        for put in puts:
+            # Several puts share a request, which must be counted only once.
+            request = put.request(self._network.snapshot_id)
+            if request in self._uncounted:
+                requests[request] = self._uncounted.pop(request)
+        return requests
+
+    def _loads_of(self, puts: Iterable[Put]) -> dict[Put, float]:
+        """Return the number of messages that each put adds to the channels' loads."""
+        loads = {}
+        for put in puts:
+            # Synthetic puts that name only a queue manager add no load.
+            adds_load = put.request(self._network.snapshot_id) in self._workload.requests
+            loads[put] = self._workload.messages[put] if adds_load else 0.0
+        return loads
+
+    def _add_changed_flows(
+        self, paths: Paths, flows: Mapping[Put, Flow], loads: Mapping[Put, float]
+    ) -> None:
+        """Add to each case the messages that it stops or delays. `flows` are those without it."""
+        forwarded = {put for put, flow in flows.items() if loads[put] and _is_forwarded(flow)}
+        for case, changes in flow_changes_during(paths, flows, list(self._cases), forwarded):
+            for change in changes:
+                self._cases[case].add(change, self._workload.messages[change.put])
+                self._later.add(case, paths, change, loads[change.put])
+            self._add_waits_for_senders(self._cases[case].survival, changes)
+
+    def _add_waits_for_senders(self, cost: OutageCost, changes: Iterable[FlowChange]) -> None:
+        """Add to a case's cost at the first hop the messages that now wait for a sender channel.
+
+        `FirstHopCosts` lacks them, because it looks only at the choices among cluster channels.
+        """
         delayed = [
             change.put
             for change in changes
             if waits_for_sender(change.after.steps[0]) > waits_for_sender(change.before.steps[0])
         ]
-        first_hop_cost = cases[case].survival
         requests = len({put.request("") for put in delayed})
-        first_hop_cost.messages_waiting += sum(messages[put] for put in delayed)
-        first_hop_cost.requests_hit += requests
-        first_hop_cost.requests_stranded += requests
-    # A queue manager that is down puts nothing.
-    ended = {qmgr: case for case in cases for qmgr in down_qmgrs(case)}
-    for put, flow in flows.items():
-        later.add_usual(flow, counted[put])
-        own_outage = ended.get(put.qmgr)
-        if own_outage:
+        cost.messages_waiting += sum(self._workload.messages[put] for put in delayed)
+        cost.requests_hit += requests
+        cost.requests_stranded += requests
+
+    def _add_usual_and_stopped_flows(
+        self, paths: Paths, flows: Mapping[Put, Flow], loads: Mapping[Put, float]
+    ) -> None:
+        """Add each flow to the usual loads, and take it away in the outage of its own sender."""
+        outage_of = {qmgr: case for case in self._cases for qmgr in down_qmgrs(case)}
+        for put, flow in flows.items():
+            self._later.add_usual(flow, loads[put])
+            case = outage_of.get(put.qmgr)
+            if not case:
+                continue
             stopped = FlowChange(flow, flow_of_stopped_sender(put))
-            later.add(own_outage, paths, stopped, counted[put])
+            self._later.add(case, paths, stopped, loads[put])
             # That a stopped queue manager puts nothing is harm only if it is known to have traffic.
-            if workload.basis.is_traffic:
-                cases[own_outage].new_harm.add(put, stopped.new_harm, messages[put])
+            if self._workload.basis.is_traffic:
+                self._cases[case].new_harm.add(put, stopped.new_harm, self._workload.messages[put])
+
+
+def _is_forwarded(flow: Flow) -> bool:
+    """Return whether a flow crosses a channel on a hop after the first."""
+    return any(step.crossings for step in flow.steps[1:])
+
+
+def _worst_first(case: SweepCase) -> tuple[Any, ...]:
+    waiting, not_put, *_ = case.survival.cost
+    return -round(case.messages_harmed, 6), waiting, not_put, case.all_hops.cost

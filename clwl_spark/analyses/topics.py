@@ -548,30 +548,41 @@ def analyse_topics(lake: Lake, question: TopicQuestion) -> TopicDesign:
         qmgrs = defined_qmgr_names(topology)
         check_qmgr(question.qmgr, qmgrs, snapshot_id)
     definitions = checkpoint(cluster_topic_definitions(frames[TOPICS.name]))
-    string = question.topic_string
+    selected = frozenset[_TopicName]()  # Empty means all topics.
+    if question.topic_string:
+        selected = _nearest_topics(definitions, question.topic_string, snapshot_id)
+
+    channels = frames[CLUSTER_CHANNELS.name]
+    subscriptions = frames[SUBSCRIPTIONS.name]
     # A topic's cost depends on the topics below it, so filter only after calculating all.
-    selected = (
-        _nearest_topics(definitions, string, snapshot_id) if string else frozenset[_TopicName]()
-    )
-    others = (frames[CLUSTER_CHANNELS.name], frames[SUBSCRIPTIONS.name])
-    costs = checkpoint(_only_topics(topic_costs(definitions, *others), selected))
+    costs = checkpoint(_only_topics(topic_costs(definitions, channels, subscriptions), selected))
     topics = total_topic_costs(costs)
-    conflicting = (
-        _only_topics(find_topic_conflicts(definitions), selected)
-        .orderBy(*TOPIC_CONFLICTS.keys)
-        .collect()
-    )
-    of_qmgr = costs.where(F.col(c.QMGR) == question.qmgr) if question.qmgr else costs
-    rows = of_qmgr.orderBy(c.CLUSTER, c.TOPIC, F.desc(DIRECT_PROXIES), c.QMGR).collect()
-    scopes = topic_scopes(definitions, *others)
     return TopicDesign(
         snapshot_id=snapshot_id,
         topics=topics,
-        conflicts=[row.asDict() for row in conflicting],
-        costs=[row.asDict() for row in rows],
+        conflicts=_collect_conflicts(definitions, selected),
+        costs=_collect_costs(costs, question.qmgr),
         sizes=[topic.grown_to(size) for topic in topics for size in question.sizes],
-        scopes=[row for row in scopes if not selected or _topic_name(row) in selected],
+        scopes=_only_topic_rows(topic_scopes(definitions, channels, subscriptions), selected),
     )
+
+
+def _collect_conflicts(definitions: DataFrame, selected: frozenset[_TopicName]) -> list[Row]:
+    conflicts = _only_topics(find_topic_conflicts(definitions), selected)
+    return [row.asDict() for row in conflicts.orderBy(*TOPIC_CONFLICTS.keys).collect()]
+
+
+def _collect_costs(costs: DataFrame, qmgr: str) -> list[Row]:
+    """Collect each topic's costs, the busiest queue manager first. A blank `qmgr` means all."""
+    if qmgr:
+        costs = costs.where(F.col(c.QMGR) == qmgr)
+    ordered = costs.orderBy(c.CLUSTER, c.TOPIC, F.desc(DIRECT_PROXIES), c.QMGR)
+    return [row.asDict() for row in ordered.collect()]
+
+
+def _only_topic_rows(rows: Sequence[Row], selected: frozenset[_TopicName]) -> list[Row]:
+    """Keep the collected rows of the selected topics, or all rows if none are selected."""
+    return [row for row in rows if not selected or _topic_name(row) in selected]
 
 
 def save_topic_tables(lake: Lake, snapshot_id: str) -> None:

@@ -66,21 +66,10 @@ def examine_hops(
     for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS):
         snapshot.lookup(table, c.QMGR, (hop.place.qmgr for hop in hops))
     puts = _planned_puts(snapshot, hops)
-    causes: dict[RouteEnd, list[Finding]] = {}
-    for hop, put in zip(hops, puts, strict=True):
-        for ending, _ in hop.endings:
-            if not ending.reason:
-                continue
-            failures = [failure for failure in put_failures(put) if failure.reason == ending.reason]
-            causes.setdefault(ending, failures)
+    causes = _failure_causes(hops, puts)
     notes, warnings = collect_caveats(puts)
-    # A caveat is a stored note that part of an object's definition is not modelled.
     for subscription in subscriptions:
-        caveats = snapshot.caveats.get(subscription.qmgr, ())
-        texts = caveats_for(
-            caveats, [(subscription.qmgr, "SUB", subscription.sub_name)], ObjectType.TOPIC
-        )
-        warnings += [text.removesuffix(".") for text in texts]
+        warnings += _subscription_warnings(snapshot, subscription)
     queues = (
         (end.qmgr, end.object_name, share) for end, share in ends.items() if end.end == End.QUEUE
     )
@@ -89,12 +78,48 @@ def examine_hops(
     return TraceFindings(causes, notes, [*warnings, *reader_warnings(readers)], readers)
 
 
+def _failure_causes(
+    hops: Sequence[Hop], puts: Sequence[PlannedPut]
+) -> dict[RouteEnd, list[Finding]]:
+    """Return the findings that explain each ending with a reason code, at its first hop."""
+    causes: dict[RouteEnd, list[Finding]] = {}
+    for hop, put in zip(hops, puts, strict=True):
+        for ending, _ in hop.endings:
+            if not ending.reason:
+                continue
+            failures = [failure for failure in put_failures(put) if failure.reason == ending.reason]
+            causes.setdefault(ending, failures)
+    return causes
+
+
+def _subscription_warnings(snapshot: Snapshot, subscription: Subscription) -> list[str]:
+    """Return the stored notes that part of a subscription's definition is not modelled."""
+    caveats = snapshot.caveats.get(subscription.qmgr, ())
+    key = (subscription.qmgr, "SUB", subscription.sub_name)
+    return [text.removesuffix(".") for text in caveats_for(caveats, [key], ObjectType.TOPIC)]
+
+
 def _planned_puts(snapshot: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
     """Convert each hop of a traced put to a `PlannedPut`, the input of the failure checks.
 
     Each has the hop's routes, and the channels by which messages reach it.
     """
     puts = [PlannedPut(snapshot, hop.plan, hop.candidates, hop.routes) for hop in hops]
+    channels = _inbound_channels(hops, puts)
+    unaddressed = _unaddressed_puts(hops)
+    return [
+        replace(
+            put,
+            has_arrived=hop is not hops[0] or hop.place.via == Via.CLUSTER,
+            channels=channels[hop.place],
+            is_addressed=hop.place not in unaddressed,
+        )
+        for hop, put in zip(hops, puts, strict=True)
+    ]
+
+
+def _inbound_channels(hops: Sequence[Hop], puts: Sequence[PlannedPut]) -> dict[Put, list[str]]:
+    """Return the channels by which messages reach each put. `puts` has one for each hop."""
     channels: dict[Put, list[str]] = defaultdict(list)
     for hop, put in zip(hops, puts, strict=True):
         for to, _ in hop.onward:
@@ -102,19 +127,19 @@ def _planned_puts(snapshot: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
                 route[c.CHANNEL] for route in hop.routes if route[c.DEST_QMGR] == to.qmgr
             ]
             channels[to] += channels_serving_put(put)
-    # A hop is addressed to one queue manager unless it is the first, or the previous hop reached it
-    # by resolving a cluster queue.
-    by_queue = (hop for hop in hops if hop.plan[c.KIND] == PlanKind.QUEUE)
-    chosen = {hops[0].place, *(to for hop in by_queue for to, _ in hop.onward)}
-    return [
-        replace(
-            put,
-            has_arrived=hop is not hops[0] or hop.place.via == Via.CLUSTER,
-            channels=channels[hop.place],
-            is_addressed=hop.place not in chosen,
-        )
-        for hop, put in zip(hops, puts, strict=True)
-    ]
+    return channels
+
+
+def _unaddressed_puts(hops: Sequence[Hop]) -> set[Put]:
+    """Return the puts that are not addressed to their queue manager.
+
+    These are the first put, and those that the previous hop reached by resolving a cluster queue.
+    """
+    puts = {hops[0].place}
+    for hop in hops:
+        if hop.plan[c.KIND] == PlanKind.QUEUE:
+            puts.update(to for to, _ in hop.onward)
+    return puts
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,34 +201,19 @@ class Trace:
 
     def to_json(self) -> Row:
         """Return the document of `clwl trace --json`."""
-        queues = Counter[tuple[str, str]]()
-        for ending, share in self.ends.items():
-            if ending.end in (End.QUEUE, End.TOPIC):
-                queues[ending.qmgr, ending.object_name] += share  # type: ignore[assignment]
-        final = sorted(queues, key=lambda queue: (-queues[queue], queue))
-        ends = [
-            {"qmgr": qmgr, "queue": queue, "share": queues[qmgr, queue]} for qmgr, queue in final
-        ]
         return {
             **self.assessment.to_json(),
             **self.flow.to_json(),
             "snapshot_id": self.snapshot_id,
-            "hops": [self._hop_json(at) for at in range(len(self.hops))],
+            "hops": list(map(self._hop_json, range(len(self.hops)))),
             "loop": bool(self.chances.loops),
-            "ends": ends,
+            "ends": self._final_queues_json(),
             "dead_ends": [
                 _dead_end_json(end, share, self.findings.causes.get(end, ()))
                 for end, share in self.dead_ends()
             ],
-            "loops": [
-                {
-                    "places": [_put_json(self.hops[at].place) for at in loop.places],
-                    "share": loop.share,
-                    "is_closed": loop.is_closed,
-                }
-                for loop in self.chances.loops
-            ],
-            "subscriptions": [asdict(subscription) for subscription in self.subscriptions],
+            "loops": self._loops_json(),
+            "subscriptions": list(map(asdict, self.subscriptions)),
             "excluded_subscriptions": [subscription.to_json() for subscription in self.excluded],
             "copies": [copy.to_json() for copy in self.copies],
             "replies": [
@@ -211,10 +221,31 @@ class Trace:
                 for reply, share in self.replies
             ],
             "fix_check": self.fix_check.to_json() if self.fix_check else None,
-            "readers": [asdict(instance) for instance in self.findings.readers],
+            "readers": list(map(asdict, self.findings.readers)),
             "notes": list(self.findings.notes),
             "warnings": list(self.findings.warnings),
         }
+
+    def _final_queues_json(self) -> list[Row]:
+        """Return the queues and topics where messages end, the largest share first."""
+        shares = Counter[tuple[str, str]]()
+        for ending, share in self.ends.items():
+            if ending.end in (End.QUEUE, End.TOPIC):
+                shares[ending.qmgr, ending.object_name] += share  # type: ignore[assignment]
+        queues = sorted(shares, key=lambda queue: (-shares[queue], queue))
+        return [
+            {"qmgr": qmgr, "queue": queue, "share": shares[qmgr, queue]} for qmgr, queue in queues
+        ]
+
+    def _loops_json(self) -> list[Row]:
+        return [
+            {
+                "places": [_put_json(self.hops[at].place) for at in loop.places],
+                "share": loop.share,
+                "is_closed": loop.is_closed,
+            }
+            for loop in self.chances.loops
+        ]
 
     def dead_ends(self) -> list[tuple[RouteEnd, float]]:
         """Return where messages end other than on a queue or topic, the largest share first."""

@@ -74,6 +74,7 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.failure_findings import put_failures
 from clwl_spark.paths.findings import Finding
+from clwl_spark.paths.model import Ending
 from clwl_spark.paths.put_plans import PlannedPut, topic_string
 from clwl_spark.pipeline.counts.dispositions import (
     DispositionCounts,
@@ -417,27 +418,35 @@ def _explain_backlog(hop: MessageHop) -> str:
     if waits.is_stored and not hop.moved:
         return f"it is not among the messages that wait for {channel}"
     if waits.last is not None:
-        if waits.by == WaitingBy.BACKLOG:
-            backlog = f"the last {waits.last:,} messages are waiting"
-        else:
-            backlog = f"{channel} had {waits.last:,} messages left to send"
-        text = f"{backlog}, and this one is number {hop.rank:,} from the end"
-        if waits.last > hop.channel_total:
-            text += f"; the lake has only {hop.channel_total:,} of them"
-        return text
+        return _explain_by_count(hop, waits.last)
     if waits.put_from is not None:
-        since = format_timestamp(from_epoch_micros(waits.put_from))
-        is_from_option = waits.by == WaitingBy.SINCE
-        by = (
-            f"messages put since {since} are waiting"
-            if is_from_option
-            else f"{channel} has been down since {since}"
-        )
-        was_put = "at or after that time" if hop.state == MessageState.WAITS else "before that"
-        return f"{by}, and this one was put {was_put}"
+        return _explain_by_time(hop, waits.put_from)
     if waits.is_known:
         return "edition 1 of the semantics treats every message routed to a channel as waiting"
     return f"{channel} was up according to the snapshot in effect at that time"
+
+
+def _explain_by_count(hop: MessageHop, unsent: int) -> str:
+    """Compare the message's place among its channel's messages with the number left to send."""
+    if hop.waits.by == WaitingBy.BACKLOG:
+        backlog = f"the last {unsent:,} messages are waiting"
+    else:
+        backlog = f"{hop.row[c.CHANNEL]} had {unsent:,} messages left to send"
+    text = f"{backlog}, and this one is number {hop.rank:,} from the end"
+    if unsent > hop.channel_total:
+        text += f"; the lake has only {hop.channel_total:,} of them"
+    return text
+
+
+def _explain_by_time(hop: MessageHop, put_from: int) -> str:
+    """Compare the message's put time with the time from which its channel's messages wait."""
+    since = format_timestamp(from_epoch_micros(put_from))
+    if hop.waits.by == WaitingBy.SINCE:
+        backlog = f"messages put since {since} are waiting"
+    else:
+        backlog = f"{hop.row[c.CHANNEL]} has been down since {since}"
+    was_put = "at or after that time" if hop.state == MessageState.WAITS else "before that"
+    return f"{backlog}, and this one was put {was_put}"
 
 
 _KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
@@ -452,22 +461,30 @@ def _with_unreached_hops(
     its routes was chosen later than its put, or if MQ's records changed its path (`is_corrected`).
     """
     rows = list(legs)
-    reached = {(leg[HOP], leg[c.QMGR]): leg for leg in legs}
-    if not (is_corrected or any(leg[REACHED_AT] for leg in legs)):
-        put = legs[0]
-        same = _matches_put(put, {name: F.col(name) for name in _KEY})
-        stored = lake.read_or_empty(HOPS.name).where(same & (F.col(HOP) > 1))
-        for hop in stored.orderBy(HOP, AT_QMGR, AT_SEQ, c.DEST_QMGR, c.CHANNEL).collect():
-            # A hop that already has a leg only supplies its sequence number on that queue manager.
-            known = reached.get((hop[HOP], hop[AT_QMGR]))
-            if known:
-                known[AT_SEQ] = known[AT_SEQ] or hop[AT_SEQ]
-            else:
-                as_leg = {c.QMGR: hop[AT_QMGR], PUT_AT: put[FIRST_PUT_AT]}
-                rows.append(dict.fromkeys(put) | hop.asDict() | as_leg)
-
+    has_left_stored_path = is_corrected or any(leg[REACHED_AT] for leg in legs)
+    if not has_left_stored_path:
+        rows += _merge_stored_hops(lake, legs)
     rows.sort(key=itemgetter(HOP))
     return {number: list(group) for number, group in groupby(rows, itemgetter(HOP))}
+
+
+def _merge_stored_hops(lake: Lake, legs: Sequence[Row]) -> list[Row]:
+    """Return, in the form of legs, a message's later hops that are not among its `legs`.
+
+    A hop that already has a leg only gives it its sequence number on that queue manager.
+    """
+    put = legs[0]
+    reached = {(leg[HOP], leg[c.QMGR]): leg for leg in legs}
+    stored = lake.read_or_empty(HOPS.name).where(_is_row_of(put) & (F.col(HOP) > 1))
+    unreached = []
+    for hop in stored.orderBy(HOP, AT_QMGR, AT_SEQ, c.DEST_QMGR, c.CHANNEL).collect():
+        leg = reached.get((hop[HOP], hop[AT_QMGR]))
+        if leg:
+            leg[AT_SEQ] = leg[AT_SEQ] or hop[AT_SEQ]
+        else:
+            as_leg = {c.QMGR: hop[AT_QMGR], PUT_AT: put[FIRST_PUT_AT]}
+            unreached.append(dict.fromkeys(put) | hop.asDict() | as_leg)
+    return unreached
 
 
 def _as_of(legs: Sequence[Row], at: int) -> list[Row]:
@@ -484,6 +501,11 @@ def _as_of(legs: Sequence[Row], at: int) -> list[Row]:
         if old and not leg[MOVED_AT]:
             leg.update({MOVED_AT: old[GONE_AT], PUT_TO: old[PUT_TO], PUT_BY: old[PUT_BY]})
     return current
+
+
+def _is_row_of(put: Row) -> Column:
+    """Return a filter for the rows with a put's qmgr, put_seq and message_id."""
+    return _matches_put(put, {name: F.col(name) for name in _KEY})
 
 
 def _matches_put(put: Row, key: Mapping[str, Column]) -> Column:
@@ -543,19 +565,24 @@ def locate_messages(
     rule_set = rule_set or RuleSet(lake_semantics(lake))
     documents = _locate(lake, wanted, edition, rule_set)
     not_listed = 0
+    is_identified = bool(documents) and wanted.is_exact
     # 1001 can be one message's ID and another's order number, so both are looked for.
-    if wanted.text and not (documents and wanted.is_exact):
+    if wanted.text and not is_identified:
         queries, not_listed = _queries_for_value(lake, wanted)
         for query in queries:
-            if not any(_is_about(document, query) for document in documents):
+            if not _is_listed(query, documents):
                 documents += _locate(lake, query, edition, rule_set)
     if not documents:
         raise UnknownMessageError(
             f"no message {wanted} in {lake.root}, among either the loaded, routed or rejected "
             "messages. Check the identifier, or load and route the message first"
         )
-    documents.sort(key=lambda document: (document[c.QMGR] or "", document[c.PUT_SEQ] or 0))
+    documents.sort(key=_put_order)
     return [document | {"more_matches": not_listed} for document in documents]
+
+
+def _put_order(document: Row) -> tuple[str, int]:
+    return document[c.QMGR] or "", document[c.PUT_SEQ] or 0
 
 
 def _locate(lake: Lake, query: MessageQuery, edition: Edition, rule_set: RuleSet) -> list[Row]:
@@ -590,10 +617,11 @@ def _queries_for_value(lake: Lake, wanted: MessageQuery) -> tuple[list[MessageQu
     return queries, total - len(keys)
 
 
-def _is_about(document: Row, query: MessageQuery) -> bool:
+def _is_listed(query: MessageQuery, documents: Iterable[Row]) -> bool:
     """Return whether a result already describes the message that a query identifies."""
     message_id = query.message_id and query.message_id.hex().upper()
-    return [document[name] for name in _KEY] == [query.qmgr, query.put_seq, message_id]
+    key = (query.qmgr, query.put_seq, message_id)
+    return key in map(itemgetter(*_KEY), documents)
 
 
 def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> Iterator[Row]:
@@ -615,37 +643,41 @@ def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> It
 
 def _disposition_fields(document: Row, counts: DispositionCounts) -> Row:
     """Return a message's dispositions as JSON, with its state and summary if they change."""
-    state = document["state"]
     endings = [(ending, share) for ending, share in counts.endings if share]
     fields: Row = {
         "dispositions": [{**ending.to_json(), "share": share} for ending, share in endings],
         "dispositions_expected": counts.is_expected,
         "delay_seconds": counts.delays.longest if counts.delays.messages else None,
     }
-    if counts.delays.messages and state != MessageState.NOT_PUT_YET:
-        verb = "will arrive" if state == MessageState.WAITS else "arrived"
-        delay = format_seconds(counts.delays.longest)
-        fields["summary"] = f"{document['summary']} It {verb} late, by up to {delay}."
+    if counts.delays.messages and document["state"] != MessageState.NOT_PUT_YET:
+        fields["summary"] = _summary_with_delay(document, counts.delays.longest)
 
-    # A failure has a reason code, or is one that MQ recorded but clwl did not predict
-    # (NOT_PREDICTED).
-    failures = (
-        ending
-        for ending, _ in endings
-        if ending.is_harm and (ending.reason or ending.cause == NOT_PREDICTED)
-    )
-    failure = next(failures, None)
+    failure = next((ending for ending, _ in endings if _is_failure(ending)), None)
     # An estimated failure does not change the message's state. Only a certain one does.
     if failure is None or counts.is_expected:
         return fields
-
-    seems_fine = state in (MessageState.ARRIVED, MessageState.SENT, MessageState.ON_XMITQ)
-    hops_lack_cause = state == MessageState.FAILED and failure.cause == NOT_PREDICTED
-    if seems_fine or hops_lack_cause:
+    if _is_hidden_by_hops(failure, document["state"]):
         subject = "One of its copies" if len(endings) > 1 else "It"
         fields["state"] = MessageState.FAILED.value
         fields["summary"] = f"{subject} is {failure.phrase}: {failure.detail}."
     return fields
+
+
+def _summary_with_delay(document: Row, seconds: float) -> str:
+    verb = "will arrive" if document["state"] == MessageState.WAITS else "arrived"
+    return f"{document['summary']} It {verb} late, by up to {format_seconds(seconds)}."
+
+
+def _is_failure(ending: Ending) -> bool:
+    """Return whether an ending has a reason code, or is a failure that only MQ's records show."""
+    return ending.is_harm and bool(ending.reason or ending.cause == NOT_PREDICTED)
+
+
+def _is_hidden_by_hops(failure: Ending, state: str) -> bool:
+    """Return whether the hops, whose overall state is `state`, lack this failure or its cause."""
+    seems_fine = state in (MessageState.ARRIVED, MessageState.SENT, MessageState.ON_XMITQ)
+    lacks_cause = state == MessageState.FAILED and failure.cause == NOT_PREDICTED
+    return seems_fine or lacks_cause
 
 
 def _read_legs(lake: Lake, query: MessageQuery) -> list[Row]:
@@ -675,16 +707,8 @@ def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
     # PREDICTED_PATH_ID is set only if MQ's records changed the message's path.
     is_corrected = _value_of(lake, HELD_MESSAGES, PREDICTED_PATH_ID, legs[0]) is not None
     by_hop = _with_unreached_hops(lake, _as_of(legs, query.at), is_corrected=is_corrected)
-    first_legs = by_hop.pop(1)
-    put = first_legs[0]
-    # Go hop by hop, and keep only the legs that a hop before them leads to.
-    latest = [locator.locate(1, row) for row in first_legs]
-    hops = list(latest)
-    for number, rows in by_hop.items():
-        reached = [row for row in rows if _is_reached_from(row, latest, _IN_TRANSIT)]
-        latest = [locator.locate(number, row, latest) for row in reached]
-        hops += latest
-    hops += _rejected_next_hops(lake, put, latest)
+    put = by_hop[1][0]
+    hops = _follow_hops(locator, put, by_hop)
     record = _value_of(lake, MESSAGES, c.RECORDED_ROUTE, put)
     recorded = [hop._asdict() for hop in parse_record(record or "")]
     return {
@@ -699,12 +723,25 @@ def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
     }
 
 
+def _follow_hops(
+    locator: "_HopLocator", put: Row, legs_by_hop: Mapping[int, Sequence[Row]]
+) -> list[MessageHop]:
+    """Locate a message hop by hop, on only those legs that the hop before them leads to."""
+    later_legs = dict(legs_by_hop)
+    latest = [locator.locate(1, leg) for leg in later_legs.pop(1)]
+    hops = list(latest)
+    for number, legs in later_legs.items():
+        reached = [leg for leg in legs if _is_reached_from(leg, latest, _IN_TRANSIT)]
+        latest = [locator.locate(number, leg, latest) for leg in reached]
+        hops += latest
+    return hops + _rejected_next_hops(locator.lake, put, latest)
+
+
 def _value_of(lake: Lake, table: Table, column: str, put: Row) -> Any:  # noqa: ANN401
     """Return a cell of a message's row in a table; None if it has none."""
     time = to_epoch_micros(put[c.PUT_TIME].astimezone(UTC))
     rows = lake.read_times(table.name, TimeRanges.of([(time, time + 1)]))
-    same = _matches_put(put, {name: F.col(name) for name in _KEY})
-    return rows.where(same).agg(F.max(column)).collect()[0][0]
+    return rows.where(_is_row_of(put)).agg(F.max(column)).collect()[0][0]
 
 
 def _differs_from_record(hops: Sequence[MessageHop], recorded: Sequence[Row]) -> bool:
@@ -885,32 +922,33 @@ class _HopLocator:
         # The snapshot may have been dropped since: its missing rows would suggest false causes.
         if not (snapshot.qmgr(row[c.QMGR]) or snapshot.clusters(row[c.QMGR])):
             return hop
-        # Describe the put for the failure checks: its route, the channels by which it came here,
-        # and whether the previous hop addressed this queue manager instead of choosing it as a
-        # queue's host.
-        taken = [dict(row)] if row[c.CHANNEL] or row[c.IS_LOCAL] else []
-        has_arrived = hop.number > 1 or plan[c.VIA] == Via.CLUSTER
-        before = [earlier for earlier, to in self.sent if to == row[c.QMGR]]
-        channels = [route[c.CHANNEL] for earlier in before for route in earlier.routes]
-        channels += [name for earlier in before for name in channels_serving_put(earlier)]
-        is_addressed = bool(before) and before[-1].plan[c.KIND] != PlanKind.QUEUE
-        put = PlannedPut(snapshot, plan, candidates, taken, has_arrived, channels, is_addressed)
+        put = self._planned_put(hop, snapshot, plan, candidates)
         self.sent.append((put, row[c.DEST_QMGR]))
         notes, warnings = collect_caveats([put], OBJECT_CHECKS)
         causes = [failure for failure in put_failures(put) if failure.reason == row[c.REASON]]
         return replace(hop, causes=causes, notes=notes, warnings=warnings)
 
+    def _planned_put(
+        self, hop: MessageHop, snapshot: Snapshot, plan: Row, candidates: list[Row]
+    ) -> PlannedPut:
+        """Describe a hop's put for the failure checks: its route, and how the message came here."""
+        row = hop.row
+        has_route = row[c.CHANNEL] or row[c.IS_LOCAL]
+        before = [earlier for earlier, to in self.sent if to == row[c.QMGR]]
+        return PlannedPut(
+            snapshot,
+            plan,
+            candidates,
+            routes=[dict(row)] if has_route else [],
+            has_arrived=hop.number > 1 or plan[c.VIA] == Via.CLUSTER,
+            channels=_channels_used_by(before),
+            # The previous hop named this queue manager, unless it chose it as a queue's host.
+            is_addressed=bool(before) and before[-1].plan[c.KIND] != PlanKind.QUEUE,
+        )
+
     def _with_channel_state(self, hop: MessageHop) -> MessageHop:
         """Mark a message as waiting (WAITS) or SENT, according to its channel's backlog."""
-        qmgr = hop.row[c.QMGR]
-        channel = hop.row[c.CHANNEL]
-        waits = self.waits.get((qmgr, channel))
-        if waits is None:
-            # Ask which messages would be waiting if the channel stopped at the requested time.
-            hints = (self.query.since, self.query.backlog)
-            event = ChannelEvent(qmgr, channel, "STOPPED", self.query.at, *hints)
-            (waits,) = waiting_filters(self.lake, [event], self.edition)
-            self.waits[qmgr, channel] = waits
+        waits = self._waiting_filter(hop.row[c.QMGR], hop.row[c.CHANNEL])
         hop = replace(hop, waits=waits)
         is_unsent = waits.is_known
         # This is false if `clwl reallocate` has moved the message.
@@ -927,6 +965,14 @@ class _HopLocator:
             is_unsent = hop.row[PUT_AT] >= waits.put_from
         return replace(hop, state=MessageState.WAITS if is_unsent else MessageState.SENT)
 
+    def _waiting_filter(self, qmgr: str, channel: str) -> WaitingFilter:
+        """Return which messages would be waiting if a channel stopped at the requested time."""
+        if (qmgr, channel) not in self.waits:
+            query = self.query
+            event = ChannelEvent(qmgr, channel, "STOPPED", query.at, query.since, query.backlog)
+            (self.waits[qmgr, channel],) = waiting_filters(self.lake, [event], self.edition)
+        return self.waits[qmgr, channel]
+
     def _backlog_rank(self, hop: MessageHop) -> tuple[int, int]:
         """Return a message's position from the end of its channel's messages, and their count."""
         row = hop.row
@@ -941,6 +987,14 @@ class _HopLocator:
         totals = ranked.agg(F.min(F.when(is_message, F.col(RANK))), F.count("*"))
         rank, total = totals.collect()[0]
         return int(rank), int(total)
+
+
+def _channels_used_by(puts: Sequence[PlannedPut]) -> list[str]:
+    """Return the channels of the puts' routes, and then those that serve their XMITQs."""
+    channels = [route[c.CHANNEL] for put in puts for route in put.routes]
+    for put in puts:
+        channels += channels_serving_put(put)
+    return channels
 
 
 def _surviving_routes(candidates: Sequence[Row], row: Row) -> list[Row]:
