@@ -1,13 +1,14 @@
 """Simulate the MQSC in suggested fixes, so that an answer can say whether it is enough."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from clwl_spark.errors import ClwlError
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Assessment, Verdict, assess
 
@@ -50,12 +51,7 @@ def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
 
     `paths` has the configuration under which the `flows` were computed.
     """
-    fixes = [
-        (flow.put, problem.fix) for flow in flows for problem in flow.problems if problem.is_harm
-    ]
-    suggested = [
-        (put, command) for put, fix in fixes for command in extract_commands(paths.network, fix)
-    ]
+    suggested = list(_suggested_commands(paths, flows))
     commands = sorted({command for _, command in suggested})
     if not commands:
         return None
@@ -66,6 +62,15 @@ def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
         return FixCheck.failed(commands, error)
     fixed = after.flows(put for put, _ in suggested)
     return FixCheck(commands, worst_assessment(fixed.values()))
+
+
+def _suggested_commands(paths: Paths, flows: Iterable[Flow]) -> Iterator[tuple[Put, str]]:
+    """Yield each complete command in the fix for a harmful ending, after the put that it is for."""
+    for flow in flows:
+        for problem in flow.problems:
+            if problem.is_harm:
+                for command in extract_commands(paths.network, problem.fix):
+                    yield flow.put, command
 
 
 def extract_commands(network: Network, fix: str) -> list[str]:

@@ -359,13 +359,20 @@ def _likeness_text(models: Sequence[Row], hosts: Collection[str], every: Sequenc
     names = sorted({str(row[c.QMGR]) for row in models})
     more = " ..." if len(names) > _MAX_LISTED_HOSTS else ""
     text = f"as on {', '.join(names[:_MAX_LISTED_HOSTS])}{more}"
-    carried = _attributes_to_copy(models[0][c.QTYPE])
-    unlike = [name for name, column in carried if len({row[column] for row in models}) > 1]
-    if unlike:
-        text += f"; the hosts differ in {', '.join(unlike)}"
+    differing = _differing_attributes(models)
+    if differing:
+        text += f"; the hosts differ in {', '.join(differing)}"
     if len(every) > len(models):
-        return f"{text}; on other hosts it has a different type or target"
-    return text if len(names) == len(hosts) else f"{text}; not all hosts define it"
+        text += "; on other hosts it has a different type or target"
+    elif len(names) != len(hosts):
+        text += "; not all hosts define it"
+    return text
+
+
+def _differing_attributes(models: Sequence[Row]) -> list[str]:
+    """Return the MQSC names of the copied attributes on which the models disagree."""
+    copied = _attributes_to_copy(models[0][c.QTYPE])
+    return [name for name, column in copied if len({row[column] for row in models}) > 1]
 
 
 def channel_needs(
@@ -538,25 +545,26 @@ def _reasons_for_no_messages(flow: Flow, new: str, paths: Paths) -> Iterator[str
     """Yield why a new host gets none of a put's messages: failures, then eliminating rules."""
     yield from (ending.detail for ending in flow.eventual if ending.is_harm and ending.qmgr == new)
     for put in paths.steps:
-        request = put.request(paths.network.snapshot_id)
-        plan = paths.plans[request]
-        rows = plan.candidates
-        reasons = elimination_reasons(
-            rows, request.qmgr, request.via, paths.rule_set.semantics.algorithm
-        )
-        # A candidate that no rule eliminated can only have been left out by CLWLMRUC.
-        on_host = [
-            (row[c.ELIMINATED_BY] or RECENTLY_USED, why)
-            for row, why in zip(rows, reasons, strict=True)
-            if row[c.DEST_QMGR] == new
-        ]
-        if on_host:
-            # Report the candidate that got furthest through the rules.
-            number, why = max(on_host)
-            limit = (
-                f"CLWLMRUC({plan.clwlmruc}) on {request.qmgr} limits messages to the other hosts"
-            )
-            yield f"at {request.qmgr}, rule {number}: {why or limit}"
+        yield from _rule_against_host(put, new, paths)
+
+
+def _rule_against_host(put: Put, new: str, paths: Paths) -> Iterator[str]:
+    """Yield the rule that keeps a put's messages from the new host, if that is a candidate."""
+    request = put.request(paths.network.snapshot_id)
+    plan = paths.plans[request]
+    algorithm = paths.rule_set.semantics.algorithm
+    reasons = elimination_reasons(plan.candidates, request.qmgr, request.via, algorithm)
+    # A candidate that no rule eliminated can only have been left out by CLWLMRUC.
+    on_host = [
+        (row[c.ELIMINATED_BY] or RECENTLY_USED, why)
+        for row, why in zip(plan.candidates, reasons, strict=True)
+        if row[c.DEST_QMGR] == new
+    ]
+    if on_host:
+        # Report the candidate that got furthest through the rules.
+        rule, why = max(on_host)
+        limit = f"CLWLMRUC({plan.clwlmruc}) on {request.qmgr} limits messages to the other hosts"
+        yield f"at {request.qmgr}, rule {rule}: {why or limit}"
 
 
 @dataclass(frozen=True, slots=True)

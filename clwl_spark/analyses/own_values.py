@@ -6,7 +6,7 @@ repeat is a loaded row for a message that the lake already had. It is stored in 
 
 import json
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC
 from functools import reduce
@@ -137,14 +137,21 @@ def read_kept_values(lake: Lake, puts: Sequence[PutKey]) -> list[dict[str, str |
     repeated = _values_of_repeats(lake, wanted)
 
     kept = []
-    turns: dict[PutKey, int] = defaultdict(int)
-    for put in puts:
-        texts = values_by_put.get(put, [""])
-        own_text = texts[turns[put] % len(texts)]
-        turns[put] += 1
+    for put, own_text in _texts_in_turn(puts, values_by_put):
         repeat_text = repeated.get(put._replace(put_seq=None), "")
         kept.append(_named_values(names, _parse(repeat_text) | _parse(own_text)))
     return kept
+
+
+def _texts_in_turn(
+    puts: Sequence[PutKey], texts_by_put: dict[PutKey, list[str]]
+) -> Iterator[tuple[PutKey, str]]:
+    """Pair each put with one of its key's texts. Puts with the same key take them in turn."""
+    turns: dict[PutKey, int] = defaultdict(int)
+    for put in puts:
+        texts = texts_by_put.get(put, [""])
+        yield put, texts[turns[put] % len(texts)]
+        turns[put] += 1
 
 
 def _values_of_repeats(lake: Lake, wanted: DataFrame) -> dict[PutKey, str]:

@@ -19,7 +19,7 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import ANY_QUEUE, Hop, Put
-from clwl_spark.routing.choice.recorded import parse_record, recorded_hosts
+from clwl_spark.routing.choice.recorded import RecordedPut, parse_record, recorded_hosts
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
@@ -156,14 +156,7 @@ def _compare_choices(text: str, hops: Sequence[tuple[Hop, Hop]]) -> tuple[float,
     most 1, and the record without the choices that have become less likely.
     """
     record = parse_record(text)
-    # `ratios` gets only the queue managers whose recorded choice has become less likely.
-    ratios: dict[str, float] = {}
-    for real, replayed in hops:
-        hosts = recorded_hosts(record, real.place.qmgr)
-        before = _share_of(hosts, real)
-        ratio = round(_share_of(hosts, replayed) / before, 6) if before else 1
-        if ratio < ratios.get(real.place.qmgr, 1):
-            ratios[real.place.qmgr] = ratio
+    ratios = _reduced_likelihoods(record, hops)
 
     kept = [
         f"{put.qmgr}>{put.dest_qmgr}:{put.channel}".removesuffix(":")
@@ -174,6 +167,21 @@ def _compare_choices(text: str, hops: Sequence[tuple[Hop, Hop]]) -> tuple[float,
     # record shows the message next. An entry with an unknown host prevents that.
     unknown = [f"{qmgr}>{_NO_HOST}" for qmgr in ratios]
     return min(ratios.values(), default=1), " ".join([*kept, *unknown])
+
+
+def _reduced_likelihoods(
+    record: Sequence[RecordedPut], hops: Sequence[tuple[Hop, Hop]]
+) -> dict[str, float]:
+    """Return the replayed share over the real one, for each queue manager where that is below 1."""
+    ratios: dict[str, float] = {}
+    for real, replayed in hops:
+        qmgr = real.place.qmgr
+        hosts = recorded_hosts(record, qmgr)
+        before = _share_of(hosts, real)
+        ratio = round(_share_of(hosts, replayed) / before, 6) if before else 1
+        if ratio < ratios.get(qmgr, 1):
+            ratios[qmgr] = ratio
+    return ratios
 
 
 def _share_of(hosts: Collection[str], hop: Hop) -> float:

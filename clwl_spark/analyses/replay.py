@@ -10,6 +10,7 @@ from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses import route_counts
@@ -63,12 +64,7 @@ def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str 
     nothing. Duplicates are rejected if the lake rejected any. `sender` leaves out all others.
     """
     snapshot = paths.network.snapshot
-    messages = lake.read(MESSAGES.name)
-    if sender:
-        messages = messages.where(F.col(c.QMGR) == sender)
-    down = paths.network.down
-    if down:
-        messages = messages.where(~F.col(c.QMGR).isin(sorted(down)))
+    messages = _messages_to_replay(lake, paths, sender)
     replayer = Replayer.on_snapshot(paths, options).like(lake)
     hops = max(_HOPS, hop_limit(lake))
     with releasing():
@@ -89,6 +85,17 @@ def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str 
         _as_routes(routed, snapshot),
         _dispositions(routed, replayer.router.snapshots),
     )
+
+
+def _messages_to_replay(lake: Lake, paths: Paths, sender: str) -> DataFrame:
+    """Return the messages of `sender`, or of all if it is blank, unless their sender is down."""
+    messages = lake.read(MESSAGES.name)
+    if sender:
+        messages = messages.where(F.col(c.QMGR) == sender)
+    down = paths.network.down
+    if down:
+        messages = messages.where(~F.col(c.QMGR).isin(sorted(down)))
+    return messages
 
 
 def _real_periods(lake: Lake, replayed: Paths) -> list[Period]:

@@ -224,16 +224,12 @@ class FirstHopCosts:
         is_per_sender = any(hit.on for hits in self._hits.values() for hit in hits)
         groups: dict[Hashable, _RequestGroup] = {}
         for request, plan in paths.plans_of(requests).items():
-            rows = (*map(_candidate, plan.candidates),)
-            key: Hashable = (
-                rows,
-                plan.plan["choices"],
-                plan.clwlmruc,
-                is_per_sender and request.qmgr,
-            )
+            key: Hashable
             # An exit can tell requests apart by more than their candidates.
-            if paths.rule_set.exit_function or not rows:
+            if paths.rule_set.exit_function or not plan.candidates:
                 key = request
+            else:
+                key = _candidates_key(plan, request.qmgr if is_per_sender else "")
             if key not in groups:
                 groups[key] = _RequestGroup(plan, first_hops(plan))
             group = groups[key]
@@ -293,6 +289,11 @@ class FirstHopCosts:
         cost.requests_stranded += requests * is_stranded
         _add_load(self._shifts[case], group.hops, -messages)
         _add_load(self._shifts[case], hops, messages)
+
+
+def _candidates_key(plan: PutPlan, sender: str) -> Hashable:
+    """Return a key that is equal for the puts that choose alike among the same candidates."""
+    return tuple(map(_candidate, plan.candidates)), plan.plan["choices"], plan.clwlmruc, sender
 
 
 def _uses_by_channel(

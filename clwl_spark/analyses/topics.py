@@ -421,13 +421,6 @@ def topic_scopes(
     ]
     host_counts = hosts.groupBy(*_TOPIC_KEY).agg(F.count(F.lit(1)).alias(_HOSTS))
 
-    # A local string saves a proxy on every other member with DIRECT, and on every host but its own
-    # queue manager with TOPICHOST (`_AT_HOST` counts those).
-    # PROXYSUB(FORCE) subscribes to the whole topic, so local scopes save nothing.
-    stays = F.col(STAYS)
-    forced = F.col(FORCED)
-    saved_direct = F.when(forced, 0).otherwise(stays * (F.col(MEMBERS) - 1))
-    saved_topichost = F.when(forced, 0).otherwise(stays * F.col(_HOSTS) - F.col(_AT_HOST))
     rows = (
         definitions.groupBy(*_TOPIC_KEY)
         .agg(*scopes)
@@ -437,13 +430,26 @@ def topic_scopes(
         .join(_count_local_strings(strings, hosts), list(_TOPIC_KEY), "left")
         .join(_proxy_counts(topics, members, subscriptions), list(_TOPIC_KEY), "left")
         .fillna(0)
-        .withColumn("saved_direct", saved_direct)
-        .withColumn("saved_topichost", saved_topichost)
+        .withColumns(_saved_proxies())
         .orderBy(c.CLUSTER, c.TOPIC)
     )
     names = (c.CLUSTER, c.TOPIC, c.PUB_SCOPE, c.SUB_SCOPE, "asked", STAYS)
     more = ("saved_direct", "saved_topichost", "held")
     return [row.asDict() for row in rows.select(*names, *more).collect()]
+
+
+def _saved_proxies() -> dict[str, Column]:
+    """Return the proxy subscriptions that a topic's local strings save, with each kind of routing.
+
+    A local string saves one on every other member with DIRECT, and on every host but its own queue
+    manager with TOPICHOST. PROXYSUB(FORCE) subscribes to the whole topic, so nothing is saved.
+    """
+    stays = F.col(STAYS)
+    forced = F.col(FORCED)
+    return {
+        "saved_direct": F.when(forced, 0).otherwise(stays * (F.col(MEMBERS) - 1)),
+        "saved_topichost": F.when(forced, 0).otherwise(stays * F.col(_HOSTS) - F.col(_AT_HOST)),
+    }
 
 
 def _count_local_strings(strings: DataFrame, hosts: DataFrame) -> DataFrame:

@@ -308,13 +308,7 @@ def trace(lake: TableSource, request: TraceRequest) -> Trace:
     """
     if request.most_hops < 1:
         raise UsageError(f"--hops must be at least 1, not {request.most_hops}")
-    if not isinstance(lake, Snapshot):
-        network = open_network(lake, select_snapshot(lake, request.snapshot_id), request.links)
-        paths = Paths(network, request.ladder)
-    elif request.ladder.exit_function:  # It may answer differently each time, so keep no plans.
-        paths = Paths(open_network(lake, lake.snapshot_id, request.links), request.ladder)
-    else:
-        paths = cached_paths(lake, request.ladder.semantics, request.links)
+    paths = _open_paths(lake, request)
     check_qmgr(request.place.qmgr, paths.network.defined, paths.network.snapshot_id)
     traced = _build_trace(paths, request, paths.flow(request.place, request.most_hops))
     reply_to = (request.reply_to, request.reply_to_qmgr, request.most_hops)
@@ -325,6 +319,16 @@ def trace(lake: TableSource, request: TraceRequest) -> Trace:
         replies=[(_build_trace(paths, request, flow), share) for flow, share in replies],
         fix_check=simulate_fixes(paths, [traced.flow, *(reply for reply, _ in replies)]),
     )
+
+
+def _open_paths(lake: TableSource, request: TraceRequest) -> Paths:
+    """Return the paths of the request's snapshot, from the cache of a `Snapshot` if possible."""
+    if not isinstance(lake, Snapshot):
+        network = open_network(lake, select_snapshot(lake, request.snapshot_id), request.links)
+        return Paths(network, request.ladder)
+    if request.ladder.exit_function:  # It may answer differently each time, so keep no plans.
+        return Paths(open_network(lake, lake.snapshot_id, request.links), request.ladder)
+    return cached_paths(lake, request.ladder.semantics, request.links)
 
 
 def _build_trace(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:

@@ -494,13 +494,19 @@ def _as_of(legs: Sequence[Row], at: int) -> list[Row]:
     that the message had before.
     """
     left = {(leg[HOP], leg[c.QMGR], leg[GONE_AT]): leg for leg in legs if leg[GONE_AT]}
-    # A null REACHED_AT or GONE_AT leaves that end of the leg's time open.
-    current = [leg for leg in legs if (leg[REACHED_AT] or at) <= at < (leg[GONE_AT] or at + 1)]
+    current = [leg for leg in legs if _applies_at(leg, at)]
     for leg in current:
         old = left.get((leg[HOP], leg[c.QMGR], leg[REACHED_AT]))
         if old and not leg[MOVED_AT]:
             leg.update({MOVED_AT: old[GONE_AT], PUT_TO: old[PUT_TO], PUT_BY: old[PUT_BY]})
     return current
+
+
+def _applies_at(leg: Row, at: int) -> bool:
+    """Return whether a message is on a leg at a time. A null leaves that end of its time open."""
+    has_begun = not leg[REACHED_AT] or leg[REACHED_AT] <= at
+    has_ended = bool(leg[GONE_AT]) and leg[GONE_AT] <= at
+    return has_begun and not has_ended
 
 
 def _is_row_of(put: Row) -> Column:
@@ -634,11 +640,17 @@ def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> It
         counts = DispositionCounts()
         # `clwl reallocate` replaces the route that the dispositions are based on.
         if document["hops"] and not any(hop["is_simulated"] for hop in document["hops"]):
-            qmgr, put_seq, message_id = (document[name] for name in _KEY)
-            is_message = (F.col(c.QMGR) == qmgr) & (F.col(c.PUT_SEQ) == put_seq)
-            is_message &= F.hex(c.MESSAGE_ID).eqNullSafe(F.lit(message_id).cast("string"))
-            counts = sum_dispositions(Counts.of_detail(lake, is_message), rule_set, paths_of)
+            detail = Counts.of_detail(lake, _is_message_of(document))
+            counts = sum_dispositions(detail, rule_set, paths_of)
         yield document | _disposition_fields(document, counts)
+
+
+def _is_message_of(document: Row) -> Column:
+    """Return a filter for the message that a document describes. Its ID there is hexadecimal."""
+    has_sender: Column = F.col(c.QMGR) == document[c.QMGR]
+    has_number: Column = F.col(c.PUT_SEQ) == document[c.PUT_SEQ]
+    has_id = F.hex(c.MESSAGE_ID).eqNullSafe(F.lit(document[c.MESSAGE_ID]).cast("string"))
+    return has_sender & has_number & has_id
 
 
 def _disposition_fields(document: Row, counts: DispositionCounts) -> Row:
@@ -651,16 +663,20 @@ def _disposition_fields(document: Row, counts: DispositionCounts) -> Row:
     }
     if counts.delays.messages and document["state"] != MessageState.NOT_PUT_YET:
         fields["summary"] = _summary_with_delay(document, counts.delays.longest)
-
-    failure = next((ending for ending, _ in endings if _is_failure(ending)), None)
     # An estimated failure does not change the message's state. Only a certain one does.
-    if failure is None or counts.is_expected:
-        return fields
-    if _is_hidden_by_hops(failure, document["state"]):
-        subject = "One of its copies" if len(endings) > 1 else "It"
-        fields["state"] = MessageState.FAILED.value
-        fields["summary"] = f"{subject} is {failure.phrase}: {failure.detail}."
+    if not counts.is_expected:
+        fields |= _failure_fields(endings, document["state"])
     return fields
+
+
+def _failure_fields(endings: Sequence[tuple[Ending, float]], state: str) -> Row:
+    """Return a new state and summary if the message fails in a way that its hops do not show."""
+    failure = next((ending for ending, _ in endings if _is_failure(ending)), None)
+    if failure is None or not _is_hidden_by_hops(failure, state):
+        return {}
+    subject = "One of its copies" if len(endings) > 1 else "It"
+    summary = f"{subject} is {failure.phrase}: {failure.detail}."
+    return {"state": MessageState.FAILED.value, "summary": summary}
 
 
 def _summary_with_delay(document: Row, seconds: float) -> str:
@@ -780,26 +796,35 @@ def _hop_document(hop: MessageHop) -> Row:
         c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.REASON, c.DEST_QMGR,
         c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, c.IS_LOCAL, c.BOUND,
     )  # fmt: skip
+    route = {name: hop.row[name] for name in names}
+    if hop.number > 1 and AT_SEQ in hop.row:  # A later hop has its own number where it is put.
+        route[c.PUT_SEQ] = hop.row[AT_SEQ]
     moved = hop.moved
     return {
         HOP: hop.number,
-        **{name: hop.row[name] for name in names},
-        **({c.PUT_SEQ: hop.row[AT_SEQ]} if hop.number > 1 and AT_SEQ in hop.row else {}),
+        **route,
         # A move in the lake's own waits begins the leg. Any other comes from `clwl reallocate`.
         "is_simulated": bool(moved and moved.at != hop.row[REACHED_AT]),
         c.ROUTE_SOURCE: hop.row.get(c.ROUTE_SOURCE) or RouteSource.SIMULATED.value,
-        "chosen_from": [dict(route) for route in hop.routes],
+        "chosen_from": list(map(dict, hop.routes)),
         "candidates": list(hop.candidates),
-        MOVED_AT: None if moved is None else format_timestamp(from_epoch_micros(moved.at)),
-        "moved_from": None
-        if moved is None
-        else {c.DEST_QMGR: moved.qmgr, c.CHANNEL: moved.channel},
+        **_move_fields(moved),
         "way": _describe_route(hop),
         "state": hop.state.value,
         "why": _explain_state(hop),
         "causes": [cause.to_put_json() for cause in hop.causes],
         "notes": list(hop.notes),
         "warnings": list(hop.warnings),
+    }
+
+
+def _move_fields(move: MessageMove | None) -> Row:
+    """Return the JSON fields that say when a message was reallocated, and from which route."""
+    if move is None:
+        return {MOVED_AT: None, "moved_from": None}
+    return {
+        MOVED_AT: format_timestamp(from_epoch_micros(move.at)),
+        "moved_from": {c.DEST_QMGR: move.qmgr, c.CHANNEL: move.channel},
     }
 
 

@@ -403,7 +403,6 @@ class LoadFile:
         """
         if not (bounds.name or self.part.earlier):
             return
-        # By table, the former index of each row that remains. `keys` and `message_of` must follow.
         kept_indices: dict[str, NDArray[np.int64]] = {}
         for name, rows in self.rows.items():
             within = _numbered_rows_within(bounds, name, rows)
@@ -412,13 +411,17 @@ class LoadFile:
             new = self._drop_loaded_before(name, within)
             kept_indices[name] = new[_ROW].to_numpy()
             self.rows[name] = new.drop_columns([_ROW])
-        if self.keys is not None and MESSAGES.name in kept_indices:
-            self.keys = self.keys.take(kept_indices[MESSAGES.name])
+        self._follow_remaining_rows(kept_indices)
         if self.outside:
             # `part.within` is a hash of the content and the bounds, so a later load can take the
             # rest.
             self.part = replace(self.part, content=self.part.within)
             self.between = bounds
+
+    def _follow_remaining_rows(self, kept_indices: dict[str, NDArray[np.int64]]) -> None:
+        """Update `keys` and `message_of`, given the former index of each remaining row by table."""
+        if self.keys is not None and MESSAGES.name in kept_indices:
+            self.keys = self.keys.take(kept_indices[MESSAGES.name])
         if len(self.message_of):
             kept_messages = kept_indices.get(MESSAGES.name, np.zeros(0, dtype=np.int64))
             self._relink_routes(kept_indices[OBSERVED_ROUTES.name], kept_messages)

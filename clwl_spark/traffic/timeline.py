@@ -122,6 +122,22 @@ def _longest_in_order(times: Sequence[datetime]) -> list[int]:
     return backwards[::-1]
 
 
+def _explain_events_out_of_order(events: Sequence[Mapping[str, Any]]) -> dict[int, str]:
+    """Return a reason, by index, for each event whose time is out of order."""
+    # Each queue manager has its own clock, so the order is checked for each by itself.
+    by_qmgr: dict[str, list[int]] = defaultdict(list)
+    for index, event in enumerate(events):
+        by_qmgr[event[c.QMGR]].append(index)
+    reasons = {}
+    for qmgr, indices in by_qmgr.items():
+        times = [events[index][AT] for index in indices]
+        for fault in find_out_of_order(times):
+            reasons[indices[fault.at]] = _explain_out_of_order(
+                qmgr, format_timestamp(fault.other), is_ahead=fault.is_ahead
+            )
+    return reasons
+
+
 def clock_differences(
     starts: Mapping[tuple[str, str], Sequence[datetime]], senders: Iterable[tuple[str, str, str]]
 ) -> list[ClockDifference]:
@@ -240,17 +256,7 @@ class Timeline:
         self, events: Sequence[Mapping[str, Any]]
     ) -> dict[int, RejectedRecord]:
         """Return a reject, by index, for each MQ event that is out of order or too old to apply."""
-        reasons: dict[int, str] = {}
-        # Each queue manager has its own clock, so the order is checked for each by itself.
-        by_qmgr: dict[str, list[int]] = defaultdict(list)
-        for index, event in enumerate(events):
-            by_qmgr[event[c.QMGR]].append(index)
-        for qmgr, indices in by_qmgr.items():
-            times = [events[index][AT] for index in indices]
-            for fault in find_out_of_order(times):
-                reasons[indices[fault.at]] = _explain_out_of_order(
-                    qmgr, format_timestamp(fault.other), is_ahead=fault.is_ahead
-                )
+        reasons = _explain_events_out_of_order(events)
         # An event from before the lake's first snapshot has nothing to be applied to.
         oldest = snapshot_catalog(self.lake).refs[0]
         for index, event in enumerate(events):

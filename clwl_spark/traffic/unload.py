@@ -256,13 +256,8 @@ def _apply_removal(
     if any(problem[loading.REPEATS] for problem in ending_problems):
         problems.pass_on(_successors(removal.ids, removal.heirs, removal.staying))
 
-    names = sorted({file or load_id for load_id, file in files.items()})
-    marking_stale: AbstractContextManager[object] = nullcontext()
-    if removal.first_time is not None:
-        since = from_epoch_micros(removal.first_time)
-        marking_stale = changing_messages(lake, since, f"{first_names(names)} was unloaded")
     staying = removal.staying if removal.staying_count else None
-    with marking_stale:
+    with _marking_stale(lake, removal, files):
         # If a leaving trace has backed out puts from a user's table, they become messages again.
         restore_listed_puts(lake, removal.without_heir)
         _remove_rows(lake, removal.ids, staying, removal.heirs)
@@ -270,6 +265,17 @@ def _apply_removal(
     # differently.
     apply_backouts(lake)
     problems.delete(ending_problems)
+
+
+def _marking_stale(
+    lake: Lake, removal: _Removal, files: Mapping[str, str]
+) -> AbstractContextManager[object]:
+    """Return a block that marks routing's results stale from the loads' first message, if any."""
+    if removal.first_time is None:
+        return nullcontext()
+    names = sorted({file or load_id for load_id, file in files.items()})
+    since = from_epoch_micros(removal.first_time)
+    return changing_messages(lake, since, f"{first_names(names)} was unloaded")
 
 
 def _successors(
@@ -300,18 +306,19 @@ def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
     by_name = [load for load in loads if load[loading.FILE] in spellings]
     if target and path.exists():
         by_content = list(_find_loads_by_content(path, loads))
-        if by_content:
-            return by_content
-        problem = f"the current content of {target} is not loaded"
-    else:
-        if _are_of_one_file(by_name):
-            return by_name
-        problem = f"'{target}' does not identify one load"
+        if not by_content:
+            raise _no_single_load(f"the current content of {target} is not loaded", by_name)
+        return by_content
+    if not _are_of_one_file(by_name):
+        raise _no_single_load(f"'{target}' does not identify one load", by_name)
+    return by_name
 
+
+def _no_single_load(problem: str, of_same_name: Sequence[Row]) -> UsageError:
     choices = "The table loads lists them"
-    if by_name:
-        choices = f"Loads of that name: {_describe_loads(by_name)}"
-    raise UsageError(f"{problem}, so nothing was unloaded. Specify a load's ID. {choices}")
+    if of_same_name:
+        choices = f"Loads of that name: {_describe_loads(of_same_name)}"
+    return UsageError(f"{problem}, so nothing was unloaded. Specify a load's ID. {choices}")
 
 
 def _are_of_one_file(loads: Sequence[Row]) -> bool:

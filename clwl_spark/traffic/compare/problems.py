@@ -21,6 +21,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import product
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -193,17 +194,10 @@ class Problems:
         `successors` maps each such load to those loads. An overlap names two loads, and either of
         them can be replaced.
         """
-        rows = []
+        rows: list[Row] = []
         for row in self.stored:
-            if row[c.KIND] not in _OVERLAPS:
-                continue
-            for load_id in successors.get(row[LOAD_ID], [row[LOAD_ID]]):
-                for repeats in successors.get(row[REPEATS], [row[REPEATS]]):
-                    pair = {LOAD_ID: load_id, REPEATS: repeats}
-                    moved = row | pair
-                    # A load cannot overlap itself, and an unchanged row is stored already.
-                    if load_id != repeats and moved != row:
-                        rows.append(moved | {PROBLEM_ID: _problem_id(row[PROBLEM_ID], pair)})
+            if row[c.KIND] in _OVERLAPS:
+                rows += _passed_on(row, successors)
         self._store(rows)
 
     def _store(self, rows: Sequence[Row]) -> None:
@@ -312,6 +306,18 @@ def has_lost_nothing(unusable: LoadFile) -> bool:
 def _latest_end(problems: Iterable[Row]) -> datetime | None:
     ends = (problem[UNTIL] for problem in problems)
     return max(filter(None, ends), default=None)
+
+
+def _passed_on(overlap: Row, successors: Mapping[str, Sequence[str]]) -> Iterator[Row]:
+    """Yield a copy of an overlap for each new pair of loads that its two loads' successors form."""
+    load_ids = successors.get(overlap[LOAD_ID], [overlap[LOAD_ID]])
+    repeated_ids = successors.get(overlap[REPEATS], [overlap[REPEATS]])
+    for load_id, repeats in product(load_ids, repeated_ids):
+        pair = {LOAD_ID: load_id, REPEATS: repeats}
+        moved = overlap | pair
+        # A load cannot overlap itself, and an unchanged row is stored already.
+        if load_id != repeats and moved != overlap:
+            yield moved | {PROBLEM_ID: _problem_id(overlap[PROBLEM_ID], pair)}
 
 
 def _is_among(name: str, others: Iterable[str]) -> bool:

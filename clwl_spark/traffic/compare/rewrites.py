@@ -55,8 +55,7 @@ def compare_with_loads(
     Returns:
         The number of skipped puts.
     """
-    # Only a user's table of puts has `fields`; MQ's records have no versions.
-    tables = [file for file in files if file.fields and file.rows.get(MESSAGES.name)]
+    tables = list(filter(_is_table_with_puts, files))
     # A lake that exists only in memory has no earlier loads.
     if not tables or lake.memory is not None:
         return 0
@@ -72,6 +71,11 @@ def compare_with_loads(
             decision = _feasible_decision(puts, earlier, loads, options, may_replace=may_replace)
             _apply_decision(file, decision)
     return sum(file.repeated for file in tables)
+
+
+def _is_table_with_puts(file: LoadFile) -> bool:
+    # Only a user's table of puts has `fields`; MQ's records have no versions.
+    return bool(file.fields and file.rows.get(MESSAGES.name))
 
 
 def _find_suspects(
@@ -133,18 +137,13 @@ def _hash_both_sides(
     `stored` has the puts of each load ID, and `rejected` its number of invalid records.
     """
     rows = file.rows[MESSAGES.name].select(COMPARED_COLUMNS)
-    sources = [rows, *(stored[load[LOAD_ID]] for load in loads)]
+    stored_puts = {load[LOAD_ID]: stored[load[LOAD_ID]] for load in loads}
+    sources = [rows, *stored_puts.values()]
     kept_keys = [column.key for column in options.kept if _all_have(sources, column.key)]
-    puts = _hash(rows, kept_keys)
-    hashed = {load[LOAD_ID]: _hash(stored[load[LOAD_ID]], kept_keys) for load in loads}
-
+    hashed = {load_id: _hash(of_load, kept_keys) for load_id, of_load in stored_puts.items()}
     # Only release 1.5.0 and earlier ones stored no path.
-    # Those releases dropped a message ID that is not hexadecimal, so the file's puts may have to be
-    # compared without theirs.
     from_old_release = [hashed[load[LOAD_ID]] for load in loads if not load[PATH]]
-    if from_old_release:
-        without_ids = with_columns(rows, {c.MESSAGE_ID: pa.nulls(rows.num_rows, pa.binary())})
-        puts = with_dropped_ids(puts, _hash(without_ids, kept_keys), pd.concat(from_old_release))
+    puts = _hash_new_puts(rows, kept_keys, from_old_release)
 
     earlier = [
         EarlierLoad(
@@ -158,6 +157,20 @@ def _hash_both_sides(
         for load in loads
     ]
     return puts, earlier
+
+
+def _hash_new_puts(
+    rows: pa.Table, kept_keys: Sequence[str], from_old_release: Sequence[pd.DataFrame]
+) -> pd.DataFrame:
+    """Hash a file's puts, without the message ID of those that an old release stored without it.
+
+    Releases up to 1.5.0 dropped a message ID that is not hexadecimal.
+    """
+    puts = _hash(rows, kept_keys)
+    if not from_old_release:
+        return puts
+    without_ids = with_columns(rows, {c.MESSAGE_ID: pa.nulls(rows.num_rows, pa.binary())})
+    return with_dropped_ids(puts, _hash(without_ids, kept_keys), pd.concat(from_old_release))
 
 
 def may_meet_stored_puts(lake: Lake, files: Sequence[LoadFile]) -> bool:

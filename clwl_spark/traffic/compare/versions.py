@@ -168,10 +168,7 @@ def decide(
         trusts_name: the user says that a similar file of the same name is an earlier version.
     """
     decision = Decision(np.zeros(len(puts), dtype=np.int64))
-    # A load is unrelated unless one of its puts has the queue manager, time and message ID of one
-    # in the file. The largest load comes first.
-    loads = [load for load in loads if load.puts[_TIME_KEY].isin(puts[_TIME_KEY]).any()]
-    loads.sort(key=lambda load: (-len(load.puts), load.load_id))
+    loads = _related_loads(puts, loads)
     # The loads of the pool are compared together and first. Each other load is compared alone.
     pool = _find_pool(puts, loads)
     groups = [[load] for load in loads if load not in pool]
@@ -187,6 +184,12 @@ def decide(
         else:
             _note_overlap(decision, LoadProblem.REPEATED, group, _suspected_repeats(match))
     return decision
+
+
+def _related_loads(puts: pd.DataFrame, loads: Sequence[EarlierLoad]) -> list[EarlierLoad]:
+    """Return the loads that have some put's sender, time and message ID, the largest first."""
+    related = [load for load in loads if load.puts[_TIME_KEY].isin(puts[_TIME_KEY]).any()]
+    return sorted(related, key=lambda load: (-len(load.puts), load.load_id))
 
 
 def _find_pool(puts: pd.DataFrame, loads: Sequence[EarlierLoad]) -> list[EarlierLoad]:

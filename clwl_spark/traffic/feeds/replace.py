@@ -206,14 +206,18 @@ def _survey(delivery: Delivery) -> _Survey:
     outside, of_channels, with_route = (
         sum(sender.sums[position] for sender in senders) for position in range(len(flags))
     )
-    times = RecordTimes.spanning(
+    puts = sum(sender.rows for sender in senders)
+    numbered = sum(sender.numbered for sender in senders)
+    return _Survey(senders, _period_of(senders), puts, numbered, outside, of_channels, with_route)
+
+
+def _period_of(senders: Sequence[SenderSurvey]) -> RecordTimes | None:
+    """Return the times of the senders' first and last put; None if no put has a time."""
+    return RecordTimes.spanning(
         RecordTimes(from_epoch_micros(sender.first), from_epoch_micros(sender.last))
         for sender in senders
         if sender.first is not None and sender.last is not None
     )
-    puts = sum(sender.rows for sender in senders)
-    numbered = sum(sender.numbered for sender in senders)
-    return _Survey(senders, times, puts, numbered, outside, of_channels, with_route)
 
 
 def _check_rows(delivery: Delivery, survey: _Survey) -> None:

@@ -27,18 +27,7 @@ from clwl_spark.traffic.unload import UnloadSummary, unload
 @releasing()
 def unload_with_feeds(lake: Lake, targets: Sequence[str], *, dry_run: bool) -> UnloadSummary:
     """Do what `unload` does, and also accept `FEED@PERIOD` for any period of a feed."""
-    periods = {}
-    for target in dict.fromkeys(targets):
-        period = FeedPeriod.of_load(target)
-        # This target is a file, a folder or an ordinary ID, and is left to `unload`.
-        if period is None:
-            continue
-        periods[target] = period
-        if not StoredPeriod.read(lake, period).load_ids:
-            raise UsageError(
-                f"'{target}' matches no load of that feed, so nothing was unloaded. The table "
-                "loads lists them"
-            )
+    periods = _find_periods(lake, targets)
     other_targets = [target for target in targets if target not in periods]
     summary = unload(lake, other_targets, dry_run=dry_run)
     for period in periods.values():
@@ -51,6 +40,22 @@ def unload_with_feeds(lake: Lake, targets: Sequence[str], *, dry_run: bool) -> U
             needs_restate=summary.needs_restate or bool(removed and lake.count(RUNS.name)),
         )
     return summary
+
+
+def _find_periods(lake: Lake, targets: Sequence[str]) -> dict[str, FeedPeriod]:
+    """Parse the targets of the form `FEED@PERIOD`, and raise if one of them matches no load."""
+    periods = {}
+    for target in dict.fromkeys(targets):
+        period = FeedPeriod.of_load(target)
+        if period is None:  # It is a file, a folder or an ordinary ID.
+            continue
+        if not StoredPeriod.read(lake, period).load_ids:
+            raise UsageError(
+                f"'{target}' matches no load of that feed, so nothing was unloaded. The table "
+                "loads lists them"
+            )
+        periods[target] = period
+    return periods
 
 
 def _count_puts(stored: StoredPeriod) -> int:

@@ -89,25 +89,32 @@ class Inputs:
         Raises:
             LimitError: the series of all files together have too many puts.
         """
+        if file is None:
+            self.known.append(source)
         # Unlike `has_nothing_new`, `is_loaded` also requires that the last record is complete.
-        if file is not None and file.is_loaded:
+        elif file.is_loaded:
             self.known.append(source)
             self.unchanged.append(file)
-        elif file is not None and file.has_nothing_new:
+        elif file.has_nothing_new:
             why = (
                 "the only new content is an incomplete record. Load the file again when it has "
                 "been written completely"
             )
             self.passed.append(PassedOver(file.name, why))
-        # This is an unchanged table, or a copy of an earlier file of this load: `part.content` is
-        # the hash of a file's bytes. Empty files do not count as copies of each other.
-        elif file is None or (file.size and file.part.content in self._contents):
+        elif self._is_copy(file):
             self.known.append(source)
         else:
-            self.files.append(file)
-            if not self.keeps_copies:
-                self._contents.add(file.part.content)
-            self._series_puts += file.series_puts
+            self._add_new(source, file)
+
+    def _is_copy(self, file: LoadFile) -> bool:
+        """Return whether an earlier file of this load has the same bytes. Empty files do not."""
+        return file.size > 0 and file.part.content in self._contents
+
+    def _add_new(self, source: PlainFile, file: LoadFile) -> None:
+        self.files.append(file)
+        if not self.keeps_copies:
+            self._contents.add(file.part.content)
+        self._series_puts += file.series_puts
         if self._series_puts > limits.SERIES_TOTAL_PUTS:
             raise limits.LimitError(
                 f"{source.name}: rows with a count column stand for many puts each, and together "

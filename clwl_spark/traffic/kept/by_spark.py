@@ -60,9 +60,25 @@ def accept_with_kept_values(
     `accept_messages` checks the user's DataFrame, and renames its columns to those of `messages`.
     `fields` maps each of those to the user's name, and `columns` lists the ones to keep.
     """
-    # `accept_messages` rejects anything but a DataFrame.
-    names = [str(label) for label in getattr(messages, "columns", ())] if columns else []
     # Copy each kept column under a temporary name, because the renaming can replace the original.
+    field_of, copies = _find_kept_cells(messages, columns)
+    if isinstance(messages, pd.DataFrame):
+        messages = messages.assign(**copies)
+    elif copies:
+        messages = messages.withColumns(copies)
+
+    # A `kept_values` of the input would store columns that the user has not named.
+    rows = accept_messages(spark, messages, {**fields, KEPT_VALUES: ""}, copies.keys())
+    rows, types = _with_kept_values(rows, field_of.keys(), copies.keys())
+    return KeptMessages(rows, types, list(field_of.values()))
+
+
+def _find_kept_cells(
+    messages: Frame, columns: Sequence[KeptColumn]
+) -> tuple[dict[KeptColumn, str], dict[str, Any]]:
+    """Return the field of each kept column that the messages have, and its cells by copy name."""
+    # `messages` is not checked yet. `accept_messages` rejects anything but a DataFrame.
+    names = [str(label) for label in getattr(messages, "columns", ())] if columns else []
     field_of = {}
     copies = {}
     for column in columns:
@@ -73,15 +89,7 @@ def accept_with_kept_values(
         cells = _cells(messages, names.index(field), column)
         if cells is not None:
             copies[_COPY.format(column.key)] = cells
-    if isinstance(messages, pd.DataFrame):
-        messages = messages.assign(**copies)
-    elif copies:
-        messages = messages.withColumns(copies)
-
-    # A `kept_values` of the input would store columns that the user has not named.
-    rows = accept_messages(spark, messages, {**fields, KEPT_VALUES: ""}, copies.keys())
-    rows, types = _with_kept_values(rows, field_of.keys(), copies.keys())
-    return KeptMessages(rows, types, list(field_of.values()))
+    return field_of, copies
 
 
 def _with_kept_values(

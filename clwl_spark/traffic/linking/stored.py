@@ -208,12 +208,7 @@ def add_messages(lake: Lake, puts: pa.Table, pending: pa.Table | None = None) ->
         return
     last_puts = read_last_puts(lake, puts[c.QMGR].unique().to_pylist())
     if pending is not None:
-        latest = pending.group_by(c.QMGR).aggregate([(c.PUT_SEQ, "max"), (c.PUT_TIME, "max")])
-        for row in latest.to_pylist():
-            stored = last_puts.get(row[c.QMGR], LastPut(0, 0))
-            put_seq = max(stored.put_seq, row[f"{c.PUT_SEQ}_max"])
-            put_time = max(stored.put_time, to_epoch_micros(row[f"{c.PUT_TIME}_max"]))
-            last_puts[row[c.QMGR]] = LastPut(put_seq, put_time)
+        last_puts = _including_pending(last_puts, pending)
 
     rows = with_columns(puts, {c.PUT_SEQ: pa.nulls(count, pa.int64())})
     if KEPT_VALUES not in rows.column_names:  # Only the rows of tables have it.
@@ -225,6 +220,18 @@ def add_messages(lake: Lake, puts: pa.Table, pending: pa.Table | None = None) ->
     # An observed route refers to its message by put_seq.
     _set_put_seq(lake, numbered.rows)
     lake.append(MESSAGES.name, numbered.rows)
+
+
+def _including_pending(stored: dict[str, LastPut], pending: pa.Table) -> dict[str, LastPut]:
+    """Return each sender's highest put_seq and latest time among the stored and pending puts."""
+    last_puts = dict(stored)
+    maxima = pending.group_by(c.QMGR).aggregate([(c.PUT_SEQ, "max"), (c.PUT_TIME, "max")])
+    for row in maxima.to_pylist():
+        last = stored.get(row[c.QMGR], LastPut(0, 0))
+        put_seq = max(last.put_seq, row[f"{c.PUT_SEQ}_max"])
+        put_time = max(last.put_time, to_epoch_micros(row[f"{c.PUT_TIME}_max"]))
+        last_puts[row[c.QMGR]] = LastPut(put_seq, put_time)
+    return last_puts
 
 
 def _set_put_seq(lake: Lake, messages: pa.Table) -> None:

@@ -379,13 +379,8 @@ def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[p
     keys = rows.select(_KEYS)
     if keys[c.PUT_SEQ].null_count == keys.num_rows:
         return rows, Restarts()
-    lowest = keys.group_by(c.QMGR).aggregate([(c.PUT_SEQ, "min")]).drop_null().to_pylist()
-    is_reused = any(
-        sender[c.QMGR] in last and sender["put_seq_min"] <= last[sender[c.QMGR]].put_seq
-        for sender in lowest
-    )
     # Numbers cannot restart if all are new and distinct, which saves the queries below.
-    if not is_reused and not len(repeated_keys(keys)):
+    if not _reuses_stored_numbers(keys, last) and not len(repeated_keys(keys)):
         return rows, Restarts()
 
     restarts = _find_restarting_senders(lake, frame_from_arrow(lake.spark, keys), last)
@@ -394,6 +389,15 @@ def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[p
         return rows, Restarts()
     parts = (_with_prefixes(part, restarts.plain) for _, part in table_slices(rows))
     return spool_tables(rows.schema, parts), restarts
+
+
+def _reuses_stored_numbers(keys: pa.Table, last: LastPuts) -> bool:
+    """Return whether any sender supplies a put_seq that is not above its last one in the lake."""
+    lowest = keys.group_by(c.QMGR).aggregate([(c.PUT_SEQ, "min")]).drop_null().to_pylist()
+    return any(
+        sender[c.QMGR] in last and sender["put_seq_min"] <= last[sender[c.QMGR]].put_seq
+        for sender in lowest
+    )
 
 
 def _with_prefixes(puts: pa.Table, plain: Mapping[str, PlainPeriod]) -> pa.Table:

@@ -12,6 +12,7 @@ columns `recorded_qmgr` and `recorded_object` show where MQ really sent it.
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from functools import cached_property
+from itertools import product
 from typing import Final
 
 import numpy as np
@@ -237,11 +238,12 @@ def _addressee(network: Network, reply: Row) -> str:
         return resolved
 
     name_in_correl_id = bytes.fromhex(reply[_CORRELATED] or "")
-    for requester_name in filter(None, (name_in_correl_id, reply[_ISSUER])):
-        # The first pair covers a requester that is on the resolved queue manager itself.
-        for alias, target in ((resolved, resolved), *aliases):
-            if _names_qmgr(requester_name, target):
-                return alias
+    requester_names = filter(None, (name_in_correl_id, reply[_ISSUER]))
+    # The first pair covers a requester that is on the resolved queue manager itself.
+    addresses = ((resolved, resolved), *aliases)
+    for requester_name, (alias, target) in product(requester_names, addresses):
+        if _names_qmgr(requester_name, target):
+            return alias
     for alias, target in aliases:
         if network.queue(target, queue):
             return alias
@@ -283,7 +285,8 @@ def _is_refused(put: Row, put_plan: PutPlan) -> bool:
     plan = put_plan.plan
     # A plan has a reason code only if it fails. PUT_REASON is the code with which a put fails if it
     # takes that route.
-    if plan[c.REASON] or {route.get(c.PUT_REASON) for route in put_plan.routes} == {put[c.REASON]}:
+    route_reasons = {route.get(c.PUT_REASON) for route in put_plan.routes}
+    if plan[c.REASON] or route_reasons == {put[c.REASON]}:
         return True
     if put[c.BIND] in (None, Bind.AS_Q_DEF):
         is_bound_on_open = plan[c.BIND_DEFAULT] == DefBind.OPEN

@@ -30,6 +30,7 @@ from clwl_spark.traffic.records.parts import (
 )
 from clwl_spark.traffic.tabular.containers import PlainFile
 from clwl_spark.traffic.tabular.file_table import (
+    FileTable,
     LoadReject,
     TableLimitError,
     UnreadableFileError,
@@ -120,12 +121,7 @@ def _read_put_table(
         return file
     cut_line = 0
     try:
-        if part.start:
-            table = read_appended_rows(data, part.start, options.fields)
-        else:
-            table = read_file_table(original, options.fields)
-        # In a text format, the types of the user's kept columns must be derived from their values.
-        table.is_untyped = is_text(original)
+        table = _read_new_rows(data, original, part.start, options)
         add_table_puts(file, table, options)
         cut_line = table.cut_line
     except TableLimitError as error:
@@ -143,6 +139,17 @@ def _read_put_table(
     # A killed attempt at this file may have stored some of its rows already.
     file.drop_written_tables()
     return file
+
+
+def _read_new_rows(data: Bytes, original: Bytes, start: int, options: FileOptions) -> FileTable:
+    """Parse a table of puts after its first `start` bytes, which are loaded already."""
+    if start:
+        table = read_appended_rows(data, start, options.fields)
+    else:
+        table = read_file_table(original, options.fields)
+    # In a text format, the types of the user's kept columns must be derived from their values.
+    table.is_untyped = is_text(original)
+    return table
 
 
 def _defer_incomplete_record(

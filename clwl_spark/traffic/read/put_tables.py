@@ -296,6 +296,16 @@ def duplicate_warning(file: str, line: int, qmgr: str, put_seq: int, rows: int) 
     return LoadWarning(file, line, why, rows)
 
 
+def _reject_sizes_with_ids(series_columns: dict[str, pa.Array], cells: ConvertedRows) -> None:
+    """Reject the series that ask for generated opens or groups, but also give their own ID."""
+    for size_column, id_column in ((PER_OPEN, c.OPEN_ID), (PER_GROUP, c.GROUP_ID)):
+        if size_column in series_columns:
+            has_size = series_columns[size_column].is_valid()
+            has_id = cells.rows[id_column].combine_chunks().is_valid()
+            why = f"the row has both {size_column} and {id_column}: specify only one of them"
+            cells.reject(pc.and_(has_size, has_id), why)
+
+
 def _as_reject_texts(rows: pa.Table) -> list[pa.Array]:
     """Return each column as text without nulls, cut to the length that a reject stores."""
     columns = []
@@ -588,29 +598,20 @@ class _PutTable:
 
         The result has a series for each row that is still usable afterwards.
         """
-        columns = {
+        columns: dict[str, pa.Array] = {
             name: clean_cells(cells_as_text(rows[self._fields[name]].combine_chunks()))
             for name in SERIES
             if name in self._fields
         }
-        # PER_OPEN and PER_GROUP give the number of puts in each generated open or group, so the row
-        # cannot have its own ID as well.
-        for size_column, id_column in ((PER_OPEN, c.OPEN_ID), (PER_GROUP, c.GROUP_ID)):
-            if size_column in columns:
-                has_id = cells.rows[id_column].combine_chunks().is_valid()
-                has_size_and_id = pc.and_(columns[size_column].is_valid(), has_id)
-                cells.reject(
-                    has_size_and_id,
-                    f"the row has both {size_column} and {id_column}: specify only one of them",
-                )
+        _reject_sizes_with_ids(columns, cells)
         first_put_times = cells.rows[c.PUT_TIME].cast(pa.int64()).to_pylist()
         series = []
         for index, row in enumerate(pa.table(columns).to_pylist()):
+            if not cells.usable[index]:
+                continue
+            self._series_number += 1  # The generated message IDs derive from this number.
             try:
-                if cells.usable[index]:
-                    # The generated message IDs derive from this number.
-                    self._series_number += 1
-                    series.append(parse_series(self._series_number, row, first_put_times[index]))
+                series.append(parse_series(self._series_number, row, first_put_times[index]))
             except UsageError as error:
                 cells.usable[index] = False
                 cells.reasons[index] = str(error)

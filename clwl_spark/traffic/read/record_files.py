@@ -338,16 +338,21 @@ def note_repeated_hours(
     if zone is None or not operations.num_rows:
         return
     for _, part in table_slices(operations):
-        puts = part.select([FILE, TIME]).filter(has_local_time(part))
-        # Each time is the earlier reading of its local time. A repeated hour has a later one too.
-        local = pc.local_timestamp(puts[TIME].cast(pa.timestamp("us", zone.key)))
-        later = pc.assume_timezone(local, zone.key, ambiguous="latest", nonexistent="latest")
-        times = {"first": puts[TIME].cast(pa.int64()), "last": later.cast(pa.int64())}
-        readings = pa.table({FILE: puts[FILE], **times})
-        repeated = readings.filter(pc.field("last") > pc.field("first")).to_pandas()
+        repeated = _puts_in_repeated_hours(part, zone).to_pandas()
         for (number, _), of_day in repeated.groupby([FILE, repeated["first"] // DAY]):
             first = int(of_day["first"].min())
             files[number].note_repeated_hour(len(of_day), first, int(of_day["last"].max()))
+
+
+def _puts_in_repeated_hours(operations: pa.Table, zone: ZoneInfo) -> pa.Table:
+    """Return the FILE, and the `first` and `last` time, of each put whose local time has two."""
+    puts = operations.select([FILE, TIME]).filter(has_local_time(operations))
+    # Each time is the earlier reading of its local time. A repeated hour has a later one too.
+    local = pc.local_timestamp(puts[TIME].cast(pa.timestamp("us", zone.key)))
+    later = pc.assume_timezone(local, zone.key, ambiguous="latest", nonexistent="latest")
+    times = {"first": puts[TIME].cast(pa.int64()), "last": later.cast(pa.int64())}
+    readings = pa.table({FILE: puts[FILE], **times})
+    return readings.filter(pc.field("last") > pc.field("first"))
 
 
 def _add_units(files: Sequence[LoadFile], trace: ActivityRows) -> None:

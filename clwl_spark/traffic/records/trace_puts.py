@@ -333,11 +333,7 @@ def _assign_open_ids(operations: pa.Table, opened: Longs, left_open: Longs) -> L
     `opened` has the row of each put's MQOPEN, and `left_open` the rows of the MQOPENs that no
     MQCLOSE follows.
     """
-    is_used = np.zeros(len(opened), dtype=np.bool_)
-    is_used[left_open] = True
-    for positions in index_slices(len(opened)):
-        open_rows = opened[positions]
-        is_used[open_rows[open_rows >= 0]] = True
+    is_used = _used_opens(opened, left_open)
 
     # Hash the MQOPENs slice by slice. `used_ids` collects the same IDs, to find any that repeat.
     ids: Longs = scratch_array(len(opened))
@@ -357,6 +353,16 @@ def _assign_open_ids(operations: pa.Table, opened: Longs, left_open: Longs) -> L
     if len(shared_ids):
         _separate_equal_opens(keys, ids, is_used, shared_ids)
     return ids
+
+
+def _used_opens(opened: Longs, left_open: Longs) -> Mask:
+    """Return a mask of the operations that are MQOPENs with puts, or that are left open."""
+    is_used = np.zeros(len(opened), dtype=np.bool_)
+    is_used[left_open] = True
+    for positions in index_slices(len(opened)):
+        open_rows = opened[positions]
+        is_used[open_rows[open_rows >= 0]] = True
+    return is_used
 
 
 def _separate_equal_opens(keys: pa.Table, ids: Longs, is_used: Mask, shared_ids: Longs) -> None:

@@ -359,33 +359,40 @@ class TableReader(Generic[Rows]):
         `parts` has the converted rows of each version, and only the puts within `times` are
         compared.
         """
-        # The lake no longer knows which puts it had before its horizon.
-        horizon_time = horizon(self.lake)
-        if horizon_time:
-            times &= TimeRanges.of([(to_epoch_micros(horizon_time), END)])
+        times = self._since_horizon(times)
         is_large = any(part.frames for part in parts.values())
         # New puts that stay on the executors are taken from the comparison, so it needs all their
         # columns. Otherwise they are selected from `parts` afterwards.
-        frames = (
-            self._frame_of(part, with_all_columns=is_large).withColumn(VERSION, F.lit(version))
-            for version, part in parts.items()
-        )
-        puts = reduce(_union, frames).where(times.condition)
+        puts = self._puts_of_versions(parts, with_all_columns=is_large).where(times.condition)
         stored = self._stored(times, puts if c.MESSAGE_ID in file.fields else None)
+        inserted = history.inserted if history else None
         if COUNT in file.fields:
-            # The IDs of a series depend on where its row is.
-            without_ids = dict.fromkeys((c.MESSAGE_ID, c.GROUP_ID), F.lit(None).cast("binary"))
-            puts = puts.withColumns(without_ids)
-            stored = stored.withColumns(without_ids)
-        # `inserted` is the number of new rows that the commits report. It is of no use for series,
-        # because the log counts their rows and not their puts.
-        inserted = history.inserted if history and COUNT not in file.fields else None
+            # The IDs of a series depend on where its row is, and the log counts rows, not puts.
+            puts = _without_ids(puts)
+            stored = _without_ids(stored)
+            inserted = None
         comparison = compare_puts(
             puts, stored, self.source.version, kept_types=self.options.kept_types, inserted=inserted
         )
-
         _take_new_puts(file, parts, comparison, is_large=is_large)
         return comparison
+
+    def _since_horizon(self, times: TimeRanges) -> TimeRanges:
+        """Leave out the times before the lake's horizon, whose puts it no longer knows."""
+        horizon_time = horizon(self.lake)
+        if not horizon_time:
+            return times
+        return times & TimeRanges.of([(to_epoch_micros(horizon_time), END)])
+
+    def _puts_of_versions(
+        self, parts: Mapping[int, LoadFile], *, with_all_columns: bool
+    ) -> DataFrame:
+        """Return the puts of some versions together, each with its VERSION."""
+        frames = []
+        for version, part in parts.items():
+            puts = self._frame_of(part, with_all_columns=with_all_columns)
+            frames.append(puts.withColumn(VERSION, F.lit(version)))
+        return reduce(_union, frames)
 
     def _frame_of(self, part: LoadFile, *, with_all_columns: bool = False) -> DataFrame:
         """Return a file's puts, with a LINE that orders them.
@@ -650,6 +657,10 @@ def _put_times(puts: DataFrame) -> TimeRanges:
     days = puts.groupBy(F.floor(time / DAY).alias("day")).agg(F.min(time), F.max(time))
     # `rounded(1)` rounds nothing here. It only joins the closest ranges until few are left.
     return TimeRanges.of((first, last + 1) for _, first, last in days.collect()).rounded(1)
+
+
+def _without_ids(puts: DataFrame) -> DataFrame:
+    return puts.withColumns(dict.fromkeys((c.MESSAGE_ID, c.GROUP_ID), F.lit(None).cast("binary")))
 
 
 def _union(rows: DataFrame, more: DataFrame) -> DataFrame:

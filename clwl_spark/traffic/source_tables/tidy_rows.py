@@ -152,15 +152,14 @@ class _Check:
         if c.PUT_SEQ in fields and puts[c.PUT_SEQ].null_count:
             return False
 
-        for column in MESSAGES.names:
-            stored = puts[column]
-            if column not in fields:
-                is_same = stored.null_count == rows.num_rows
-            else:
-                is_same = stored.equals(_blank_as_null(rows[fields[column]].cast(stored.type)))
-            if not is_same:
-                return False
-        return True
+        return all(self._is_as_supplied(column, puts[column], rows) for column in MESSAGES.names)
+
+    def _is_as_supplied(self, column: str, stored: pa.ChunkedArray, rows: pa.Table) -> bool:
+        """Return whether a converted column equals its field, or is all null if it has none."""
+        fields = self.options.fields
+        if column not in fields:
+            return bool(stored.null_count == rows.num_rows)
+        return bool(stored.equals(_blank_as_null(rows[fields[column]].cast(stored.type))))
 
 
 def _blank_as_null(cells: pa.ChunkedArray) -> pa.ChunkedArray:

@@ -340,25 +340,36 @@ def _parse_put_times(
     if clock.is_serial:
         serial = "the dates are numbers, and are read as Excel's days since 1900"
         result.remark(PUT_DATE, column.is_valid(), lambda _: serial)
-    if not column.null_count:
-        return column
+    if column.null_count:
+        _reject_unread_times(column.is_null(), times, dates, clock, result)
+    return column
+
+
+def _reject_unread_times(
+    is_unread: pa.Array,
+    times: pa.Array,
+    dates: pa.Array | None,
+    clock: TimestampReader,
+    result: ConvertedRows,
+) -> None:
+    """Reject the rows whose time `clock` could not read, because it has no zone or is invalid."""
     texts = clean_cells(cells_as_text(times))
-    # A time that can be read once it has a zone lacks only that.
-    in_utc = column if clock.zone else replace(clock, zone=ZoneInfo("UTC")).read(times, dates)
     if dates is not None:
         texts = pc.binary_join_element_wise(cells_as_text(dates).fill_null(""), texts, " ")
+    if not clock.zone:
+        # A time that can be read once it has a zone lacks only that.
+        in_utc = replace(clock, zone=ZoneInfo("UTC")).read(times, dates)
+        result.reject(
+            pc.and_(is_unread, in_utc.is_valid()),
+            lambda row: f"put_time {_quote(texts, row)} has no time zone: use --time-zone",
+        )
     result.reject(
-        pc.and_(column.is_null(), in_utc.is_valid()),
-        lambda row: f"put_time {_quote(texts, row)} has no time zone: use --time-zone",
-    )
-    result.reject(
-        pc.and_(column.is_null(), texts.is_valid()),
+        pc.and_(is_unread, texts.is_valid()),
         lambda row: (
             f"put_time {_quote(texts, row)} is not a recognized timestamp: write it like "
             "2026-09-14T08:00:00Z, or use --time-format"
         ),
     )
-    return column
 
 
 def _parse_destinations(
