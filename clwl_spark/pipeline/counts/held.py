@@ -9,6 +9,7 @@ the table versions that these results are based on. `put_key` hashes the columns
 message.
 """
 
+import re
 from collections.abc import Sequence
 from typing import Final
 
@@ -63,6 +64,24 @@ _ADDED: Final = {
 }
 CURRENT: Final = (*HOPS.names, *_ADDED)
 """The columns of current hops. `part` is null unless the message was held."""
+_MISSING_OR_DENIED: Final = re.compile(
+    r"TABLE_OR_VIEW_NOT_FOUND|permission[ _]denied|insufficient[ _](permissions|privileges)"
+    r"|does not have permission",
+    re.IGNORECASE,
+)
+"""Catalogs share no error class for a missing grant, so it is recognized by its text."""
+_FAILED_READ: Final = re.compile(r"Job aborted|FAILED_READ_FILE|FileNotFoundException")
+"""A task or a file has failed. Its error can say "Permission denied" too."""
+
+
+def is_missing_or_denied(error: Exception) -> bool:
+    """Return whether a Spark error says that a table is missing, or not granted to this reader.
+
+    A reader may have been granted only the tables of an older release, and can do without the newer
+    ones. After any other error, the table may have rows that change the answer.
+    """
+    message, _, _stack_trace = str(error).partition("\n\tat ")
+    return bool(_MISSING_OR_DENIED.search(message)) and not _FAILED_READ.search(message)
 
 
 def has_held(lake: Lake) -> bool:
@@ -75,7 +94,9 @@ def has_held(lake: Lake) -> bool:
             return bool(lake.count(HELD_COUNTS.name))
         rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
         return has_row(rows)
-    except (PySparkException, Py4JJavaError):  # A reader may have been granted only older tables.
+    except (PySparkException, Py4JJavaError) as error:
+        if not is_missing_or_denied(error):
+            raise
         return False
 
 

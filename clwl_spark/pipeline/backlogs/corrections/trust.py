@@ -17,6 +17,7 @@ from pyspark.sql import functions as F
 from clwl_spark.paths.model import StoredCause
 from clwl_spark.pipeline.backlogs.corrections.records import PUT_KEY, has_records
 from clwl_spark.pipeline.counts.dispositions import DispositionCounts, stored_ending
+from clwl_spark.pipeline.counts.held import is_missing_or_denied
 from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.pipeline.counts.recount import put_key, single_counts
 from clwl_spark.rows import Row
@@ -179,5 +180,7 @@ def _count_results(counts: Counts) -> list[tuple[str, str, int]]:
         if counts.condition is not None:
             results = results.where(counts.condition)
         return [tuple(row) for row in results.groupBy(EVIDENCE, MISMATCH).count().collect()]
-    except (PySparkException, Py4JJavaError):  # A reader may have been granted only older tables.
+    except (PySparkException, Py4JJavaError) as error:
+        if not is_missing_or_denied(error):
+            raise
         return []
