@@ -142,6 +142,11 @@ class _Evaluation(NamedTuple):
     result: LegResult
     endings: list[Row]
 
+    def of_copy(self, copy: "_Copy") -> "_Evaluation":
+        """Adapt the evaluation of a plain put to a copy's subscription and share."""
+        endings = [_ending_of_copy(ending, copy) for ending in self.endings]
+        return _Evaluation(self.result, endings)
+
 
 class _RoutedCopies(NamedTuple):
     """A publication's endings, after the copies that can wait were given steps of their own.
@@ -195,6 +200,13 @@ class _Put(NamedTuple):
         """Return whether the hop limit ends its path. As in `hops`, a copy gets further hops."""
         further_hops = MAX_HOPS if self.copy else 0
         return bool(self.row[HOP] >= hop_limit + further_hops)
+
+    def of_copy(self, copy: _Copy) -> "_Put":
+        """Return the put of a subscriber's copy of this publication, which has no route yet."""
+        # A copy is a new message, without the publisher's bind option and group.
+        traits = self.traits._replace(bind=Bind.AS_Q_DEF.value, in_group=False, logical_order=False)
+        # The arrival is blank, because the queue manager makes this put, and not a channel.
+        return _Put({HOP: self.row[HOP] + 1}, self.position, "", traits, copy)
 
 
 class StepPlanner:
@@ -348,12 +360,22 @@ class StepPlanner:
             for snapshot_id in self._period.captures:
                 position = self._history.positions[snapshot_id]
                 for depth in self._limiting_depths(link, position):
-                    on_queue = [backlog for backlog in self._earlier if depth.covers(backlog.link)]
-                    earlier_messages = sum(backlog.messages for backlog in on_queue)
-                    new_messages = self._most_waiting(starts, depth, position)
-                    if earlier_messages + new_messages > depth.messages:
-                        first_puts += [backlog.first_put for backlog in on_queue]
+                    first_puts += self._first_puts_if_exceeded(starts, depth, position)
         return min(first_puts, default=None)
+
+    def _first_puts_if_exceeded(
+        self, starts: _Starts, depth: CapturedDepth, position: int
+    ) -> list[int]:
+        """Return the first put of each earlier backlog on a queue, if its depth may be too small.
+
+        `depth` is the queue's CURDEPTH in the capture at `position`.
+        """
+        on_queue = [backlog for backlog in self._earlier if depth.covers(backlog.link)]
+        earlier_messages = sum(backlog.messages for backlog in on_queue)
+        new_messages = self._most_waiting(starts, depth, position)
+        if earlier_messages + new_messages <= depth.messages:
+            return []
+        return [backlog.first_put for backlog in on_queue]
 
     def _most_waiting(self, starts: _Starts, depth: CapturedDepth, position: int) -> int:
         """Return the most messages of the period that can be on a captured depth's queue.
@@ -404,42 +426,49 @@ class StepPlanner:
             rows: its rows of `paths` that have no step yet.
             previous: the step of the hop before; None to start with the first hop.
         """
-        hop = previous.row[HOP] + 1 if previous else 1
-        # HAPPENS is false for a row that only shows where the route leads after the message has
-        # stopped.
-        next_rows = [row for row in rows if row[HOP] == hop and row[HAPPENS]]
-        arrival = ""
-        default_via = Via.LOCAL  # Lake format 6 does not store `via`.
-        # `arrival` says which channel brings the message, and whether subscribers got copies before
-        # it. `previous.local` has the rows of such copies.
-        if previous:
-            channel = self._channel_name(previous.link, previous.position) if previous.link else ""
-            arrival = _arrival_over(channel, after_copies=bool(previous.local))
-        if previous and previous.row[c.CHANNEL]:
-            # After a cluster channel, the next hop is the one on that channel's destination.
-            next_rows = [row for row in next_rows if row[AT_QMGR] == previous.row[c.DEST_QMGR]]
-            default_via = Via.CLUSTER
-
+        arrival, default_via = self._arrival_after(previous)
         numbers = []
-        for stored in next_rows:
+        for stored in _rows_of_next_hop(rows, previous):
             rows.remove(stored)
             snapshot_id = stored[c.SNAPSHOT_ID]
-            row = stored | {c.VIA: stored[c.VIA] or default_via.value, ROUTED_UNDER: snapshot_id}
+            via = stored[c.VIA] or default_via.value
+            row = stored | {c.VIA: via, ROUTED_UNDER: snapshot_id}
             put = _Put(row, self._history.positions[snapshot_id], arrival, traits)
-            numbers.append(len(self._steps))
-            step = self._add_step(put, self._period.endings.get(row[ENDING_ID], ()))
-            # The stored hops continue, unless the channel is down or the path ends here.
-            if not (step.down or row[ENDS]):
-                next_steps = self._stored_steps(path, rows, step, traits)
-                step.following = [*step.following, *(Choice([number]) for number in next_steps)]
-            # The channel seems to work, but the next capture may show that it had failed by then
-            # (P60).
-            if step.link and not step.down and self._precedes_backlog(step.link, put.position):
-                self._note_unsent(step, step.link, path)
-            # This comes last, because the steps that follow decide whether the message can block
-            # its link.
-            self._finish_step(step, put)
+            numbers.append(self._stored_step(put, path, rows))
         return numbers
+
+    def _arrival_after(self, previous: Step | None) -> tuple[str, Via]:
+        """Return the `arrival` and the `via` of the put that follows a step, or of a first put.
+
+        The `via` is needed for lake format 6, which does not store it.
+        """
+        if previous is None:
+            return "", Via.LOCAL
+        channel = self._channel_name(previous.link, previous.position) if previous.link else ""
+        # `local` has the rows of the subscribers that got a copy before the channel.
+        arrival = _arrival_over(channel, after_copies=bool(previous.local))
+        via = Via.CLUSTER if previous.row[c.CHANNEL] else Via.LOCAL
+        return arrival, via
+
+    def _stored_step(self, put: _Put, path: int, rows: list[Row]) -> int:
+        """Add the step of a stored hop, and the steps after it. Return its number.
+
+        `path` is the ID of its path, and `rows` are that path's rows that have no step yet.
+        """
+        number = len(self._steps)
+        step = self._add_step(put, self._period.endings.get(put.row[ENDING_ID], ()))
+        stops_here = step.down or put.row[ENDS]
+        if not stops_here:
+            next_steps = self._stored_steps(path, rows, step, put.traits)
+            choices = [Choice([next_step]) for next_step in next_steps]
+            step.following = [*step.following, *choices]
+        # The channel seems to work, but the next capture may show that it had failed by then (P60).
+        if step.link and not step.down and self._precedes_backlog(step.link, put.position):
+            self._note_unsent(step, step.link, path)
+        # This comes last, because the steps that follow decide whether the message can block its
+        # link.
+        self._finish_step(step, put)
+        return number
 
     def _precedes_backlog(self, link: Link, position: int) -> bool:
         """Return whether the next capture shows a backlog on a link's queue manager."""
@@ -480,33 +509,41 @@ class StepPlanner:
         key = (request, origin.row[HOP], origin.row.get(c.XMITQ), circumstances)
         if key in self._choices:
             return self._choices[key]
+
         choices: list[Choice] = []
         self._choices[key] = choices
         routes = self._routes.find(request, origin.position)
-        if routes is None:  # The next pass has its plan.
-            return choices
+        if routes is not None:  # Otherwise the next pass has its plan.
+            choices.extend(self._new_choices(request, routes, origin, sender))
+        return choices
 
+    def _new_choices(
+        self, request: Request, routes: PlannedRoutes, origin: _Put, sender: str
+    ) -> Iterator[Choice]:
+        """Add the steps of a put's `routes`, and yield its choices. See `_choose` for the rest."""
         # Messages with the same handle take the same route. It is None if each message chooses.
         handle, by_group = self._binding(request, routes.plan, origin, sender)
+        # A record can bind the handle. Each route then needs a step that is marked as recorded.
+        may_follow_record = handle is not None and self._semantics.follows_records
         cells = self._new_hop_cells(request, origin)
         recorded_cells = cells | {c.ROUTE_SOURCE: RouteSource.RECORDED.value}
         moved_from = None if sender else origin.row[c.XMITQ]
-        # A publication has several copies, and any other put has one. Each has a round robin, and
-        # an outcome for each route.
-        for rotation, outcomes in routes.copies:
-            steps = [
+
+        def add_steps(outcomes: Sequence[Row], cells: Row, moved_from: str | None) -> list[int]:
+            return [
                 self._routed_step(origin._replace(row=outcome | cells), routes.plan, moved_from)
                 for outcome in outcomes
             ]
-            # A record can bind the handle. Each route then needs a step that is marked as recorded.
+
+        # A publication has several copies, and any other put has one. Each has a round robin, and
+        # an outcome for each route.
+        for rotation, outcomes in routes.copies:
+            steps = add_steps(outcomes, cells, moved_from)
             recorded_steps = []
-            if handle is not None and self._semantics.follows_records:
-                for outcome in outcomes:
-                    put = origin._replace(row=outcome | recorded_cells)
-                    recorded_steps.append(self._routed_step(put, routes.plan, moved_from=None))
+            if may_follow_record:
+                recorded_steps = add_steps(outcomes, recorded_cells, moved_from=None)
             rotation_number = self._rotations.setdefault(rotation, len(self._rotations))
-            choices.append(Choice(steps, rotation_number, handle, by_group, recorded_steps))
-        return choices
+            yield Choice(steps, rotation_number, handle, by_group, recorded_steps)
 
     def _binding(
         self, request: Request, plan: PutPlan, origin: _Put, sender: str
@@ -625,19 +662,14 @@ class StepPlanner:
 
         if (group, leg) not in self._evaluations:
             if was_chosen_earlier:
-                # The plan's statuses are out of date. Blank ones are looked up in the snapshot.
-                candidates = [candidate | {c.STATUS: ""} for candidate in plan.candidates]
-                plan = PutPlan(plan.plan, candidates, ())
+                plan = _without_statuses(plan)
             if ANY_STATUS in subjects:  # These need queries, so they wait for the end of the pass.
                 self._deferred[group][leg] = plan
                 return _Evaluation(LegResult(()), [])
             self._evaluate_together(group, {leg: plan})
 
-        result, endings = self._evaluations[group, leg]
-        # The cached endings are those of a plain put, so a copy's subscription and share are added.
-        if put.copy:
-            endings = [_ending_of_copy(ending, put.copy) for ending in endings]
-        return _Evaluation(result, endings)
+        evaluation = self._evaluations[group, leg]
+        return evaluation.of_copy(put.copy) if put.copy else evaluation
 
     def _evaluate_together(self, group: _LegGroup, legs: Mapping[Leg, PutPlan]) -> None:
         """Evaluate some legs with one call to the path engine, and cache the results."""
@@ -661,34 +693,21 @@ class StepPlanner:
 
         The caller adds the steps that follow it.
         """
-        row = put.row
-        step = Step(row, put.position, endings)
+        step = Step(put.row, put.position, endings)
         self._steps.append(step)
-
-        # Only an ending on this queue manager can come from the put itself. `subscription` is None
-        # unless the put is that of a subscriber's copy.
-        subscription = row.get(SUBSCRIPTION)
-        endings_here = [
-            ending
-            for ending in endings
-            if not is_doubt(ending) and ending["final_qmgr"] == row[AT_QMGR]
-        ]
-        step.is_refused = any(_refuses_put(ending, subscription) for ending in endings_here)
-        # A channel that can neither put nor dead-letter the message is blocked by it.
-        if put.inbound_channel:
-            step.blocks_inbound = _blocking(endings_here, put.inbound_channel)
-        if row[c.XMITQ] and not step.is_refused:
+        _note_failed_put(step, put)
+        if put.row[c.XMITQ] and not step.is_refused:
             step.link = self._link_of(put)
 
-        # An ending that belongs to another subscription shows that this put is a publication.
-        is_published = any(ending[SUBSCRIPTION] not in (None, subscription) for ending in endings)
-        routes = is_published and self._routes.find(request_of(row), put.position)
         # Set `down`, the ending of a message that waits for its channel. In a publication, only
         # some copies may wait.
+        is_publication = _is_publication(put, endings)
+        routes = is_publication and self._routes.find(request_of(put.row), put.position)
         if routes:
             self._divide_copies(step, put, routes.plan)
         elif step.link:
             step.down = _first_waiting(endings)
+
         # A channel that runs can still be blocked by this message.
         if step.link and not step.down:
             step.blocks = _blocking(step.endings, self._channel_name(step.link, put.position))
@@ -709,36 +728,46 @@ class StepPlanner:
         Only the copies that cross wait with the step. Any other copy that can wait for a channel
         gets steps of its own (P66).
         """
-        # First the copies beyond the channel. If it is down, they all wait with the step. Otherwise
-        # some can still wait further on. `unrouted` are their puts to the subscribers' queues.
-        local_endings = step.endings
-        if step.link:
-            # Evaluated as already queued, the route has only the copies beyond the channel.
-            result, remote_endings = self._evaluate(put, plan, put.position, is_queued=True)
-            local_endings = _copies_except(local_endings, remote_endings)
-            if self._history.state(step.link, put.position).wait:
-                step.endings = remote_endings
-                step.down = _first_waiting(remote_endings)
-            else:
-                remote = self._route_copies(put, result.unrouted, remote_endings)
-                _take_copies(step, remote)
+        if not step.link:  # Without a channel, the step consists of the local copies.
+            _take_copies(step, self._route_local_copies(put, plan, step.endings))
+            return
 
-        # Then the copies for this queue manager's subscribers, which can wait if their queue is
-        # remote. A transfer without a `crossing` is such a put, and not the publication's own trip
-        # over a channel.
-        local_transfers = []
-        if _first_waiting(local_endings):
-            transfers = self._evaluate(put, plan, put.position).result.unrouted
-            local_transfers = [transfer for transfer in transfers if not transfer.crossing]
-        local = self._route_copies(put, local_transfers, local_endings)
-        # Without a channel, the step consists of the local copies. Otherwise they get a separate
-        # row, because they are made even while the publication waits.
-        if not step.link:
-            _take_copies(step, local)
-        elif local_endings:
+        # Evaluated as already queued, the route has only the copies beyond the channel.
+        remote = self._evaluate(put, plan, put.position, is_queued=True)
+        local_endings = _copies_except(step.endings, remote.endings)
+        self._take_remote_copies(step, step.link, put, remote)
+
+        # The local copies get a row of their own, because they are made even while the publication
+        # waits.
+        if local_endings:
+            local = self._route_local_copies(put, plan, local_endings)
             cells = {PART: Part.COPIES.value, HAPPENS: False}
             step.local = [with_endings(put.row, local.settled) | cells]
             step.local_puts = local.puts
+
+    def _take_remote_copies(self, step: Step, link: Link, put: _Put, remote: _Evaluation) -> None:
+        """Give a publication's step the copies for the subscribers beyond its channel."""
+        is_channel_down = self._history.state(link, put.position).wait
+        if is_channel_down:  # All of these copies wait with the step.
+            step.endings = remote.endings
+            step.down = _first_waiting(remote.endings)
+        else:  # Their puts to the subscribers' queues (`unrouted`) can still wait further on.
+            copies = self._route_copies(put, remote.result.unrouted, remote.endings)
+            _take_copies(step, copies)
+
+    def _route_local_copies(
+        self, put: _Put, plan: PutPlan, endings: Sequence[Row]
+    ) -> _RoutedCopies:
+        """Add steps for the copies that can wait, among those for this queue manager's subscribers.
+
+        Such a copy can wait if its subscriber's queue is remote. `endings` covers all of them.
+        """
+        local_transfers = []
+        if _first_waiting(endings):
+            transfers = self._evaluate(put, plan, put.position).result.unrouted
+            # A transfer with a `crossing` is the publication's own trip over a channel.
+            local_transfers = [transfer for transfer in transfers if not transfer.crossing]
+        return self._route_copies(put, local_transfers, endings)
 
     def _route_copies(
         self, put: _Put, transfers: Sequence[Transfer], endings: Sequence[Row]
@@ -748,24 +777,15 @@ class StepPlanner:
         `transfers` are the puts of the copies, and `endings` are how all copies are expected to
         end.
         """
-        # A copy is a new message, without the publisher's bind option and group.
-        traits = put.traits._replace(bind=Bind.AS_Q_DEF.value, in_group=False, logical_order=False)
         replaced_endings: list[Row] = []
         choices: list[Choice] = []
         for transfer in transfers:
             subscription = transfer.subscription.sub_name if transfer.subscription else None
-            copy_endings = [
-                ending
-                for ending in endings
-                if not is_doubt(ending) and ending[SUBSCRIPTION] == subscription
-            ]
+            copy_endings = _endings_of_copy(endings, subscription)
             if transfer.to and _first_waiting(copy_endings):
-                # COPIES is the expected number of copies with an ending, per publication.
-                share = round(sum(ending[COPIES] for ending in copy_endings), 9)
-                copy = _Copy(subscription, min(share, 1.0), transfer.fallback)
-                # The arrival is blank, because the queue manager makes this put, and not a channel.
-                origin = _Put({HOP: put.row[HOP] + 1}, put.position, "", traits, copy)
-                choices += self._choose(transfer.to.request(""), origin, sender=transfer.to.qmgr)
+                copy = _Copy(subscription, _share_of(copy_endings), transfer.fallback)
+                request = transfer.to.request("")
+                choices += self._choose(request, put.of_copy(copy), sender=transfer.to.qmgr)
                 replaced_endings += copy_endings
         settled = [ending for ending in endings if ending not in replaced_endings]
         return _RoutedCopies(settled, replaced_endings, choices)
@@ -937,19 +957,9 @@ class StepPlanner:
                 if not routes:  # Ask for this plan too, so that both are made in the same pass.
                     self._routes.find(request, position)
                     return
-                number = self._resumed_step(put, routes.plan, link, position)
-                wait.sends[position] = number
-                # It certainly leaves, unless a message can block the channel.
-                has_left = self._steps[number].is_forced or (link, position) not in self._blockable
+                has_left = self._plan_send(wait, link, put, routes.plan, position)
             elif can_move and moves_away(history, self._routes, link, request, position):
-                # Only a put with a single copy can be reallocated, so there is just one choice.
-                choices = self._choose(request, put._replace(position=position))
-                move = Move(choices[0], history.state(link, position).in_doubt)
-                wait.moves[position] = move
-                # It certainly leaves if no batch is in doubt, and every new route accepts it.
-                has_left = not move.in_doubt and all(
-                    _accepts_move(self._steps[number], link) for number in move.choice.steps
-                )
+                has_left = self._plan_move(wait, link, put, position)
             if has_left:
                 wait.latest_end = position
                 return
@@ -960,6 +970,24 @@ class StepPlanner:
             if routes and depths:
                 self._depths[position] |= depths
                 wait.departs[position] = self._departed_step(step, put, routes.plan, link, position)
+
+    def _plan_send(self, wait: Wait, link: Link, put: _Put, plan: PutPlan, position: int) -> bool:
+        """Let a waiting message be sent under a snapshot; return whether it certainly leaves."""
+        number = self._resumed_step(put, plan, link, position)
+        wait.sends[position] = number
+        can_be_blocked = (link, position) in self._blockable
+        return self._steps[number].is_forced or not can_be_blocked
+
+    def _plan_move(self, wait: Wait, link: Link, put: _Put, position: int) -> bool:
+        """Reallocate a waiting message under a snapshot; return whether it certainly leaves."""
+        # Only a put with a single copy can be reallocated, so there is just one choice.
+        choice = self._choose(request_of(put.row), put._replace(position=position))[0]
+        in_doubt = self._history.state(link, position).in_doubt
+        wait.moves[position] = Move(choice, in_doubt)
+        # It may stay if it is in an in-doubt batch, or if any new route refuses it.
+        return not in_doubt and all(
+            _accepts_move(self._steps[number], link) for number in choice.steps
+        )
 
     def _departed_step(
         self, waiting: Step, put: _Put, plan: PutPlan, link: Link, position: int
@@ -1121,6 +1149,61 @@ def _leg_of(put: _Put, plan: PutPlan) -> Leg:
         msg_length=put.traits.length,
         **route,
     )
+
+
+def _rows_of_next_hop(rows: Sequence[Row], previous: Step | None) -> list[Row]:
+    """Select a stored path's rows that directly follow a step, or else those of its first hop."""
+    hop = previous.row[HOP] + 1 if previous else 1
+    # HAPPENS is false for a row that only shows where the route leads after the message has
+    # stopped.
+    next_rows = [row for row in rows if row[HOP] == hop and row[HAPPENS]]
+    if previous and previous.row[c.CHANNEL]:
+        # After a cluster channel, the next hop is the one on that channel's destination.
+        return [row for row in next_rows if row[AT_QMGR] == previous.row[c.DEST_QMGR]]
+    return next_rows
+
+
+def _without_statuses(plan: PutPlan) -> PutPlan:
+    """Blank a plan's outdated channel statuses, so that they are looked up in the snapshot."""
+    candidates = [candidate | {c.STATUS: ""} for candidate in plan.candidates]
+    return PutPlan(plan.plan, candidates, ())
+
+
+def _note_failed_put(step: Step, put: _Put) -> None:
+    """Note whether a step's put is refused, and whether that blocks the channel which makes it."""
+    # Only an ending on this queue manager can come from the put itself.
+    endings_here = [
+        ending
+        for ending in step.endings
+        if not is_doubt(ending) and ending["final_qmgr"] == put.row[AT_QMGR]
+    ]
+    subscription = put.row.get(SUBSCRIPTION)  # None, unless this puts a subscriber's copy.
+    step.is_refused = any(_refuses_put(ending, subscription) for ending in endings_here)
+    # A channel that can neither put nor dead-letter the message is blocked by it.
+    if put.inbound_channel:
+        step.blocks_inbound = _blocking(endings_here, put.inbound_channel)
+
+
+def _is_publication(put: _Put, endings: Sequence[Row]) -> bool:
+    """Return whether any of a put's endings belongs to a subscription other than the put's own."""
+    own_subscription = put.row.get(SUBSCRIPTION)
+    return any(ending[SUBSCRIPTION] not in (None, own_subscription) for ending in endings)
+
+
+def _endings_of_copy(endings: Sequence[Row], subscription: str | None) -> list[Row]:
+    """Select the endings of one subscription's copy from those of a publication."""
+    return [
+        ending
+        for ending in endings
+        if not is_doubt(ending) and ending[SUBSCRIPTION] == subscription
+    ]
+
+
+def _share_of(copy_endings: Sequence[Row]) -> float:
+    """Return the share of the publications that make a copy with one of these endings."""
+    # COPIES is the expected number of copies with an ending, per publication.
+    share: float = round(sum(ending[COPIES] for ending in copy_endings), 9)
+    return min(share, 1.0)
 
 
 def _arrival_over(channel: str, *, after_copies: bool) -> str:

@@ -6,7 +6,7 @@ with the rule that eliminated it, if any.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, SAME_ROUTE, rule_numbers_in_order
@@ -49,16 +49,25 @@ def why_no_other_route(
     if not others:
         return f"{link.qmgr} knows no other instance of {target}"
 
-    by_obstacle = defaultdict(list)
+    obstacles, has_free_route = _describe_obstacles(others)
+    why_it_stays = _why_it_stays(
+        routes, link, stay_reason, is_bound=is_bound, has_free_route=has_free_route
+    )
+    clauses = ", and ".join([*why_it_stays, *obstacles])
+    return f"When {link.qmgr} sends to {target}, {clauses}"
+
+
+def _describe_obstacles(others: Mapping[str, Row]) -> tuple[list[str], bool]:
+    """Return a clause for each obstacle of the other routes, and whether any route has none.
+
+    `others` has a candidate for each route, by the name that the clauses use for it.
+    """
+    names_by_obstacle = defaultdict(list)
     for name, candidate in others.items():
-        by_obstacle[_obstacle(candidate)].append(name)
-    # A free route is one that has no obstacle.
-    has_free_route = bool(by_obstacle.pop(None, []))
-    clauses = [
-        *_why_it_stays(routes, link, stay_reason, is_bound=is_bound, has_free_route=has_free_route),
-        *(f"{obstacle} {join_names(names)}" for obstacle, names in by_obstacle.items()),
-    ]
-    return f"When {link.qmgr} sends to {target}, {', and '.join(clauses)}"
+        names_by_obstacle[_obstacle(candidate)].append(name)
+    free_routes = names_by_obstacle.pop(None, [])
+    clauses = [f"{obstacle} {join_names(names)}" for obstacle, names in names_by_obstacle.items()]
+    return clauses, bool(free_routes)
 
 
 def _why_it_stays(

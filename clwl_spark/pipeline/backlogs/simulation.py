@@ -30,7 +30,7 @@ from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.balancing import turns
 from clwl_spark.pipeline.backlogs.channels import CapturedDepth
-from clwl_spark.pipeline.backlogs.model import Choice, ReleasePlan, Step, Wait
+from clwl_spark.pipeline.backlogs.model import Choice, ReleasePlan, Step, Unsent, Wait
 from clwl_spark.pipeline.backlogs.rows import AT_PUT, Action, Event
 from clwl_spark.pipeline.backlogs.waiting import Entries, WaitingLine
 from clwl_spark.routing.choice.recorded import parse_record, recorded_hosts
@@ -205,14 +205,20 @@ class Simulation:
         end_of_previous_wait = self._event(last_wait) if last_wait else None
         return Event(Action(action), step, end_of_previous_wait, *details)
 
-    def _add_event(self, message: int, *event: int) -> int:
+    def _add_event(
+        self, message: int, action: int, step_number: int, last_wait: int, *details: int
+    ) -> int:
         """Add an event to a message's history, and return the message's new node.
 
-        `event` has the fields of an `Event` in order, starting with the action, the step and
-        `last_wait`.
+        `details` are the optional fields of an `Event`, in order: `cause`, `left`, `is_over_limit`
+        and `is_in_doubt`.
         """
-        key = (self.nodes[message], *event)
-        node = self._trie.setdefault(key, len(self._trie))
+        # Messages with the same history so far share a node, and after the same event they share
+        # the next one. A history that no message has had yet gets the next free number.
+        history_so_far = self.nodes[message]
+        longer_history = (history_so_far, action, step_number, last_wait, *details)
+        next_free_node = len(self._trie)
+        node = self._trie.setdefault(longer_history, next_free_node)
         self.nodes[message] = node
         return node
 
@@ -266,13 +272,7 @@ class Simulation:
             cause = self._cause_number(step.down)
         elif backlog.block:
             cause = backlog.block.cause
-        elif (
-            step.unsent  # The next capture shows a backlog on this link.
-            and not last_wait
-            and message >= self._first_unsent[link, step.unsent.capture]
-        ):
-            # That backlog consists of the last messages that were put for the link, from
-            # `_first_unsent` on.
+        elif step.unsent and not last_wait and self._is_unsent(message, link, step.unsent):
             cause = self._cause_number(step.unsent.ending)
         else:
             new_block = self._cross_channel(message, step_number, last_wait)
@@ -289,6 +289,11 @@ class Simulation:
         backlog.reason = (cause, step_number)
         if new_block:
             backlog.block = new_block._replace(entry=entry)
+
+    def _is_unsent(self, message: int, link: Link, unsent: Unsent) -> bool:
+        """Return whether a message is in the backlog that the next capture shows on its link."""
+        # That backlog consists of the last messages that were put for the link.
+        return message >= self._first_unsent[link, unsent.capture]
 
     def _put_each(self, message: int, choices: Sequence[Choice], last_wait: int) -> None:
         """Let a message take one step of each choice. A publication has one for each copy."""
@@ -323,12 +328,16 @@ class Simulation:
         # Without a binding, the key is None, and only a bound put ever stores a route.
         route = self._bound_routes.get(binding)
         if route is None:
-            if choice.rotation not in self._turns:
-                self._turns[choice.rotation] = turns(self._plan.rotations[choice.rotation])
-            route = next(self._turns[choice.rotation])
+            route = self._next_turn(choice.rotation)
             if binding is not None:
                 self._bound_routes[binding] = route
         return choice.steps[route]
+
+    def _next_turn(self, rotation: int) -> int:
+        """Return the route that a round robin chooses next in the current release."""
+        if rotation not in self._turns:
+            self._turns[rotation] = turns(self._plan.rotations[rotation])
+        return next(self._turns[rotation])
 
     def _sampled_route(self, message: int, rotation: int) -> int:
         """Pick a route by a message's hash, in proportion to the round robin's shares (P66).
@@ -587,21 +596,29 @@ class Simulation:
 
     def _note_remaining(self, backlog: _Backlog) -> None:
         """Add the last event of each message that still waits at the end."""
-        block = backlog.block
         for place, entry in enumerate(backlog.entries, backlog.earlier):
-            message = self._entries.message(entry)
-            step_number, last_wait, cause, is_over_limit = self._entries.kind(entry)
-            if block and block.entry == entry:
-                # This message blocks the channel. Its history also shows the attempt that fails.
-                self._add_event(message, _BLOCKS, step_number, last_wait, block.cause)
-                for action, failed_step in block.failure:
-                    self._add_event(message, action, failed_step, last_wait, block.cause)
-                continue
-            if block and not self._steps[step_number].down_to_the_end:
-                cause = block.cause  # Its own outage has ended, so only the block holds it.
-            # The oldest messages are the in-doubt batch. That matters only for one that could
-            # otherwise move.
-            is_in_doubt = place < backlog.in_doubt and bool(self._wait_of(entry).moves)
-            self._add_event(
-                message, _STAYS, step_number, last_wait, cause, AT_PUT, is_over_limit, is_in_doubt
-            )
+            if backlog.block and backlog.block.entry == entry:
+                self._note_blocking(entry, backlog.block)
+            else:
+                self._note_staying(entry, backlog, place)
+
+    def _note_blocking(self, entry: int, block: _Block) -> None:
+        """End the history of the message that blocks a channel, with the attempt that fails."""
+        message = self._entries.message(entry)
+        step_number, last_wait, _cause, _is_over_limit = self._entries.kind(entry)
+        self._add_event(message, _BLOCKS, step_number, last_wait, block.cause)
+        for action, failed_step in block.failure:
+            self._add_event(message, action, failed_step, last_wait, block.cause)
+
+    def _note_staying(self, entry: int, backlog: _Backlog, place: int) -> None:
+        """End the history of a message that stays in a backlog, behind `place` others."""
+        message = self._entries.message(entry)
+        step_number, last_wait, cause, is_over_limit = self._entries.kind(entry)
+        if backlog.block and not self._steps[step_number].down_to_the_end:
+            cause = backlog.block.cause  # Its own outage has ended, so only the block holds it.
+        # The oldest messages are the in-doubt batch. That matters only for one that could otherwise
+        # move.
+        is_in_doubt = place < backlog.in_doubt and bool(self._wait_of(entry).moves)
+        self._add_event(
+            message, _STAYS, step_number, last_wait, cause, AT_PUT, is_over_limit, is_in_doubt
+        )

@@ -147,11 +147,7 @@ def write_batch(
     `may_grow` means that a killed attempt may have committed fewer messages under the same
     transactions. The batch then writes under new ones, and only the rows that are missing.
     """
-    # A table that cannot be written must fail the batch before its first write.
-    rejected_tables = [REJECTED_MESSAGES.name] if batch.summary.rejected else []
-    lake.check_writable([*_STATE, *rejected_tables])
-    walk_tables = (HOPS, HOP_ENDINGS, *COUNT_TABLES) if run.hop_limit else ()
-    lake.check_writable([table.name for table in walk_tables])
+    _check_writable(lake, run, batch)
 
     # First store what the results refer to. `members` are the names that shared another's plan.
     members = batch.members()
@@ -161,12 +157,7 @@ def write_batch(
     write_endings(lake, batch.endings())
     store_counts = _prepare_counts(lake, run, batch)
 
-    result_tables = (*_RESULTS, HOPS.name) if run.hop_limit else _RESULTS
-    for table in result_tables:
-        transaction = _unused_transaction(lake, run, table) if may_grow else run.once(table)
-        # An expired transaction no longer stops a repeated write, so the keys are compared then.
-        missing_only = may_grow or may_have_expired(lake, run, table)
-        _write_results(lake, run, batch, table, _Write(transaction, missing_only))
+    _write_all_results(lake, run, batch, may_grow=may_grow)
     store_counts()
 
     run = _write_state(lake, run, batch, is_repeated=may_grow)
@@ -174,6 +165,24 @@ def write_batch(
         # Early releases recorded no put times, so the first run after them adds theirs to its own.
         run = with_earlier_releases(lake, run)
     return run, batch.summary
+
+
+def _check_writable(lake: Lake, run: Run, batch: RoutedBatch) -> None:
+    """Fail a batch before its first write, if any of its tables cannot be written."""
+    rejected_tables = [REJECTED_MESSAGES.name] if batch.summary.rejected else []
+    lake.check_writable([*_STATE, *rejected_tables])
+    walk_tables = (HOPS, HOP_ENDINGS, *COUNT_TABLES) if run.hop_limit else ()
+    lake.check_writable([table.name for table in walk_tables])
+
+
+def _write_all_results(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool) -> None:
+    """Store a batch's outcomes, rejected messages and hops. See `write_batch` for `may_grow`."""
+    tables = (*_RESULTS, HOPS.name) if run.hop_limit else _RESULTS
+    for table in tables:
+        transaction = _unused_transaction(lake, run, table) if may_grow else run.once(table)
+        # An expired transaction no longer stops a repeated write, so the keys are compared then.
+        missing_only = may_grow or may_have_expired(lake, run, table)
+        _write_results(lake, run, batch, table, _Write(transaction, missing_only))
 
 
 def _prepare_counts(lake: Lake, run: Run, batch: RoutedBatch) -> Callable[[], object]:
@@ -189,16 +198,23 @@ def _prepare_counts(lake: Lake, run: Run, batch: RoutedBatch) -> Callable[[], ob
     _store_later_plans(lake, batch.walk, paths)
 
     period = run.restates
-    # A killed attempt may have stored rows already. With `stragglers` or `kept` puts, a period is
-    # not simply all put times from its start, which is what counts can replace.
-    if run.resumed or (period and (period.stragglers or period.kept)):
+    # With `stragglers` or `kept` puts, a period is not simply all put times from its start, which
+    # is what counts can replace.
+    is_irregular_period = period and (period.stragglers or period.kept)
+    # A killed attempt may have stored rows already.
+    if run.resumed or is_irregular_period:
         return lambda: None  # Only a recount shows what the tables have afterwards.
-    replaced_times = NEVER
-    if period:
-        start = FIRST if period.since is None else period.since
-        replaced_times = TimeRanges.of([(start, END)])
     update = CountUpdate.begin(lake)
-    return partial(update.store, (OUTCOMES.name, HOPS.name), (paths, counts), replaced_times)
+    changed_tables = (OUTCOMES.name, HOPS.name)
+    return partial(update.store, changed_tables, (paths, counts), _replaced_times(period))
+
+
+def _replaced_times(restated: Period | None) -> TimeRanges:
+    """Return the put times whose counts a run replaces. A run of new messages replaces none."""
+    if not restated:
+        return NEVER
+    start = FIRST if restated.since is None else restated.since
+    return TimeRanges.of([(start, END)])
 
 
 def _store_later_plans(lake: Lake, walk: WalkPlan, paths: pa.Table) -> None:
@@ -249,20 +265,31 @@ def _copy_class_plans(lake: Lake, members: DataFrame) -> None:
     tables = (ROUTE_CANDIDATES.name, ROUTE_PLANS.name)
     class_rows = {table: lake.in_memory(table, c.PLAN_ID, class_ids) for table in tables}
 
+    new_members = _without_stored_plan(lake, members, class_rows[ROUTE_PLANS.name])
+    _append_copies(lake, class_rows, new_members)
+
+
+def _without_stored_plan(lake: Lake, members: DataFrame, class_plans: pa.Table) -> DataFrame:
+    """Select the members whose copy of their class's plan is not stored yet."""
     # A member's plan has the snapshot of its class, so the other days' plans are not read.
-    snapshot_ids = class_rows[ROUTE_PLANS.name][c.SNAPSHOT_ID].unique().to_pylist()
+    snapshot_ids = class_plans[c.SNAPSHOT_ID].unique().to_pylist()
     stored = lake.read(ROUTE_PLANS.name, c.SNAPSHOT_ID, snapshot_ids)
-    new_members = checkpoint(members.join(stored.select(c.PLAN_ID), c.PLAN_ID, "left_anti"))
-    new_count = new_members.count()
-    if not new_count:
+    return checkpoint(members.join(stored.select(c.PLAN_ID), c.PLAN_ID, "left_anti"))
+
+
+def _append_copies(lake: Lake, class_rows: Mapping[str, pa.Table], members: DataFrame) -> None:
+    """Append a copy of its class's rows for each member. `class_rows` has them by table name."""
+    member_count = members.count()
+    if not member_count:
         return
     class_plans = frame_from_arrow(lake.spark, class_rows[ROUTE_PLANS.name])
     for table, rows in class_rows.items():
-        if rows.num_rows:
-            copies = copy_for_members(frame_from_arrow(lake.spark, rows), class_plans, new_members)
-            if lake.backend.needs_jobs and new_count <= SMALL_ROWS:
-                copies = inline(copies)  # The lake then need not read the table back.
-            lake.append(table, copies)
+        if not rows.num_rows:
+            continue
+        copies = copy_for_members(frame_from_arrow(lake.spark, rows), class_plans, members)
+        if lake.backend.needs_jobs and member_count <= SMALL_ROWS:
+            copies = inline(copies)  # The lake then need not read the table back.
+        lake.append(table, copies)
 
 
 def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
@@ -346,17 +373,26 @@ def _write_results(lake: Lake, run: Run, batch: RoutedBatch, table: str, write: 
         rows = batch.results(table, missing_only=missing_only)
     if isinstance(rows, list):  # The engine has written files, which only need committing.
         lake.add_files(table, rows, write.once, run.restates)
-        return
+    else:
+        _write_rows(lake, run, table, rows, write.once, count)
 
+
+def _write_rows(
+    lake: Lake, run: Run, table: str, rows: DataFrame | Dataset, once: Transaction, count: int
+) -> None:
+    """Append up to `count` rows of results, or replace the run's restated period with them."""
+    is_rejected = table == REJECTED_MESSAGES.name
     # A micro-batch has a session of its own, whose settings are those that the writer reads.
     spark = rows.sparkSession if isinstance(rows, DataFrame) else lake.spark
     # PARQUET_SETTINGS spare Spark's writer the statistics that no reader of results uses.
-    with with_settings(spark, {} if is_rejected else PARQUET_SETTINGS):
+    settings = {} if is_rejected else PARQUET_SETTINGS
+    # Rejected messages are usually few. With an upper bound of their number, delta-rs writes them.
+    max_rows = count if is_rejected else None
+    with with_settings(spark, settings):
         if run.restates is None:
-            # The last argument is an upper bound of the rows, which lets delta-rs write a few.
-            lake.append(table, rows, write.once, count if is_rejected else None)
+            lake.append(table, rows, once, max_rows)
         else:
-            lake.replace_period(table, rows, run.restates, write.once)
+            lake.replace_period(table, rows, run.restates, once)
 
 
 def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool) -> Run:
@@ -373,14 +409,7 @@ def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool)
 
     def write(table: str) -> None:
         transaction = run.once(table) if uses_transaction else None
-        if table == BALANCE_HISTORY.name:
-            lake.merge(table, batch.history())
-        elif table == ROUTER_MEMORY.name:
-            lake.merge(table, batch.states(), transaction)
-        else:
-            saved = batch.saved_states()
-            if saved is not None:
-                lake.append(table, saved, transaction)
+        _write_state_table(lake, batch, table, transaction)
 
     # Without outcomes, no choice was made, so the history and the current state stay the same.
     tables = _STATE if batch.summary.outcomes else (SAVED_STATES.name,)
@@ -392,6 +421,20 @@ def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool)
         for table in tables:
             write(table)
     return run
+
+
+def _write_state_table(
+    lake: Lake, batch: RoutedBatch, table: str, transaction: Transaction | None
+) -> None:
+    """Write a batch's rows to `balance_history`, `router_memory` or `saved_states`."""
+    if table == BALANCE_HISTORY.name:
+        lake.merge(table, batch.history())
+    elif table == ROUTER_MEMORY.name:
+        lake.merge(table, batch.states(), transaction)
+    else:
+        saved = batch.saved_states()
+        if saved is not None:
+            lake.append(table, saved, transaction)
 
 
 def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -> Run:

@@ -306,13 +306,9 @@ def _delta_statistics(footer: pq.FileMetaData, indexed: Sequence[str]) -> dict[s
     minimums: dict[str, Any] = {}
     maximums: dict[str, Any] = {}
     null_counts = {}
-    column_names = footer.schema.names
-    all_groups = map(footer.row_group, range(footer.num_row_groups))
-    groups = [group for group in all_groups if group.num_rows]
     for name in indexed:
-        chunks = [group.column(column_names.index(name)).statistics for group in groups]
-        # INT96 timestamps have no defined order, so their bounds cannot be trusted.
-        if any(chunk is None or chunk.physical_type == "INT96" for chunk in chunks):
+        chunks = _column_statistics(footer, name)
+        if not all(map(_is_trustworthy, chunks)):
             return {"numRecords": footer.num_rows}
         null_counts[name] = sum(chunk.null_count for chunk in chunks)
         bounds = [_bounds(chunk) for chunk in chunks if chunk.num_values]
@@ -326,10 +322,26 @@ def _delta_statistics(footer: pq.FileMetaData, indexed: Sequence[str]) -> dict[s
         maximums[c.PUT_TIME] = min(maximums[c.PUT_TIME], _LAST - _MILLISECOND) + _MILLISECOND
     return {
         "numRecords": footer.num_rows,
-        "minValues": {name: _format_statistic(bound) for name, bound in minimums.items()},
-        "maxValues": {name: _format_statistic(bound) for name, bound in maximums.items()},
+        "minValues": _format_bounds(minimums),
+        "maxValues": _format_bounds(maximums),
         "nullCount": null_counts,
     }
+
+
+def _column_statistics(footer: pq.FileMetaData, name: str) -> list[pq.Statistics]:
+    """Return a column's statistics in each row group that has rows."""
+    index = footer.schema.names.index(name)
+    groups = map(footer.row_group, range(footer.num_row_groups))
+    return [group.column(index).statistics for group in groups if group.num_rows]
+
+
+def _is_trustworthy(chunk: pq.Statistics | None) -> bool:
+    """Return whether statistics exist, and are not of INT96 timestamps, which have no order."""
+    return chunk is not None and chunk.physical_type != "INT96"
+
+
+def _format_bounds(bounds: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: _format_statistic(bound) for name, bound in bounds.items()}
 
 
 def _bounds(chunk: pq.Statistics) -> tuple[Any, Any]:

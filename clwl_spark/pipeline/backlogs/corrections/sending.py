@@ -58,12 +58,7 @@ def _after_sending(
 
     If `until` is 0, the message did not wait at all, and the wait's row is removed.
     """
-    # Without this wait, the message is still late if an earlier wait has delayed it.
-    delayed_until = until or wait[DELAYED_UNTIL]
-    delay: Row = dict.fromkeys(DELAY)
-    if delayed_until:
-        delay = {name: wait[name] for name in DELAY} | {DELAYED_UNTIL: delayed_until}
-
+    delay = _delay_after(wait, until)
     rows = []
     # FAILS_NEXT says whether the message fails after this wait. That can change if hops are added.
     fails = wait[FAILS_NEXT]
@@ -73,19 +68,32 @@ def _after_sending(
         if not _depends_on(row, wait):
             rows.append(row)
         elif wait[WAIT_END]:  # The later hops exist, and only happen earlier.
-            # REACHED_AT is when a hop's put was made, so it changes only for the hops after the
-            # wait.
-            reached_at = delayed_until if row[HOP] > wait[HOP] else row[REACHED_AT]
-            rows.append(row | delay | {REACHED_AT: reached_at})
+            rows.append(_with_delay(row, wait, delay))
         else:  # The path ended with the wait, so its later hops have to be added.
-            sent, *later = _onward(path, row, wait, length, paths_of(wait[ROUTED_UNDER]))
-            rows.append(sent | delay)
-            rows += [hop | {REACHED_AT: delayed_until} | delay for hop in later]
+            hops = _onward(path, row, wait, length, paths_of(wait[ROUTED_UNDER]))
+            rows += [_with_delay(hop, wait, delay) for hop in hops]
             fails = has_failure(rows[-1][ENDINGS])
     if until:
         end = {LEFT_AT: until, DOWN_UNTIL: until, WAIT_END: WaitEnd.SENT.value, FAILS_NEXT: fails}
         rows.append(wait | end)
     return rows
+
+
+def _delay_after(wait: Row, until: int) -> Row:
+    """Return the DELAY cells of the hops after a wait that ends at `until`; 0 = it never began."""
+    # Without this wait, the message is still late if an earlier wait has delayed it.
+    delayed_until = until or wait[DELAYED_UNTIL]
+    if not delayed_until:
+        return dict.fromkeys(DELAY)
+    return {name: wait[name] for name in DELAY} | {DELAYED_UNTIL: delayed_until}
+
+
+def _with_delay(hop: Row, wait: Row, delay: Row) -> Row:
+    """Give the DELAY cells to the hop at which a message waited, or to a later one."""
+    if hop[HOP] <= wait[HOP]:
+        return hop | delay
+    # REACHED_AT is when a hop's put was made, so it changes only for the hops after the wait.
+    return hop | delay | {REACHED_AT: delay[DELAYED_UNTIL]}
 
 
 def _depends_on(row: Row, wait: Row) -> bool:
@@ -130,19 +138,25 @@ def _until_stopped(hops: Sequence[Row], channel: str, length: int, paths: Paths)
     for hop in hops:
         # This hop only showed where the route leads. Now the message really makes it.
         row = hop | {HAPPENS: True}
-        possible = predicted_endings(paths, put_of(row), length)
-        # The prediction covers all routes and later hops, but only harm on this hop's own route
-        # stops the message here.
-        here = [ending for ending in possible if ending.qmgr == row[AT_QMGR]]
-        obstacles = [ending for ending in here if ending.is_harm and _is_on_route(ending, row)]
-        if obstacles or hop is hops[-1]:
-            likeliest = (obstacles or here or possible)[0]
+        likeliest = _ending_at(row, length, paths, is_last=hop is hops[-1])
+        if likeliest is not None:
             # A channel makes this put, so a refusal becomes a dead letter or a block.
             ending = _by_channel(paths, likeliest, channel, length)
             yield with_endings(row, [ending_row(ending)])
             return
         yield row
         channel = row[c.CHANNEL] or ""
+
+
+def _ending_at(hop: Row, length: int, paths: Paths, *, is_last: bool) -> Ending | None:
+    """Return the likeliest ending of a message at a hop; None if it travels on to the next one."""
+    possible = predicted_endings(paths, put_of(hop), length)
+    # The prediction covers all routes and later hops, but only harm on this hop's own route stops
+    # the message here.
+    here = [ending for ending in possible if ending.qmgr == hop[AT_QMGR]]
+    obstacles = [ending for ending in here if ending.is_harm and _is_on_route(ending, hop)]
+    candidates = obstacles or here or possible
+    return candidates[0] if obstacles or is_last else None
 
 
 def _is_on_route(ending: Ending, hop: Row) -> bool:

@@ -15,6 +15,7 @@ each group of a family with the predicted path that best matches its records.
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Sequence
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from clwl_spark.pipeline.backlogs.corrections.model import Crossing, Group, Path
@@ -50,51 +51,72 @@ class _Reach(NamedTuple):
     object: str
 
 
+@dataclass(slots=True)
+class _Shifts:
+    """How far the messages have moved from their predicted paths.
+
+    Attributes:
+        gain_by_path: the net number of messages that each path has gained.
+        vacancies_by_place: the messages that have left each place, and are not replaced yet.
+        moved_by_group: by group ID, the messages that exchanges have moved.
+    """
+
+    gain_by_path: Counter[Path]
+    vacancies_by_place: Counter[_Place]
+    moved_by_group: Counter[int] = field(default_factory=Counter)
+
+    def note_exchange(self, group: Group, path: Path, place: _Place, count: int) -> None:
+        """Note that `count` messages of a group move from `path` to a place."""
+        self.moved_by_group[group.group_id] += count
+        self.vacancies_by_place[place] -= count
+        self.gain_by_path[path] -= count
+        self.gain_by_path[place.path] += count
+
+
 def keep_shares(chosen: Chosen, paths_of: OpenPaths) -> Iterator[Exchange]:
     """Yield the exchanges that give each path its predicted number of messages again.
 
     For example, A and B were predicted to get 50 messages each, and records move 10 from A to B.
     Then 10 of B's other messages are moved to A, as far as their own records allow it.
     """
-    gain_by_path, vacancies_by_place = _shifts_by_records(chosen)
+    shifts = _shifts_by_records(chosen)
     # A message keeps its path if a record shows its end, or if it is bound to its route.
     movable = [
         (group, path) for group, path in chosen if not (group.records.disposition or path.is_bound)
     ]
-    moved_by_group: Counter[int] = Counter()
-    # Paths of the same kind count as one. The first pass exchanges only equally late messages,
-    # which also keeps the number of late ones. The second pass ignores the delay.
-    for kind_of in (_reach_and_delay, _reach):
-        surplus = _sum_by(kind_of, gain_by_path)  # It is negative for a kind that lost messages.
-        for group, path in movable:
-            kind = kind_of(path)
-            for place, vacancies in vacancies_by_place.items():
-                # Move as many messages as the group has left, the place has room for, this kind of
-                # path has gained, and the place's kind has lost.
-                start = moved_by_group[group.group_id]
-                unmoved = group.messages - start
-                shortage = -surplus[kind_of(place.path)]
-                count = min(unmoved, vacancies, surplus[kind], shortage)
-                if count <= 0 or not _can_take(group, place.path):
-                    continue
-                # The place's path may have a wait that a crossing ends for these messages.
-                target = _path_in_place(group, path, place, paths_of)
-                yield Exchange(group.group_id, target, start, start + count)
-
-                moved_by_group[group.group_id] += count
-                vacancies_by_place[place] -= count
-                gain_by_path[path] -= count
-                gain_by_path[place.path] += count
-                surplus[kind] -= count
-                surplus[kind_of(place.path)] += count
+    # The first pass exchanges only equally late messages, which also keeps the number of late ones.
+    # The second pass ignores the delay.
+    yield from _exchanges(movable, shifts, _reach_and_delay, paths_of)
+    yield from _exchanges(movable, shifts, _reach, paths_of)
 
 
-def _shifts_by_records(chosen: Chosen) -> tuple[Counter[Path], Counter[_Place]]:
-    """Count how the records have moved messages between paths.
+def _exchanges(
+    movable: Chosen, shifts: _Shifts, kind_of: Callable[[Path], Hashable], paths_of: OpenPaths
+) -> Iterator[Exchange]:
+    """Move messages from the kinds of path that have gained some to the kinds that have lost some.
 
-    Returns:
-        The net number of messages that each path has gained, and the number that left each place.
+    Paths with the same `kind_of` count as one. Each exchange is also noted in `shifts`.
     """
+    surplus = _sum_by(kind_of, shifts.gain_by_path)  # It is negative for a kind that lost messages.
+    for group, path in movable:
+        old_kind = kind_of(path)
+        for place, vacancies in shifts.vacancies_by_place.items():
+            new_kind = kind_of(place.path)
+            moved = shifts.moved_by_group[group.group_id]
+            shortage = -surplus[new_kind]
+            count = min(group.messages - moved, vacancies, surplus[old_kind], shortage)
+            if count <= 0 or not _can_take(group, place.path):
+                continue
+            new_path = _path_in_place(group, path, place, paths_of)
+            yield Exchange(group.group_id, new_path, moved, moved + count)
+
+            shifts.note_exchange(group, path, place, count)
+            surplus[old_kind] -= count
+            surplus[new_kind] += count
+
+
+def _shifts_by_records(chosen: Chosen) -> _Shifts:
+    """Count how the records have moved messages between paths."""
     gained: Counter[Path] = Counter()
     vacated: Counter[_Place] = Counter()
     for group, path in _other_turns(chosen):
@@ -103,7 +125,7 @@ def _shifts_by_records(chosen: Chosen) -> tuple[Counter[Path], Counter[_Place]]:
         # A crossing without an `until` shows that the messages did not wait at all.
         immediate = tuple(crossing for crossing in group.crossings if not crossing.until)
         vacated[_Place(group.path, immediate)] += group.messages
-    return gained, vacated
+    return _Shifts(gained, vacated)
 
 
 def _other_turns(chosen: Chosen) -> Iterator[tuple[Group, Path]]:

@@ -459,25 +459,34 @@ class _MicroBatch:
 
         Raise for a retry if routes are missing, or possible duplicates need looking up.
 
-        `run` is `self.run` with `upto` set to the version of `messages` at which the batch really
-        ends. `self.run` has only the end that was recorded before, if any.
+        Args:
+            blocks: the routed messages, in blocks. A block's header has its kind and statistics.
+            run: `self.run`, with `upto` set to the version of `messages` at which the batch ends.
         """
+        # Collecting the headers runs the routing. The cache keeps each write from running it again.
         with persisted(blocks) as cached:
             headers = _collect_headers(cached)
             self._check_all_routed(cached, headers)
             summary = _summarize(self.run, headers)
-            # `written` is None unless the batch was finished before. In that case it is the number
-            # of its messages, which must be the same now.
-            if self.run.written not in (None, summary.messages):
-                raise self._checkpoint_behind_error(run.batch_id)
-            # The end is recorded before any result, so that a resumed batch has the same messages.
-            if self.run.written is None and self.run.upto != run.upto:
-                write_end(self.lake, run)
-
-            timed_run = with_put_times(run, (header[STATISTICS] for header in headers))
+            self._fix_end_of_batch(run, summary.messages)
+            statistics = (header[STATISTICS] for header in headers)
+            timed_run = with_put_times(run, statistics)
             with self._spread(cached, summary.outcomes) as routed:
                 result = _SparkResult(self, cached, routed, headers, summary)
                 return write_batch(self.lake, timed_run, result)
+
+    def _fix_end_of_batch(self, run: Run, messages: int) -> None:
+        """Make sure that every attempt at this batch has the same messages, before it writes any.
+
+        `run.upto` is where the batch ends now, and `messages` is how many it has.
+        """
+        messages_when_finished = self.run.written
+        recorded_end = self.run.upto
+        was_finished = messages_when_finished is not None
+        if was_finished and messages_when_finished != messages:
+            raise self._checkpoint_behind_error(run.batch_id)
+        if not was_finished and recorded_end != run.upto:
+            write_end(self.lake, run)
 
     def _check_all_routed(self, blocks: DataFrame, headers: Sequence[Row]) -> None:
         """Raise if messages were held back, lack a plan, or may be duplicates."""
