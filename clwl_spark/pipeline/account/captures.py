@@ -8,9 +8,9 @@ head that `is_copy` repeats the first capture, to serve the puts before it.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
-from itertools import pairwise, zip_longest
+from itertools import chain, pairwise, zip_longest
 from operator import itemgetter
 from typing import Final, cast
 
@@ -24,6 +24,7 @@ from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.ingest.archive_index import read_skipped_captures
 from clwl_spark.pipeline.ingest.revisions import start_of
 from clwl_spark.pipeline.snapshots.capture_log import GAPS, CaptureState, QmgrCapture, read_log
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.table_history import content_digest
 from clwl_spark.store.lake import Lake
@@ -104,23 +105,31 @@ def _missing_dumps(inquiry: Inquiry) -> Iterator[Doubt]:
     heads = _valid_captures(inquiry.lake)
     if not heads:
         return
-    gaps_by_snapshot = defaultdict(list)
-    gap_states = [state.value for state in GAPS]
-    for row in inquiry.lake.in_memory(CAPTURE_LOG.name, "state", gap_states).to_pylist():
-        gaps_by_snapshot[row[c.SNAPSHOT_ID]].append(QmgrCapture.of(row))
-
+    gaps_by_snapshot = _read_gaps(inquiry.lake)
     doubts_by_qmgr: dict[str, list[Doubt]] = defaultdict(list)
     for head, start, end in _with_periods(heads):
         for gap in gaps_by_snapshot[head.snapshot_id]:
-            doubts = doubts_by_qmgr[gap.qmgr]
-            since: datetime | None = start
-            if doubts and doubts[-1].until == start:  # The previous snapshot's gap continues.
-                since = doubts.pop().since
-            detail = gap.describe(start)
-            doubts.append(Doubt(DoubtKind.CAPTURE_GAP, detail, _remedy(gap), since, end, gap.qmgr))
+            _add_gap(doubts_by_qmgr[gap.qmgr], gap, start, end)
 
     for doubts in doubts_by_qmgr.values():
         yield from (doubt for doubt in doubts if doubt.span.overlaps(inquiry.span))
+
+
+def _read_gaps(lake: Lake) -> defaultdict[str, list[QmgrCapture]]:
+    """Return the missing and unusable dumps, by snapshot."""
+    gaps_by_snapshot = defaultdict(list)
+    gap_states = [state.value for state in GAPS]
+    for row in lake.in_memory(CAPTURE_LOG.name, "state", gap_states).to_pylist():
+        gaps_by_snapshot[row[c.SNAPSHOT_ID]].append(QmgrCapture.of(row))
+    return gaps_by_snapshot
+
+
+def _add_gap(doubts: list[Doubt], gap: QmgrCapture, start: datetime, end: datetime | None) -> None:
+    """Add the gap of the snapshot from `start` to `end` to its queue manager's earlier doubts."""
+    continues_last_doubt = doubts and doubts[-1].until == start
+    since = doubts.pop().since if continues_last_doubt else start
+    detail = gap.describe(start)
+    doubts.append(Doubt(DoubtKind.CAPTURE_GAP, detail, _remedy(gap), since, end, gap.qmgr))
 
 
 def stopped_captures(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -190,17 +199,23 @@ def _recent_table_captures(lake: Lake) -> dict[str, dict[datetime, str]]:
     if not rows_by_snapshot[heads[-1].snapshot_id]:
         return {}  # The configuration does not come as tables, or no longer does.
 
-    histories: dict[str, dict[datetime, str]] = defaultdict(dict)
-    for head in heads:
-        for row in rows_by_snapshot[head.snapshot_id]:
-            if row["fingerprint"]:  # It is blank if the table has no time column.
-                histories[row[c.TABLE]][row["captured_at"]] = row["digest"]
-            else:  # Its earlier times no longer show when the next capture is due.
-                histories.pop(row[c.TABLE], None)
+    rows_in_order = chain.from_iterable(rows_by_snapshot[head.snapshot_id] for head in heads)
     return {
         table: dict(sorted(captures.items())[-_RECENT_CAPTURES:])
-        for table, captures in sorted(histories.items())
+        for table, captures in sorted(_histories(rows_in_order).items())
     }
+
+
+def _histories(rows: Iterable[Row]) -> dict[str, dict[datetime, str]]:
+    """Turn rows of `table_captures`, oldest snapshot first, into {table: {time: digest}}."""
+    histories: dict[str, dict[datetime, str]] = defaultdict(dict)
+    for row in rows:
+        has_time_column = bool(row["fingerprint"])
+        if has_time_column:
+            histories[row[c.TABLE]][row["captured_at"]] = row["digest"]
+        else:  # The table's earlier times no longer show when its next capture is due.
+            histories.pop(row[c.TABLE], None)
+    return histories
 
 
 def _newest_put(lake: Lake) -> datetime | None:
@@ -219,13 +234,7 @@ def _stopped_dumps(inquiry: Inquiry) -> Iterator[Doubt]:
     heads = [head for head in _valid_captures(lake) if not head.is_copy][-_RECENT_CAPTURES:]
     if len(heads) < _CAPTURES_OF_A_ROUTINE:
         return
-    log = read_log(lake, heads[-1].snapshot_id).values()
-    # `has_footer` is None for definitions that did not come from a dump.
-    dump_time_by_qmgr = {
-        capture.qmgr: capture.captured_at
-        for capture in log
-        if capture.captured_at and capture.has_footer is not None
-    }
+    dump_time_by_qmgr = _dump_times(lake, heads[-1].snapshot_id)
     newest_put = _newest_put(lake)
     if not (dump_time_by_qmgr and newest_put):
         return
@@ -242,6 +251,16 @@ def _stopped_dumps(inquiry: Inquiry) -> Iterator[Doubt]:
     )
     if newest_put > due and doubt.span.overlaps(inquiry.span):
         yield doubt
+
+
+def _dump_times(lake: Lake, snapshot_id: str) -> dict[str, datetime]:
+    """Return when each dated dump of a snapshot was taken, by queue manager."""
+    # `has_footer` is None for definitions that did not come from a dump.
+    return {
+        capture.qmgr: capture.captured_at
+        for capture in read_log(lake, snapshot_id).values()
+        if capture.captured_at and capture.has_footer is not None
+    }
 
 
 def _valid_captures(lake: Lake) -> list[SnapshotHead]:

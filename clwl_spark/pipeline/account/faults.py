@@ -41,17 +41,8 @@ def with_traced_faults(
     Args:
         paths_of: takes a snapshot's ID, and returns an object that follows puts through it.
     """
-    valid_snapshot_ids = {ref.snapshot_id for ref in snapshot_catalog(lake).refs}
-    # Only an ending with an MQ reason code is traced, and only if its put and its snapshot are
-    # known.
-    example_by_kind = {
-        _kind(failure.ending): failure
-        for failure in failures
-        if failure.ending.reason and failure.put and failure.snapshot_id in valid_snapshot_ids
-    }
     by_snapshot: dict[str, dict[_Kind, Put]] = defaultdict(dict)
-    # In this order, each snapshot is opened once.
-    for example in sorted(example_by_kind.values(), key=lambda example: example.snapshot_id):
+    for example in _one_of_each_kind(failures, lake):
         network = paths_of(example.snapshot_id).network
         if example.put and not _is_unknown_name(example.ending, network):
             by_snapshot[example.snapshot_id][_kind(example.ending)] = example.put
@@ -61,6 +52,21 @@ def with_traced_faults(
     # This calls `_trace` with the lake's tables, in a private session if that saves Spark jobs.
     faults = plan_privately(partial(_trace, by_snapshot, rule_set), lake, rule_set)
     return [failure._replace(traced=faults.get(_kind(failure.ending))) for failure in failures]
+
+
+def _one_of_each_kind(failures: Sequence[EndingCount], lake: TableSource) -> list[EndingCount]:
+    """Pick an example of each kind of failure that can be traced.
+
+    It needs an MQ reason code, and its put and its snapshot must be known. The examples are sorted
+    by snapshot, so that each snapshot is opened once.
+    """
+    valid_snapshot_ids = {ref.snapshot_id for ref in snapshot_catalog(lake).refs}
+    example_by_kind = {
+        _kind(failure.ending): failure
+        for failure in failures
+        if failure.ending.reason and failure.put and failure.snapshot_id in valid_snapshot_ids
+    }
+    return sorted(example_by_kind.values(), key=lambda example: example.snapshot_id)
 
 
 def _kind(ending: Ending) -> _Kind:
@@ -89,12 +95,15 @@ def _trace(
         paths = paths_of(snapshot_id)
         flows = paths.flows(set(puts.values()))
         for kind, put in puts.items():
-            stored = kind.ending
-            # A put can fail in several ways. The lake stores an ending with its root cause, so each
-            # traced one is reduced to its root cause before the two are compared.
-            for traced in flows[put].problems:
-                is_same_failure = (traced.qmgr, traced.reason) == (stored.qmgr, stored.reason)
-                cause = at_root(paths.network, traced).stored_cause
-                if is_same_failure and cause == stored.stored_cause:
+            for traced in flows[put].problems:  # A put can fail in several ways.
+                if _is_stored_as(traced, kind.ending, paths.network):
                     faults[kind] = traced.fault
     return faults
+
+
+def _is_stored_as(traced: Ending, stored: Ending, network: Network) -> bool:
+    """Return whether a traced ending is the failure that the lake has stored."""
+    is_same_failure = (traced.qmgr, traced.reason) == (stored.qmgr, stored.reason)
+    # The lake stores an ending with its root cause, so the traced one is reduced to that too.
+    root_cause = at_root(network, traced).stored_cause
+    return is_same_failure and root_cause == stored.stored_cause

@@ -24,10 +24,12 @@ from clwl_spark.pipeline.events.periods import snapshot_periods
 from clwl_spark.pipeline.snapshots.clocks import zones_of
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.planning.plans import RuleSet
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import LEADS_TO, Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
+from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     CLUSTER_CHANNELS,
     MESSAGE_CHANNELS,
@@ -65,43 +67,90 @@ class _Object(NamedTuple):
     name: str
 
 
+class _Copy(NamedTuple):
+    """The copy of the first capture. It is in force from `start` until that capture, at `end`."""
+
+    snapshot_id: str
+    start: datetime
+    end: datetime
+
+
+class _Dependencies(NamedTuple):
+    """What the routes of a put depend on.
+
+    Attributes:
+        visited: the queue managers that its messages reach.
+        queues: the names that are opened or routed to, and those that their definitions lead to.
+        channels: the channels of its routes and candidates.
+        unreached_hosts: the other queue managers that define any of those queues.
+    """
+
+    visited: set[str]
+    queues: set[str]
+    channels: set[str | None]
+    unreached_hosts: set[str]
+    is_publication: bool
+
+    def include(self, mq_object: _Object) -> bool:
+        """Return whether an object's definition can decide where the put's messages go."""
+        if mq_object.table == QUEUES.name:
+            return mq_object.name in self.queues
+        if mq_object.table == QUEUE_MANAGERS.name:
+            return mq_object.qmgr in self.visited
+        if mq_object.table in (TOPICS.name, SUBSCRIPTIONS.name):
+            return self.is_publication
+        # The object is a channel. A host that the put does not reach may have been reachable before
+        # its channel was changed.
+        return mq_object.name in self.channels or mq_object.qmgr in self.unreached_hosts
+
+
 def puts_before_first_capture(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield the doubts about puts that are older than the lake's first capture.
 
     There are at most two: one for messages that count as undelivered, and one for those that count
     as arrived.
     """
-    lake = inquiry.whole_lake
-    if not (lake.exists(SNAPSHOTS.name) and lake.exists(MESSAGES.name)):
+    copy = _copy_of_first_capture(inquiry.whole_lake)
+    if copy is None:
         return
-    # These puts are routed with a copy of the first capture, which starts earlier.
+    period = TimeSpan(copy.start, copy.end)
+    if not period.overlaps(inquiry.span):
+        return
+    for subject, causes in _messages_in_doubt(inquiry, copy).items():
+        yield _as_doubt(subject, causes, period & inquiry.span, captured_at=copy.end)
+
+
+def _copy_of_first_capture(lake: Lake) -> _Copy | None:
+    """Return the snapshot that serves the puts before the first capture; None if there is none."""
+    if not (lake.exists(SNAPSHOTS.name) and lake.exists(MESSAGES.name)):
+        return None
     copy_ids = (head.snapshot_id for head in snapshot_catalog(lake).valid if head.is_copy)
     copy_id = next(copy_ids, None)
     if copy_id is None:
-        return
-    # The copy is in force until the real capture starts, so `end` is the time of that capture.
+        return None
     period = snapshot_periods(lake)[copy_id]
-    start = from_epoch_micros(period.start)
-    end = from_epoch_micros(period.end)
-    if not TimeSpan(start, end).overlaps(inquiry.span):
-        return
+    return _Copy(copy_id, from_epoch_micros(period.start), from_epoch_micros(period.end))
 
-    snapshot = Snapshot.of(lake, copy_id)
-    recently_altered = list(_recent_objects(snapshot, FactTimes.read(lake, copy_id), start, end))
+
+def _messages_in_doubt(inquiry: Inquiry, copy: _Copy) -> dict[str, Counter[str]]:
+    """Count the copy's messages whose result is in doubt. The result is that of `_follow`."""
+    lake = inquiry.whole_lake
+    snapshot = Snapshot.of(lake, copy.snapshot_id)
+    fact_times = FactTimes.read(lake, copy.snapshot_id)
+    recently_altered = list(_recent_objects(snapshot, fact_times, copy.start, copy.end))
+
     # Between two of these bounds, the same objects are proven to be as captured.
-    bounds = sorted({start, end, *(mq_object.proven_from for mq_object in recently_altered)})
+    proof_starts = {mq_object.proven_from for mq_object in recently_altered}
+    bounds = sorted({copy.start, copy.end, *proof_starts})
     counts = count_puts(inquiry, snapshot, bounds, _length_limits(snapshot))
-    puts_by_interval_start = {bounds[index]: puts for index, puts in counts.items()}
-    if not puts_by_interval_start:
-        return
+    traffic = {bounds[interval]: puts for interval, puts in counts.items()}
+    if not traffic:
+        return {}
 
     # Follow those puts through the copy, in a private session if that saves Spark jobs.
     rule_set = inquiry.context.rule_set()
-    follow_puts = partial(_follow, copy_id, puts_by_interval_start, recently_altered, rule_set)
-    findings = plan_privately(follow_puts, lake, rule_set)
-    span = TimeSpan(start, end) & inquiry.span
-    for subject, causes in findings.items():
-        yield _as_doubt(subject, causes, span, captured_at=end)
+    follow_puts = partial(_follow, copy.snapshot_id, traffic, recently_altered, rule_set)
+    return plan_privately(follow_puts, lake, rule_set)
 
 
 def _as_doubt(subject: str, causes: Counter[str], span: TimeSpan, captured_at: datetime) -> Doubt:
@@ -167,13 +216,12 @@ def _follow(
     snapshot = Snapshot.of(source, snapshot_id)
     puts = list({put for counts in traffic.values() for put in counts})
     flows = Paths(Network(snapshot), rule_set).flows(puts)
-    # Of the objects that a put depends on, the one that was altered last limits what is proven.
-    newest_met = {put: max(_met_by(flows[put], recent, snapshot), default=None) for put in puts}
+    newest_met = {put: _last_altered(recent, flows[put], snapshot) for put in puts}
 
     findings: dict[str, Counter[str]] = defaultdict(Counter)
     for since, counts in traffic.items():
         for put, count in counts.items():
-            harms = [ending for ending in flows[put].endings if ending.is_harm]
+            harms = _harms(flows[put])
             cause = _cause_of_doubt(put, since, harms, newest_met[put])
             if cause:
                 subject = UNDELIVERED if harms else "arrived"
@@ -203,31 +251,32 @@ def _cause_of_doubt(put: Put, since: datetime, harms: list[Ending], newest: _Obj
     return ""
 
 
-def _met_by(flow: Flow, objects: list[_Object], snapshot: Snapshot) -> Iterator[_Object]:
-    """Yield those of the `objects` whose definitions can decide where a put's messages go."""
+def _harms(flow: Flow) -> list[Ending]:
+    return [ending for ending in flow.endings if ending.is_harm]
+
+
+def _last_altered(objects: list[_Object], flow: Flow, snapshot: Snapshot) -> _Object | None:
+    """Return the last altered of the `objects` that a put depends on. It limits what is proven."""
+    dependencies = _dependencies(flow, snapshot)
+    return max(filter(dependencies.include, objects), default=None)
+
+
+def _dependencies(flow: Flow, snapshot: Snapshot) -> _Dependencies:
     visited = {hop.place.qmgr for hop in flow.hops}
     routes = [row for hop in flow.hops for row in (*hop.routes, *hop.candidates)]
-
-    # The names that were opened or routed to, and the names that their definitions lead to.
-    names = {hop.place.object_name for hop in flow.hops}
-    names |= {hop.place.object_qmgr for hop in flow.hops}
-    names |= {row.get(column) or "" for row in routes for column in (c.DEST_OBJECT, c.XMITQ)}
-    queues = snapshot.lookup(QUEUES, c.QUEUE, names - {""})
-    names |= {row[column] for row in queues for column in LEADS_TO}
-    channels = {row.get(c.CHANNEL) for row in routes}
+    queues = _queue_names(flow, routes, snapshot)
+    channels = {route.get(c.CHANNEL) for route in routes}
     # A host may have left the cluster, or have stopped sharing its queue.
-    hosts = {row[c.QMGR] for row in snapshot.lookup(QUEUES, c.QUEUE, names - {""})}
+    hosts = {row[c.QMGR] for row in snapshot.lookup(QUEUES, c.QUEUE, queues - {""})}
+    return _Dependencies(visited, queues, channels, hosts - visited, flow.is_publication)
 
-    for mq_object in objects:
-        if mq_object.table == QUEUES.name:
-            is_met = mq_object.name in names
-        elif mq_object.table == QUEUE_MANAGERS.name:
-            is_met = mq_object.qmgr in visited
-        elif mq_object.table in (TOPICS.name, SUBSCRIPTIONS.name):
-            is_met = flow.is_publication
-        else:
-            # The object is a channel. It counts if a route uses it, or if it is on a host that the
-            # put does not reach, because that host may have been reachable before the change.
-            is_met = mq_object.name in channels or mq_object.qmgr in hosts - visited
-        if is_met:
-            yield mq_object
+
+def _queue_names(flow: Flow, routes: list[Row], snapshot: Snapshot) -> set[str]:
+    """Return the names that a put opens or is routed to, and those their definitions lead to."""
+    names: set[str] = set()
+    for hop in flow.hops:
+        names.update((hop.place.object_name, hop.place.object_qmgr))
+    for route in routes:
+        names.update((route.get(c.DEST_OBJECT) or "", route.get(c.XMITQ) or ""))
+    definitions = snapshot.lookup(QUEUES, c.QUEUE, names - {""})
+    return names | {row[column] for row in definitions for column in LEADS_TO}

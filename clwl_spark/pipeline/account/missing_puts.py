@@ -115,28 +115,43 @@ def check_volumes(inquiry: Inquiry, *, expects_puts: bool = False) -> Inquiry:
     if newest_run is None:
         return inquiry
 
-    # Read the volumes from early enough to check the period, the newest put and any stored stop of
-    # the feed, together with the weeks that they are compared with.
     stored = [doubt for doubt in inquiry.stored_doubts if doubt.kind in _KINDS]
     feed_stop_times = [doubt.since for doubt in stored if doubt.kind == DoubtKind.FEED_STOPPED]
-    start = min(filter(None, (inquiry.span.since, newest_run[NEWEST_PUT_TIME], *feed_stop_times)))
-    first_day = _first_day_to_check(start, stored)
+    # The check must cover the period, the newest put and any stored stop of the feed.
+    times_to_check = (inquiry.span.since, newest_run[NEWEST_PUT_TIME], *feed_stop_times)
+    first_day = _first_day_to_check(min(filter(None, times_to_check)), stored)
+    # The weeks before that are read too, to compare with.
     puts_by_sender = _read_volumes(lake, first_day - HISTORY_DAYS - 1)
     if not puts_by_sender:
         return inquiry
 
-    # Keep the stored doubts that begin before the first checked day, and find the others afresh.
-    doubts = [doubt for doubt in stored if doubt.since and doubt.since < _midnight(first_day)]
-    shortfalls = _shortfalls_of_expected(
-        inquiry, puts_by_sender, first_day, _reported_until(doubts)
-    )
-    doubts += [_shortfall_doubt(shortfall, puts_by_sender) for shortfall in shortfalls]
+    doubts = _renew_shortfalls(inquiry, stored, puts_by_sender, first_day)
     # A stop that a job has stored shows that this lake has a feed, whoever the caller is.
-    if expects_puts or feed_stop_times:
-        now = _expected_feed_time(lake, newest_run)
-        if has_stopped(puts_by_sender, to_epoch_micros(now) // HOUR, volume_rule(settings)):
-            doubts.append(_stop_doubt(puts_by_sender))
+    has_feed = expects_puts or feed_stop_times
+    if has_feed and _is_feed_overdue(inquiry, newest_run, puts_by_sender):
+        doubts.append(_stop_doubt(puts_by_sender))
     return replace(inquiry, volume_doubts=doubts)
+
+
+def _renew_shortfalls(
+    inquiry: Inquiry,
+    stored: Sequence[Doubt],
+    puts_by_sender: Mapping[str, PutsByHour],
+    first_day: int,
+) -> list[Doubt]:
+    """Keep the stored doubts that begin before `first_day`, and find later shortfalls afresh."""
+    kept = [doubt for doubt in stored if doubt.since and doubt.since < _midnight(first_day)]
+    shortfalls = _shortfalls_of_expected(inquiry, puts_by_sender, first_day, _reported_until(kept))
+    return kept + [_shortfall_doubt(shortfall, puts_by_sender) for shortfall in shortfalls]
+
+
+def _is_feed_overdue(
+    inquiry: Inquiry, newest_run: Row, puts_by_sender: Mapping[str, PutsByHour]
+) -> bool:
+    """Return whether a whole day's puts should have come since the run of the newest put."""
+    now = _expected_feed_time(inquiry.whole_lake, newest_run)
+    rule = volume_rule(inquiry.context.settings)
+    return has_stopped(puts_by_sender, to_epoch_micros(now) // HOUR, rule)
 
 
 def _first_day_to_check(start: datetime, stored: Sequence[Doubt]) -> int:

@@ -161,29 +161,20 @@ class Account:
         return replace(self, doubts=by_urgency([*self.doubts, *doubts]))
 
     def __add__(self, later: "Account") -> "Account":
-        """Add a later run's account. The result does not grow with the number of runs."""
+        """Add a later run's account. The result does not grow with the number of runs.
+
+        It has no `new_causes`. Those belong to a job's final account, which is never added.
+        """
         with_outcomes = [account for account in (self, later) if account.outcomes]
-        final_counts = [account.dispositions for account in with_outcomes if account.dispositions]
-        doubts = _merge_doubts([*self.doubts, *later.doubts])
-        # Certain harm in one run must not be put in doubt by another run's assumed binding.
-        if any(account.assessment.verdict == Verdict.HARM for account in with_outcomes):
-            doubts = [doubt for doubt in doubts if doubt.kind != DoubtKind.ASSUMED_BINDING]
         first_puts = [self.period.first_put, later.period.first_put]
         last_puts = [self.period.last_put, later.period.last_put]
-        # The later run has the newer evidence. But `trust` counts the messages that MQ's records
-        # confirm or correct, so it adds up.
-        basis = later.basis or self.basis
-        if self.basis and later.basis:
-            basis = replace(later.basis, trust=self.basis.trust + later.basis.trust)
-        # If one run has routed only first hops, the final counts of the others are not a total.
-        are_all_counted = final_counts and len(final_counts) == len(with_outcomes)
         return Account(
             period=CoveredPeriod.spanning([*first_puts, *last_puts]),
             outcomes=self.outcomes + later.outcomes,
             failed=self.failed + later.failed,
-            dispositions=_merge_counts(final_counts) if are_all_counted else None,
-            doubts=doubts,
-            basis=basis,
+            dispositions=_total_dispositions(with_outcomes),
+            doubts=_doubts_of_runs([*self.doubts, *later.doubts], with_outcomes),
+            basis=_merge_bases(self.basis, later.basis),
             accepted=_sum_by_ending([*self.accepted, *later.accepted]),
             tolerated=_merge_doubts([*self.tolerated, *later.tolerated]),
         )
@@ -199,6 +190,30 @@ class Account:
             "period": self.period.to_json(),
             "basis": self.basis.to_json() if self.basis else None,
         }
+
+
+def _total_dispositions(runs: Sequence[Account]) -> DispositionCounts | None:
+    """Add up the final counts of some runs; None if there is no run, or one lacks such counts."""
+    final_counts = [run.dispositions for run in runs if run.dispositions]
+    # If one run has routed only first hops, the final counts of the others are not a total.
+    are_all_counted = final_counts and len(final_counts) == len(runs)
+    return _merge_counts(final_counts) if are_all_counted else None
+
+
+def _doubts_of_runs(doubts: Sequence[Doubt], runs: Sequence[Account]) -> list[Doubt]:
+    """Merge the doubts of several runs. `runs` are the accounts of those that have outcomes."""
+    merged = _merge_doubts(doubts)
+    # Certain harm in one run must not be put in doubt by another run's assumed binding.
+    if any(run.assessment.verdict == Verdict.HARM for run in runs):
+        return [doubt for doubt in merged if doubt.kind != DoubtKind.ASSUMED_BINDING]
+    return merged
+
+
+def _merge_bases(earlier: Basis | None, later: Basis | None) -> Basis | None:
+    """Keep the later run's evidence, but add up the messages that MQ's records decide."""
+    if earlier and later:
+        return replace(later, trust=earlier.trust + later.trust)
+    return later or earlier
 
 
 def _sum_by_ending(counts: Sequence[EndingCount]) -> list[EndingCount]:

@@ -15,6 +15,7 @@ Source: SEMANTICS P83.
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from datetime import datetime
 from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
@@ -31,6 +32,7 @@ from clwl_spark.pipeline.counts.covered_period import period_of
 from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.counts.recount import bucket_start
 from clwl_spark.routing.links.hops import OpenPaths, paths_by_snapshot
+from clwl_spark.rows import Row
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import END, TimeRanges
@@ -196,34 +198,49 @@ def _records_of_run(lake: Lake) -> DataFrame:
     older records that no earlier run can have seen.
     """
     since = lake.span.since
-    until = lake.span.until
     columns = [OLDEST_PUT_TIME, NEWEST_PUT_TIME, "started_at"]
     runs = lake.in_memory(RUNS.name, names=columns).drop_null().to_pylist()
     earlier_runs = [run for run in runs if since and run[NEWEST_PUT_TIME] < since]
-    later_puts = [run[OLDEST_PUT_TIME] for run in runs if until and run[OLDEST_PUT_TIME] >= until]
-    end = min(later_puts, default=None)
+    end = _first_put_of_later_runs(runs, lake.span.until)
     # Without an earlier run, none of the older records has been reported yet.
     if not (since and earlier_runs):
         return replace(lake, span=TimeSpan(None, end)).read(OBSERVED_ROUTES.name)
 
-    # The earlier runs cannot have seen what was loaded after the last of them started.
-    last_run_start = max(run["started_at"] for run in earlier_runs)
-    loads = lake.in_memory(LOADS.name, c.TABLE, [OBSERVED_ROUTES.name]).to_pylist()
-    new_loads = [load for load in loads if load[c.LOADED_AT] and load[c.LOADED_AT] > last_run_start]
-    # Read from the last put that they routed, or from the oldest record of a new load if that is
-    # earlier.
-    last_seen_put = max(run[NEWEST_PUT_TIME] for run in earlier_runs)
-    first_new_records = [load[FIRST_RECORD] or since for load in new_loads]
-    start = min([last_seen_put, *first_new_records])
+    new_loads = _loads_unseen_by(lake, earlier_runs)
+    start = _start_of_unseen_records(earlier_runs, new_loads, since)
     records = replace(lake, span=TimeSpan(start, end)).read(OBSERVED_ROUTES.name)
     if is_known_empty(records):
         return records
-
-    # Rows that another program wrote have no load, and count as new.
-    new_load_ids = [load[LOAD_ID] or "" for load in new_loads]
-    is_new = F.coalesce(LOAD_ID, F.lit("")).isin("", *new_load_ids)
     is_from_period_on = F.unix_micros(c.PUT_TIME) >= to_epoch_micros(since)
-    return records.where(is_new | is_from_period_on)
+    return records.where(_is_newly_loaded(new_loads) | is_from_period_on)
+
+
+def _first_put_of_later_runs(runs: Sequence[Row], until: datetime | None) -> datetime | None:
+    """Return the first put of the runs whose puts are all from `until` on; None if none is."""
+    later_puts = [run[OLDEST_PUT_TIME] for run in runs if until and run[OLDEST_PUT_TIME] >= until]
+    return min(later_puts, default=None)
+
+
+def _loads_unseen_by(lake: Lake, runs: Sequence[Row]) -> list[Row]:
+    """Return the loads of MQ's records that came after the last of some runs had started."""
+    last_run_start = max(run["started_at"] for run in runs)
+    loads = lake.in_memory(LOADS.name, c.TABLE, [OBSERVED_ROUTES.name]).to_pylist()
+    return [load for load in loads if load[c.LOADED_AT] and load[c.LOADED_AT] > last_run_start]
+
+
+def _start_of_unseen_records(
+    earlier_runs: Sequence[Row], new_loads: Sequence[Row], period_start: datetime
+) -> datetime:
+    """Return the last put of the earlier runs, or the oldest record of a new load if earlier."""
+    last_seen_put: datetime = max(run[NEWEST_PUT_TIME] for run in earlier_runs)
+    first_new_records: list[datetime] = [load[FIRST_RECORD] or period_start for load in new_loads]
+    return min([last_seen_put, *first_new_records])
+
+
+def _is_newly_loaded(new_loads: Sequence[Row]) -> Column:
+    """Select the records of some loads, and those that another program wrote without a load."""
+    load_ids = [load[LOAD_ID] or "" for load in new_loads]
+    return F.coalesce(LOAD_ID, F.lit("")).isin("", *load_ids)
 
 
 def _has_failed() -> Column:
@@ -328,12 +345,7 @@ def _uncounted(inquiry: Inquiry, hourly: Sequence[_Failures]) -> Iterator[_Failu
     `hourly` has the recorded failures by queue and hour. Each result keeps only the number of
     records that remain unexplained.
     """
-    span = inquiry.span
-    first = min(failures.first for failures in hourly)
-    # Records from before the period need the counts of their own day.
-    if span.since and first < to_epoch_micros(span.since):
-        span = TimeSpan(from_epoch_micros(first // DAY * DAY), span.until)
-    counts = read_counts(inquiry.whole_lake.during(span), HOUR)
+    counts = _counts_covering(inquiry, hourly)
     counted = _counted_failures(counts)
     only_probed = _only_probed_queues(hourly, counts)
 
@@ -347,6 +359,16 @@ def _uncounted(inquiry: Inquiry, hourly: Sequence[_Failures]) -> Iterator[_Failu
         counted[qmgr_and_hour] -= explained
         if explained < failures.records:
             yield failures._replace(records=failures.records - explained)
+
+
+def _counts_covering(inquiry: Inquiry, hourly: Sequence[_Failures]) -> Counts:
+    """Read the hourly counts of the period, and of the days of any failures before it."""
+    span = inquiry.span
+    first = min(failures.first for failures in hourly)
+    if span.since and first < to_epoch_micros(span.since):
+        midnight = from_epoch_micros(first // DAY * DAY)
+        span = TimeSpan(midnight, span.until)
+    return read_counts(inquiry.whole_lake.during(span), HOUR)
 
 
 def _only_probed_queues(hourly: Sequence[_Failures], counts: Counts) -> set[tuple[str, str]]:

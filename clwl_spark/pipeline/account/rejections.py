@@ -1,9 +1,9 @@
 """Find the puts that routing has rejected, with the reason and its fix."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
-from typing import Final
+from typing import Any, Final
 
 from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
@@ -87,28 +87,34 @@ def _count_by_day(inquiry: Inquiry) -> Iterator[_Rejected]:
 
     They are tolerated if their run rejected no more than the share that the user allows.
     """
-    # With `only_runs`, the account covers just the runs that a job is reporting. Otherwise any run
-    # of the lake may have rejected puts of the period.
-    runs = inquiry.runs or ()
-    if not inquiry.only_runs:
-        columns = ["started_at", "messages", "rejected", OLDEST_PUT_TIME, NEWEST_PUT_TIME]
-        runs = inquiry.lake.in_memory(RUNS.name, names=columns).to_pylist()
+    runs = _runs_that_may_reject(inquiry)
     if not any(run["rejected"] for run in runs):
         return
     # A reject's `rejected_at` is the start time of the run that rejected it.
     runs_by_start = {to_epoch_micros(run["started_at"]): run for run in runs}
 
     totals = chain.from_iterable(map(_daily_totals, _rejected_rows(inquiry)))
-    for error, run_start, _day, first, last, puts in totals:
+    for error, run_start, _day, first_put, last_put, puts in totals:
         run = runs_by_start.get(run_start, {})
         is_tolerated = inquiry.tolerates(run.get("rejected") or 0, run.get("messages") or 0)
-        if first is not None:
-            yield _Rejected(is_tolerated, error, first, last, puts)
-            continue
         # A put without a time gets the period of the run that rejected it.
-        run_period = filter(None, (run.get(OLDEST_PUT_TIME), run.get(NEWEST_PUT_TIME)))
-        times = list(map(to_epoch_micros, run_period)) or [run_start or 0]
-        yield _Rejected(is_tolerated, error, min(times), max(times), puts)
+        period = _period_of_run(run, run_start) if first_put is None else (first_put, last_put)
+        yield _Rejected(is_tolerated, error, *period, puts)
+
+
+def _runs_that_may_reject(inquiry: Inquiry) -> Sequence[Mapping[str, Any]]:
+    """Return the rows of `runs` that can have rejected puts of the inquiry."""
+    if inquiry.only_runs:  # The account covers just the runs that a job is reporting.
+        return inquiry.runs or ()
+    columns = ["started_at", "messages", "rejected", OLDEST_PUT_TIME, NEWEST_PUT_TIME]
+    return list(inquiry.lake.in_memory(RUNS.name, names=columns).to_pylist())
+
+
+def _period_of_run(run: Mapping[str, Any], started_at: int | None) -> tuple[int, int]:
+    """Return a run's first and last put time, or else twice its start. All are in microseconds."""
+    put_times = filter(None, (run.get(OLDEST_PUT_TIME), run.get(NEWEST_PUT_TIME)))
+    times = list(map(to_epoch_micros, put_times)) or [started_at or 0]
+    return min(times), max(times)
 
 
 def _daily_totals(rejects: DataFrame) -> list[Row]:

@@ -169,44 +169,82 @@ def _uses(
     """Find the hops that use a channel or queue manager while it is silent; sum them by plan."""
     # HAPPENS is false for a hop that the message never reaches, because it stops earlier.
     silence_rows = frame_from_arrow(inquiry.lake.spark, _as_table(silences))
-    rows = hops.where(HAPPENS).join(F.broadcast(silence_rows), AT_QMGR)
+    hops_with_silences = hops.where(HAPPENS).join(F.broadcast(silence_rows), AT_QMGR)
 
-    # A message that waits, or fails, on the queue manager does not count as sent.
-    is_harm = F.coalesce(DISPOSITION, F.lit("")).isin([harm.value for harm in HARMFUL])
-    stays = is_harm & (F.col("final_qmgr") == F.col(AT_QMGR))
-    is_sent = ~F.col(c.IS_LOCAL) & ~stays
-    uses_channel = is_sent & (F.coalesce(c.CHANNEL, c.XMITQ) == F.col("hop_name"))
-    # The silence of a whole queue manager concerns all that leaves it or arrives at it.
-    is_of_whole_qmgr = F.col("hop_name") == ""
-    is_used = F.when(is_of_whole_qmgr, is_sent | (F.col(HOP) > 1)).otherwise(uses_channel)
-    is_bound = F.coalesce(c.BOUND, F.lit(False))
-    is_recorded = F.coalesce(c.ROUTE_SOURCE, F.lit("")) == RouteSource.RECORDED.value
-    # After a failed start, a handle that the simulation bound to another channel may really have
-    # been bound to this one.
-    is_bound_elsewhere = F.col("has_failed") & is_sent & is_bound & ~is_recorded & ~uses_channel
+    may_use_channel = _is_used() | _is_bound_elsewhere()
+    leaves_in_silence = _is_silent(_first_departure()) | _is_silent(_last_departure())
+    met = hops_with_silences.where(may_use_channel & leaves_in_silence)
 
-    # A row has the messages of ten minutes, and only its first and last time are certain. Messages
-    # that waited all leave at DELAYED_UNTIL.
-    first = F.unix_micros(F.coalesce(DELAYED_UNTIL, c.PUT_TIME))
-    last = F.unix_micros(F.coalesce(DELAYED_UNTIL, LAST_PUT))
-    is_choice = _is_silent(first) & _is_silent(last) & ~is_bound
-    met = rows.where((is_used | is_bound_elsewhere) & (_is_silent(first) | _is_silent(last)))
+    uses = defaultdict(list)
+    for row in _sum_by_plan(met).collect():
+        silence = silences[row[_NUMBER]]
+        uses[silence].append(_as_use(row.asDict()))
+    return uses
 
+
+def _sum_by_plan(hops: DataFrame) -> DataFrame:
+    """Sum the hops that meet a silence to the fields of a `Use`, for each silence and plan."""
+    first = _first_departure()
+    last = _last_departure()
+    is_choice = _is_silent(first) & _is_silent(last) & ~_is_bound()
     # If a class of names routed the put, the stored plan is that of the class.
     plan = F.coalesce(CLASS_ID, c.PLAN_ID).alias("plan")
-    sums = met.groupBy(_NUMBER, is_bound_elsewhere.alias("is_bound_elsewhere"), plan).agg(
+    return hops.groupBy(_NUMBER, _is_bound_elsewhere().alias("is_bound_elsewhere"), plan).agg(
         F.min(F.unix_micros(c.PUT_TIME)).alias("first_put"),
         F.max(F.unix_micros(LAST_PUT)).alias("last_put"),
         F.min(F.when(_is_silent(first), first).otherwise(last)).alias("sent_at"),
         F.sum(WEIGHT).alias("messages"),
         F.sum(F.when(is_choice, F.col(WEIGHT)).otherwise(0)).alias("choices"),
-        F.max(is_recorded).alias("is_recorded"),
+        F.max(_is_recorded()).alias("is_recorded"),
     )
-    uses = defaultdict(list)
-    for row in sums.collect():
-        silence = silences[row[_NUMBER]]
-        uses[silence].append(_as_use(row.asDict()))
-    return uses
+
+
+def _first_departure() -> Column:
+    """Return when the first of a row's messages leaves. Those that waited all leave together.
+
+    A row has the messages of ten minutes, and only its first and last time are certain.
+    """
+    return F.unix_micros(F.coalesce(DELAYED_UNTIL, c.PUT_TIME))
+
+
+def _last_departure() -> Column:
+    return F.unix_micros(F.coalesce(DELAYED_UNTIL, LAST_PUT))
+
+
+def _is_used() -> Column:
+    """Select the hops that use the channel or queue manager of the silence they are joined to."""
+    # The silence of a whole queue manager concerns all that leaves it or arrives at it.
+    is_of_whole_qmgr = F.col("hop_name") == ""
+    leaves_or_arrives = _is_sent() | (F.col(HOP) > 1)
+    return F.when(is_of_whole_qmgr, leaves_or_arrives).otherwise(_uses_silent_channel())
+
+
+def _is_bound_elsewhere() -> Column:
+    """Select the hops that only the simulation has bound to another channel than a failed one.
+
+    Their handle may really have been bound to the channel that failed to start.
+    """
+    is_bound_by_simulation = _is_bound() & ~_is_recorded()
+    return F.col("has_failed") & _is_sent() & is_bound_by_simulation & ~_uses_silent_channel()
+
+
+def _uses_silent_channel() -> Column:
+    return _is_sent() & (F.coalesce(c.CHANNEL, c.XMITQ) == F.col("hop_name"))
+
+
+def _is_sent() -> Column:
+    """Select the hops that leave their queue manager, and neither wait nor fail on it."""
+    is_harm = F.coalesce(DISPOSITION, F.lit("")).isin([harm.value for harm in HARMFUL])
+    stays = is_harm & (F.col("final_qmgr") == F.col(AT_QMGR))
+    return ~F.col(c.IS_LOCAL) & ~stays
+
+
+def _is_bound() -> Column:
+    return F.coalesce(c.BOUND, F.lit(False))
+
+
+def _is_recorded() -> Column:
+    return F.coalesce(c.ROUTE_SOURCE, F.lit("")) == RouteSource.RECORDED.value
 
 
 def _as_table(silences: Sequence[Silence]) -> pa.Table:
@@ -246,14 +284,23 @@ def _describe(met: Sequence[tuple[Silence, Use]]) -> Doubt:
 
     `met` pairs each of its silences with the messages that needed it.
     """
-    silences = [silence for silence, _ in met]
+    silences, uses = zip(*met, strict=True)
     failed = [silence for silence in silences if silence.has_failed]
-    first = min(failed or silences)
-    qmgr = first.qmgr
-    channel = first.channel
-    time = format_timestamp(first.event_time, "seconds")
-    messages = sum(use.messages for _, use in met)
-    if failed:
+    named = min(failed or silences)
+    messages = sum(use.messages for use in uses)
+    detail, remedy = _detail_and_remedy(named, messages)
+    since = from_epoch_micros(min(use.first_put for use in uses))
+    until = from_epoch_micros(max(use.last_put for use in uses) + 1)
+    kind = DoubtKind.UNPROVEN_OUTAGE
+    return Doubt(kind, detail, remedy, since, until, named.qmgr, named.channel, messages)
+
+
+def _detail_and_remedy(silence: Silence, messages: int) -> tuple[str, str]:
+    """Return the text of the doubt about a silence that messages met, and what to do about it."""
+    qmgr = silence.qmgr
+    channel = silence.channel
+    time = format_timestamp(silence.event_time, "seconds")
+    if silence.has_failed:
         detail = (
             f"channel {channel} on {qmgr} failed to start at {time} with a TLS error. Messages "
             f"that may have needed it ({messages:,}) count as sent, but may have waited or taken "
@@ -272,6 +319,4 @@ def _describe(met: Sequence[tuple[Silence, Use]]) -> Doubt:
             f"erased events that concern its earlier messages ({messages:,})"
         )
         remedy = f"Look for outages in the error log of {qmgr}, and make its events persistent"
-    since = from_epoch_micros(min(use.first_put for _, use in met))
-    until = from_epoch_micros(max(use.last_put for _, use in met) + 1)
-    return Doubt(DoubtKind.UNPROVEN_OUTAGE, detail, remedy, since, until, qmgr, channel, messages)
+    return detail, remedy

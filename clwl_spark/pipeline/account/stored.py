@@ -5,7 +5,7 @@ whenever doubts are stored. Those of PERIOD_FINDERS are found only for one perio
 ones of other periods have to be kept.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
 
@@ -53,29 +53,46 @@ def store_doubts(
     if is_uri(lake.root) and not lake.exists(STORED_DOUBTS.name):
         # A DuckDB script for a lake in a store reads the table without knowing whether it exists.
         lake.create([STORED_DOUBTS])
-    # The new list has the stored doubts that this inquiry could not check, the new ones about its
-    # period, and the kinds that are cheap enough to find again for all time.
     stored = stored_doubts(lake)
-
-    doubts = [doubt for doubt in stored if _was_not_checked(doubt, inquiry)]
-    if changed:
-        doubts = _with_changes_checked_again(doubts, inquiry, changed)
-    doubts += [doubt for doubt in new_doubts if doubt.kind in PERIOD_FINDERS]
-    all_time = Inquiry(
-        inquiry.context.for_all_time(), inquiry.runs, volume_doubts=inquiry.volume_doubts
-    )
-    doubts += find_doubts(all_time, LAKE_FINDERS, is_stored=True)
-
-    # A doubt ends when its puts expire, which those before the lake's horizon have. Of the doubts
-    # with one key, the last counts.
-    retained = TimeSpan(horizon(lake) if doubts else None)
-    by_key = {doubt.key: doubt for doubt in doubts if doubt.span.overlaps(retained)}
-    now = datetime.now(UTC)
-    first_found = {doubt.key: found_at for doubt, found_at in stored.items()}
-    current = {doubt: first_found.get(key, now) for key, doubt in by_key.items()}
+    doubts = _all_doubts(inquiry, stored, new_doubts, changed)
+    current = _with_times_found(_unexpired(lake, doubts), stored)
     if current != stored:
         _replace_all(lake, current)
     return current
+
+
+def _all_doubts(
+    inquiry: Inquiry, stored: Iterable[Doubt], new_doubts: Sequence[Doubt], changed: TimeSpan | None
+) -> list[Doubt]:
+    """Return the lake's doubts after an inquiry. The arguments are as in `store_doubts`.
+
+    They are the stored doubts that the inquiry could not check, the new ones about its period, and
+    the kinds that are cheap enough to find again for all time.
+    """
+    unchecked = [doubt for doubt in stored if _was_not_checked(doubt, inquiry)]
+    if changed:
+        unchecked = _with_changes_checked_again(unchecked, inquiry, changed)
+    of_period = [doubt for doubt in new_doubts if doubt.kind in PERIOD_FINDERS]
+    all_time = Inquiry(
+        inquiry.context.for_all_time(), inquiry.runs, volume_doubts=inquiry.volume_doubts
+    )
+    return [*unchecked, *of_period, *find_doubts(all_time, LAKE_FINDERS, is_stored=True)]
+
+
+def _unexpired(lake: Lake, doubts: Sequence[Doubt]) -> list[Doubt]:
+    """Leave out the doubts about puts before the lake's horizon. Of one key, the last is kept."""
+    retained = TimeSpan(horizon(lake) if doubts else None)
+    by_key = {doubt.key: doubt for doubt in doubts if doubt.span.overlaps(retained)}
+    return list(by_key.values())
+
+
+def _with_times_found(
+    doubts: Sequence[Doubt], stored: Mapping[Doubt, datetime]
+) -> dict[Doubt, datetime]:
+    """Give each doubt the time when one with its key was first stored, or else the current time."""
+    now = datetime.now(UTC)
+    first_found = {doubt.key: found_at for doubt, found_at in stored.items()}
+    return {doubt: first_found.get(doubt.key, now) for doubt in doubts}
 
 
 def _with_changes_checked_again(

@@ -26,7 +26,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import Bind, Persistence
-from clwl_spark.paths.channels import Link
+from clwl_spark.paths.channels import Crossing, Link
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
@@ -204,13 +204,20 @@ def _find_doubts(inquiry: Inquiry) -> Iterator[Doubt]:
         next_capture = periods[capture_id].next if capture_id in periods else None
         if not next_capture:
             continue
-        before = Network(Snapshot.of(lake, capture_id))
-        after = Network(Snapshot.of(lake, next_capture.snapshot_id))
-        pair = CapturePair(before, after)
-        for finding in (*_compare(inquiry, pair, gaps), *_overflows(inquiry, pair, gaps)):
+        for finding in _findings_between(inquiry, capture_id, next_capture.snapshot_id, gaps):
             findings_by_gap[finding.gap, finding.wording].append(finding)
     for findings in findings_by_gap.values():
         yield _as_doubt(findings, inquiry.span)
+
+
+def _findings_between(
+    inquiry: Inquiry, capture_id: str, next_capture_id: str, gaps: Sequence[Gap]
+) -> list[_Finding]:
+    """Find the messages between two captures that would end differently after an open change."""
+    before = Network(Snapshot.of(inquiry.whole_lake, capture_id))
+    after = Network(Snapshot.of(inquiry.whole_lake, next_capture_id))
+    pair = CapturePair(before, after)
+    return [*_compare(inquiry, pair, gaps), *_overflows(inquiry, pair, gaps)]
 
 
 def _read_gaps(inquiry: Inquiry) -> dict[str, list[Gap]]:
@@ -249,21 +256,25 @@ def _as_doubt(findings: Sequence[_Finding], checked: TimeSpan) -> Doubt:
 
 def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> list[_Finding]:
     """Follow the puts between two captures with and without the changes that are open."""
-    lake = inquiry.whole_lake
+    intervals = _affected_intervals(inquiry, pair, gaps)
+    if not intervals:
+        return []
+    # This calls `_follow` with the lake's tables, in a private session if that saves Spark jobs.
     rule_set = inquiry.context.rule_set()
+    return plan_privately(partial(_follow, intervals, rule_set), inquiry.whole_lake, rule_set)
+
+
+def _affected_intervals(
+    inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]
+) -> list[_Interval]:
+    """Divide the gaps into intervals, and return those in which an open change can affect a put."""
     # `steps` are the snapshots whose definitions can differ from the previous one's. Those that
     # change only a channel's status are left out.
-    steps = timeline_starts(snapshot_catalog(lake).refs)
+    steps = timeline_starts(snapshot_catalog(inquiry.whole_lake).refs)
     step_starts = [from_epoch_micros(step.valid_from) for step in steps]
     bounds = _interval_bounds(gaps, step_starts)
+    counts = count_puts(inquiry, _with_objects_of_both(pair), bounds, _length_limits(pair))
 
-    # Puts to undefined names are counted together. A name that either capture defines must stay
-    # apart, so build a snapshot that has the objects of both.
-    without_deletions = [change for change in pair.differences if not change.is_deletion]
-    known = apply_differences(pair.before.snapshot, without_deletions)
-    counts = count_puts(inquiry, known, bounds, _length_limits(pair))
-
-    # Keep the intervals in which an open change can affect a put, each with the snapshot in force.
     intervals = []
     for index, traffic in sorted(counts.items()):
         since = bounds[index]
@@ -271,12 +282,18 @@ def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> list[_
         changes = _open_changes(pair, gaps, since, until)
         in_scope = _changes_by_put(pair, changes, traffic)
         if in_scope:
-            step = steps[max(bisect_right(step_starts, since) - 1, 0)]
-            intervals.append(_Interval(since, until, step.snapshot_id, changes, in_scope, traffic))
-    if not intervals:
-        return []
-    # This calls `_follow` with the lake's tables, in a private session if that saves Spark jobs.
-    return plan_privately(partial(_follow, intervals, rule_set), lake, rule_set)
+            in_force = steps[max(bisect_right(step_starts, since) - 1, 0)].snapshot_id
+            intervals.append(_Interval(since, until, in_force, changes, in_scope, traffic))
+    return intervals
+
+
+def _with_objects_of_both(pair: CapturePair) -> Snapshot:
+    """Build a snapshot that defines every name that either capture does.
+
+    `count_puts` needs it to keep those names apart, as it counts undefined names together.
+    """
+    without_deletions = [change for change in pair.differences if not change.is_deletion]
+    return apply_differences(pair.before.snapshot, without_deletions)
 
 
 def _interval_bounds(gaps: Sequence[Gap], step_starts: Sequence[datetime]) -> list[datetime]:
@@ -328,23 +345,28 @@ def _follow(
         return Paths(Network(snapshot), rule_set)
 
     findings = []
-    for since, until, snapshot_id, changes, in_scope, traffic in intervals:
-        puts = list(in_scope)
-        counted = paths_with(snapshot_id, frozenset()).flows(puts)
-        possible = paths_with(snapshot_id, frozenset(changes)).flows(puts)
+    for interval in intervals:
+        puts = list(interval.in_scope)
+        counted = paths_with(interval.snapshot_id, frozenset()).flows(puts)
+        possible = paths_with(interval.snapshot_id, frozenset(interval.changes)).flows(puts)
         for put in puts:
-            # Suspect the changes on the queue managers that the put passes through, if there are
-            # any.
-            closest = closest_to(in_scope[put], counted[put], possible[put])
-            suspects = [changes[change] for change in closest]
-            shares = list(_changed_result_shares(counted[put], possible[put], suspects))
-            # Even if the messages end as before, a changed listener or authority may stop a
-            # channel.
-            if not shares:
-                shares = list(_obstructed_shares(counted[put], possible[put], changes))
-            for gap, wording, share in shares:
-                findings.append(_Finding(gap, wording, since, until, share * traffic[put]))
+            findings.extend(_findings_of_put(interval, put, counted[put], possible[put]))
     return findings
+
+
+def _findings_of_put(
+    interval: _Interval, put: Put, counted: Flow, possible: Flow
+) -> Iterator[_Finding]:
+    """Yield how many of a put's messages in an interval would end differently, and why."""
+    # Suspect the changes on the queue managers that the put passes through, if there are any.
+    closest = closest_to(interval.in_scope[put], counted, possible)
+    suspects = [interval.changes[change] for change in closest]
+    shares = list(_changed_result_shares(counted, possible, suspects))
+    # Even if the messages end as before, a changed listener or authority may stop a channel.
+    if not shares:
+        shares = list(_obstructed_shares(counted, possible, interval.changes))
+    for gap, wording, share in shares:
+        yield _Finding(gap, wording, interval.since, interval.until, share * interval.traffic[put])
 
 
 def _changed_result_shares(
@@ -383,23 +405,26 @@ def _obstructed_shares(
     }
     opened = {hop.place.object_name for hop in possible.hops}
     shares: dict[Gap, float] = defaultdict(float)
-    # `visits` is how often a message reaches a step on average, and `transfer.share` is the part of
-    # those messages that leaves by one route.
-    for step, visits in zip(possible.steps, possible.visits, strict=True):
-        for transfer in step.transfers:
-            if not transfer.crossing:
-                continue
-            link = transfer.crossing.link
-            new_causes = {
-                doubt.cause
-                for doubt in transfer.crossing.doubts
-                if (link, doubt.cause) not in known_doubts
-            }
-            obstacle = _likeliest_obstacle(changes, link, new_causes, opened)
-            if obstacle is not None:
-                shares[changes[obstacle]] += visits * transfer.share
+    for crossing, share in _crossings_with_shares(possible):
+        link = crossing.link
+        new_causes = {
+            doubt.cause for doubt in crossing.doubts if (link, doubt.cause) not in known_doubts
+        }
+        obstacle = _likeliest_obstacle(changes, link, new_causes, opened)
+        if obstacle is not None:
+            shares[changes[obstacle]] += share
     for gap, share in shares.items():
         yield _Share(gap, _MAY_BE_SHUT_OUT, min(share, 1.0))
+
+
+def _crossings_with_shares(flow: Flow) -> Iterator[tuple[Crossing, float]]:
+    """Yield each transfer over a channel, with the share of a put's messages that make it."""
+    # `visits` is how often a message reaches a step on average, and `transfer.share` is the part of
+    # those messages that leaves by one route.
+    for step, visits in zip(flow.steps, flow.visits, strict=True):
+        for transfer in step.transfers:
+            if transfer.crossing:
+                yield transfer.crossing, visits * transfer.share
 
 
 def _likeliest_obstacle(
@@ -437,20 +462,29 @@ def _overflows(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iter
         limit = limits.get((gap.qmgr, gap.object))
         if limit is None:
             continue
-        backlogs = _backlogs(inquiry, gap)
-        findings = []
-        for backlog in backlogs:
-            # The queue is deepest when a backlog's last message is put.
-            peak = backlog.last_put
-            waiting = [other for other in backlogs if other.first_put <= peak < other.left_at]
-            excess = sum(other.messages for other in waiting) - limit
-            since = max(from_epoch_micros(backlog.first_put), gap.since)
-            until = from_epoch_micros(backlog.last_put + 1)
-            if excess > 0 and since < until and TimeSpan(since, until).overlaps(inquiry.span):
-                wording = _MAY_HAVE_FAILED[GapKind(gap.kind)]
-                findings.append(_Finding(gap, wording, since, until, excess))
+        findings = list(_excess_at_peaks(inquiry, gap, limit))
         if findings:
             yield max(findings, key=lambda finding: finding.messages)
+
+
+def _excess_at_peaks(inquiry: Inquiry, gap: Gap, limit: int) -> Iterator[_Finding]:
+    """Yield a finding for each backlog with which a gap's queue has more than `limit` messages."""
+    backlogs = _backlogs(inquiry, gap)
+    for backlog in backlogs:
+        # The queue is deepest when a backlog's last message is put.
+        excess = _depth_at(backlog.last_put, backlogs) - limit
+        since = max(from_epoch_micros(backlog.first_put), gap.since)
+        until = from_epoch_micros(backlog.last_put + 1)
+        is_in_period = since < until and TimeSpan(since, until).overlaps(inquiry.span)
+        if excess > 0 and is_in_period:
+            yield _Finding(gap, _MAY_HAVE_FAILED[GapKind(gap.kind)], since, until, excess)
+
+
+def _depth_at(time: int, backlogs: Sequence[_Backlog]) -> int:
+    """Sum the backlogs that have begun at a time, and have not yet left their queue."""
+    return sum(
+        backlog.messages for backlog in backlogs if backlog.first_put <= time < backlog.left_at
+    )
 
 
 def _backlogs(inquiry: Inquiry, gap: Gap) -> list[_Backlog]:

@@ -79,6 +79,13 @@ class VolumeRule:
         days = range(since // HOURS, (until - 1) // HOURS + 1)
         return sum(day in self.quiet_days for day in days)
 
+    def is_too_few(self, puts: int, usual: int) -> bool:
+        """Return whether a period's puts are so far below the usual ones that it is reported."""
+        # Small counts vary too much, so a period that has any puts needs a higher usual volume than
+        # a silent one.
+        min_usual = self.min_puts * (_SMALL_SENDER_FACTOR if puts else 1)
+        return usual >= min_usual and puts < self.min_share * usual
+
 
 class Shortfall(NamedTuple):
     """Too few puts from the hour `since` to the start of `until`.
@@ -119,18 +126,27 @@ def find_shortfalls(
     shortfalls: list[Shortfall] = []
     for name, by_hour in sorted(senders.items()):
         if by_hour:
-            sender = _Sender(_Puts(by_hour), total, rule)
-            shortfalls += sender.shortfalls((name,), max(since, known_until.get(name, since)))
-
-    # Senders that are each too small to be missed can still show together that a day is missing.
-    for shortfall in _Sender(total, total, rule).shortfalls((), since):
-        is_reported_for_a_sender = any(_overlap(shortfall, other) for other in shortfalls)
-        is_missing_day = not shortfall.puts and total.silent_hours_around(shortfall.since) >= HOURS
-        if is_missing_day and not is_reported_for_a_sender:
-            shortfalls.append(shortfall)
+            first_hour = max(since, known_until.get(name, since))
+            shortfalls += _Sender(_Puts(by_hour), total, rule).shortfalls((name,), first_hour)
+    _add_missing_days(shortfalls, total, since, rule)
 
     expected = [shortfall for shortfall in shortfalls if set(shortfall.senders).isdisjoint(ignored)]
     return _merge_common_silences(expected, total)
+
+
+def _add_missing_days(
+    shortfalls: list[Shortfall], total: "_Puts", since: int, rule: VolumeRule
+) -> None:
+    """Add to the senders' shortfalls the days without any put that none of them covers.
+
+    Senders that are each too small to be missed can still show together that a day is missing.
+    """
+    whole_feed = _Sender(total, total, rule)
+    for shortfall in whole_feed.shortfalls((), since):
+        is_reported = any(_overlap(shortfall, other) for other in shortfalls)
+        is_missing_day = not shortfall.puts and total.silent_hours_around(shortfall.since) >= HOURS
+        if is_missing_day and not is_reported:
+            shortfalls.append(shortfall)
 
 
 def has_stopped(senders: Mapping[str, PutsByHour], now: int, rule: VolumeRule) -> bool:
@@ -351,16 +367,23 @@ class _Sender:
         if peak < self.rule.min_puts:
             return
         surely_enough = self.rule.min_share * peak
-        last_start = self.total.hours[-1] + 1 - HOURS
+        for start in self._checkable_starts(active_days, since, due):
+            if self.puts.between(start, start + HOURS) < surely_enough:
+                yield start
 
+    def _checkable_starts(self, active_days: set[int], since: int, due: int) -> Iterator[int]:
+        """Yield the hours that begin 24 loaded hours in which puts can be expected.
+
+        `active_days` are the days on which this sender has puts.
+        """
+        last_start = self.total.hours[-1] + 1 - HOURS
         # Puts can be expected only on the days whose history has some.
         days_with_history = {day + later for day in active_days for later in range(HISTORY_DAYS)}
         for day in days_with_history:
             midnight = day * HOURS
             for start in range(max(midnight, since), min(midnight + HOURS, due)):
                 # A period that extends past the newest put is checked only if it is a calendar day.
-                is_loaded = start <= last_start or start == midnight
-                if is_loaded and self.puts.between(start, start + HOURS) < surely_enough:
+                if start <= last_start or start == midnight:
                     yield start
 
     def _low_day(self, start: int, due: int) -> _LowDay | None:
@@ -375,10 +398,7 @@ class _Sender:
             return None
         puts = self.puts.between(start, end)
         usual = self.puts.between(start - lag, due_end - lag)
-        # Small counts vary too much, so a period that has any puts needs a higher usual volume than
-        # a silent one before it is reported.
-        needed = self.rule.min_puts * (_SMALL_SENDER_FACTOR if puts else 1)
-        if usual < needed or puts >= self.rule.min_share * usual:
+        if not self.rule.is_too_few(puts, usual):
             return None
         leeway = self._leeway(start // HOURS)
         # A sender that keeps no schedule cannot be late.
@@ -389,10 +409,11 @@ class _Sender:
         nearby = self.puts.between(start - leeway, end + leeway) - puts
         usual_nearby = self.puts.between(start - leeway - lag, min(end + leeway, due) - lag) - usual
         moved = max(nearby - usual_nearby, 0)
+        has_enough_with_moved = puts + moved >= self.rule.min_share * usual
         # If most of the usual puts are next to the period, it holds only the edge of a busy time.
         # The last hour of a Friday, for example, leaves it when daylight saving time begins.
         has_only_an_edge = usual <= usual_nearby
-        if has_only_an_edge or puts + moved >= self.rule.min_share * usual:
+        if has_only_an_edge or has_enough_with_moved:
             return None
         return _LowDay(start, lag, usual - puts)
 

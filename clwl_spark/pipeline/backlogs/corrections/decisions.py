@@ -101,21 +101,29 @@ def _split_by_length(groups: Sequence[Group], paths_of: OpenPaths) -> list[Seque
     if len(lengths) == 1 or not any(group.records.puts for group in groups):
         return [groups]
 
-    example = groups[0]  # The groups of a family have the same put.
-    put = replace(put_of(example.path.first_hop), bind=example.bind or Bind.AS_Q_DEF.value)
-    # A hop after a wait can have been routed under a later snapshot than the put.
-    snapshots = {hop[ROUTED_UNDER] for group in groups for hop in group.path.hops}
-    endings: dict[int, set[Ending]] = defaultdict(set)
-    for snapshot in sorted(snapshots):
-        flows = paths_of(snapshot).flows(replace(put, length=length) for length in lengths)
-        for flow in flows.values():
-            # `eventual` are the endings once all waiting messages have been sent.
-            endings[flow.put.length].update(flow.endings, flow.eventual)
-
+    endings = _endings_by_length(groups, lengths, paths_of)
     parts = defaultdict(list)
     for group in groups:
         parts[frozenset(endings[group.length])].append(group)
     return list(parts.values())
+
+
+def _endings_by_length(
+    family: Sequence[Group], lengths: set[int], paths_of: OpenPaths
+) -> dict[int, set[Ending]]:
+    """Predict every way in which a family's put can end, for messages of each length."""
+    example = family[0]  # The groups of a family have the same put.
+    put = replace(put_of(example.path.first_hop), bind=example.bind or Bind.AS_Q_DEF.value)
+    puts = [replace(put, length=length) for length in lengths]
+    # A hop after a wait can have been routed under a later snapshot than the put.
+    snapshots = {hop[ROUTED_UNDER] for group in family for hop in group.path.hops}
+
+    endings: dict[int, set[Ending]] = defaultdict(set)
+    for snapshot in sorted(snapshots):
+        for flow in paths_of(snapshot).flows(puts).values():
+            # `eventual` are the endings once all waiting messages have been sent.
+            endings[flow.put.length].update(flow.endings, flow.eventual)
+    return endings
 
 
 def _decide_publication(group: Group, paths_of: OpenPaths) -> Iterator[Decision]:

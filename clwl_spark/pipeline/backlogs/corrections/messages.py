@@ -11,7 +11,7 @@ always rows of the table of that name, which has each path as of the put.
 """
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial, reduce
 from typing import Final, NamedTuple
 
@@ -115,14 +115,7 @@ def correct_messages(
         paths: the hops of their paths, and possibly others.
         held: the messages that are predicted to wait. Their paths must be stored.
     """
-    # Only the days whose puts have records, or wait for a channel that was crossed, are decided.
-    days = set(recorded_days(lake, since))
-    crossed = None
-    if held is not None:
-        crossed = crossed_messages(lake, held.select("*", _message_key()), _KEY, since)
-    if crossed is not None:
-        midnights = crossed.select(bucket_start(F.col(c.PUT_TIME), DAY)).distinct()
-        days.update(day for (day,) in midnights.collect())
+    days, crossed = _days_with_evidence(lake, since, held)
     if not (days and paths.num_rows):
         return Corrected(held, None, [])
 
@@ -141,6 +134,30 @@ def correct_messages(
     if not decided_days:
         return Corrected(held, None, [])
 
+    return _combine_days(decided_days, held, path_rows)
+
+
+def _days_with_evidence(
+    lake: Lake, since: int, held: DataFrame | None
+) -> tuple[set[int], DataFrame | None]:
+    """Return the midnights of the days to decide, and the held messages whose channel was crossed.
+
+    A day is decided if any of its puts from `since` on has records, or is such a held message.
+    """
+    days = set(recorded_days(lake, since))
+    crossed = None
+    if held is not None:
+        crossed = crossed_messages(lake, held.select("*", _message_key()), _KEY, since)
+    if crossed is not None:
+        midnights = crossed.select(bucket_start(F.col(c.PUT_TIME), DAY)).distinct()
+        days.update(day for (day,) in midnights.collect())
+    return days, crossed
+
+
+def _combine_days(
+    decided_days: Sequence[DataFrame], held: DataFrame | None, path_rows: Mapping[Path, list[Row]]
+) -> Corrected:
+    """Combine the results of `_decide_day` with the messages that were predicted to wait."""
     results = _dated_by_crossings(reduce(DataFrame.unionByName, decided_days))
     # A result has a HELD_PATH_ID only if its path has changed. It is then stored as a held message.
     if path_rows:
@@ -336,16 +353,9 @@ def _read_paths(
     """
     paths = select_rows(paths, PATH_ID, [path_id for path_id, _ in pairs])
     as_put = _rows_by_path(lake, paths, PATH_ID)
-    held_ids = [held_id for path_id, held_id in pairs if held_id != path_id]
-    held = {}
-    if held_ids:
-        stored = lake.in_memory(HELD_PATHS.name, HELD_PATH_ID, held_ids)
-        held = _rows_by_path(lake, stored, HELD_PATH_ID)
+    held = _read_held_paths(lake, [held_id for path_id, held_id in pairs if held_id != path_id])
+    hosts = _real_queue_managers(lake, as_put.values())
 
-    # A record's destination can be an alias, so a path needs the names that are real queue
-    # managers.
-    hosts = set(lake.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR])[c.QMGR].unique().to_pylist())
-    hosts |= {row[c.DEST_QMGR] for rows in as_put.values() for row in rows if row[c.CHANNEL]}
     by_pair = {}
     for path_id, held_id in pairs:
         # HAPPENS is false for a hop that only shows where the route leads after the message has
@@ -353,6 +363,23 @@ def _read_paths(
         rows = held.get(held_id) or [row for row in as_put[path_id] if row[HAPPENS]]
         by_pair[path_id, held_id] = Path(rows, as_put[path_id], hosts)
     return by_pair
+
+
+def _read_held_paths(lake: Lake, held_ids: list[int]) -> Mapping[int, list[Row]]:
+    if not held_ids:
+        return {}
+    stored = lake.in_memory(HELD_PATHS.name, HELD_PATH_ID, held_ids)
+    return _rows_by_path(lake, stored, HELD_PATH_ID)
+
+
+def _real_queue_managers(lake: Lake, paths: Iterable[Sequence[Row]]) -> set[str]:
+    """Return the names that are no aliases, which a record's destination can be.
+
+    They are the defined queue managers, and those that a cluster channel of the paths leads to.
+    """
+    defined = lake.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR])[c.QMGR].unique().to_pylist()
+    reached = {row[c.DEST_QMGR] for rows in paths for row in rows if row[c.CHANNEL]}
+    return {*defined, *reached}
 
 
 def _rows_by_path(lake: Lake, steps: pa.Table, key: str) -> dict[int, list[Row]]:

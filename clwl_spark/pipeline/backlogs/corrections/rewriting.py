@@ -9,7 +9,7 @@ one snapshot, and `paths_of` opens a snapshot for that. DELAY is the columns tha
 and why, a hop was delayed.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from typing import Final
@@ -111,21 +111,28 @@ def _hops_to_last_record(path: Path, records: Records) -> list[Row]:
     """
     hops = _route_through_records(path, records)
     recorded = {put.qmgr: put for put in records.puts}
-    passed = []
-    for hop, following in pairwise(hops):
-        # The hop really happens, and a null ENDS means that the path now continues.
-        row = with_endings(hop, []) | {HAPPENS: True, ENDS: None}
-        if following not in path.route:  # Here the records leave the predicted route.
-            dest = following[AT_QMGR]
-            put = recorded.get(hop[AT_QMGR])
-            row = _sent_to(row, dest, following[c.OBJECT_NAME], put.xmitq if put else "")
-            row[c.CHANNEL] = recorded[dest].channel or None
-        passed.append(row)
+    passed = [_passed_hop(hop, following, path, recorded) for hop, following in pairwise(hops)]
 
     # The last hop keeps only a delay that began before it.
     previous = passed[-1] if passed else {}
     delay = {name: previous.get(name) for name in DELAY}
-    return [*passed, hops[-1] | delay | {HAPPENS: True, REACHED_AT: delay[DELAYED_UNTIL]}]
+    last = hops[-1] | delay | {HAPPENS: True, REACHED_AT: delay[DELAYED_UNTIL]}
+    return [*passed, last]
+
+
+def _passed_hop(hop: Row, following: Row, path: Path, recorded: Mapping[str, RecordedPut]) -> Row:
+    """Return a hop as one that really leads on to `following`. `recorded` is by queue manager."""
+    # A null ENDS means that the path continues.
+    row = with_endings(hop, []) | {HAPPENS: True, ENDS: None}
+    if following in path.route:
+        return row
+
+    # Here the records leave the predicted route.
+    dest = following[AT_QMGR]
+    put = recorded.get(hop[AT_QMGR])
+    xmitq = put.xmitq if put else ""
+    channel = recorded[dest].channel or None
+    return _sent_to(row, dest, following[c.OBJECT_NAME], xmitq) | {c.CHANNEL: channel}
 
 
 def _route_through_records(path: Path, records: Records) -> list[Row]:
@@ -196,31 +203,39 @@ def _sent_to(hop: Row, dest: str, queue: str, xmitq: str) -> Row:
 def _last_hop(hop: Row, path: Path, group: Group, paths: Paths) -> Row:
     """Make the hop of the last record end as recorded: delivered, failed, or sent on."""
     records = group.records
-    put = records.last
     # A blank queue stands for the name that the application used.
-    queue = put.queue or path.route[0][c.OBJECT_NAME]
+    queue = records.last.queue or path.route[0][c.OBJECT_NAME]
     if records.disposition == Disposition.DELIVERED:
-        ending = _arrival(paths, put.qmgr, queue)
-        place = {c.DEST_QMGR: put.qmgr, c.DEST_OBJECT: queue, c.IS_LOCAL: True}
-        hop = hop | _NO_ROUTE | place | {ENDS: End.QUEUE.value, READER_STATE: hop[READER_STATE]}
-    elif records.disposition:
-        # The message was refused or dead-lettered. A put that failed with a reason has no route.
-        ending = _failure(hop, records, records.disposition)
-        if records.reason:
-            hop = hop | _NO_ROUTE | {c.REASON: records.reason}
-        hop = hop | {ENDS: End.DEAD_END.value}
-    else:
-        # The message was sent on. The predicted route stays if the record allows it.
-        if not (hop[c.DEST_QMGR] and path.sends_like(put)):
-            hop = _sent_to(hop, put.dest, queue, put.xmitq)
-            hop[c.CHANNEL] = _channel_to(paths, hop)
-        # Only the first put has the application's bind option.
-        bind = group.bind if hop[HOP] == 1 else Bind.AS_Q_DEF
-        ending = _ending_beyond(paths, hop, bind, group.length)
-        # No further hops are stored. The ending says how the message is predicted to fare beyond
-        # this one.
-        hop = hop | {ENDS: End.LEAVES.value}
-    return with_endings(hop, [ending_row(ending)])
+        return _delivered_hop(hop, records.last.qmgr, queue, paths)
+    if records.disposition:
+        return _failed_hop(hop, records, records.disposition)
+
+    # The message was sent on. The predicted route stays if the record allows it.
+    if not (hop[c.DEST_QMGR] and path.sends_like(records.last)):
+        hop = _sent_to(hop, records.last.dest, queue, records.last.xmitq)
+        hop[c.CHANNEL] = _channel_to(paths, hop)
+    # Only the first put has the application's bind option.
+    bind = group.bind if hop[HOP] == 1 else Bind.AS_Q_DEF
+    # No further hops are stored. The ending says how the message is predicted to fare beyond this
+    # one.
+    ending = _ending_beyond(paths, hop, bind, group.length)
+    return with_endings(hop | {ENDS: End.LEAVES.value}, [ending_row(ending)])
+
+
+def _delivered_hop(hop: Row, qmgr: str, queue: str, paths: Paths) -> Row:
+    """Make a hop end with a put to a local queue."""
+    ending = _arrival(paths, qmgr, queue)
+    place = {c.DEST_QMGR: qmgr, c.DEST_OBJECT: queue, c.IS_LOCAL: True}
+    end = {ENDS: End.QUEUE.value, READER_STATE: hop[READER_STATE]}
+    return with_endings(hop | _NO_ROUTE | place | end, [ending_row(ending)])
+
+
+def _failed_hop(hop: Row, records: Records, disposition: Disposition) -> Row:
+    """Make a hop end with the refusal or the dead letter that the records show."""
+    ending = _failure(hop, records, disposition)
+    if records.reason:  # A put that failed with a reason has no route.
+        hop = hop | _NO_ROUTE | {c.REASON: records.reason}
+    return with_endings(hop | {ENDS: End.DEAD_END.value}, [ending_row(ending)])
 
 
 def ending_row(ending: Ending, copy: Row | None = None) -> Row:
@@ -361,14 +376,11 @@ def _ending_beyond(paths: Paths, hop: Row, bind: str | None, length: int) -> End
 
     `hop` is the put of that record, with its route. `bind` and `length` are those of the message.
     """
-    qmgr = hop[AT_QMGR]
-    dest = hop[c.DEST_QMGR]
-    queue = hop[c.DEST_OBJECT]
     # `expected` is how the put ends when routing chooses among all routes. If MQ's own choice is
     # known, `endings` is narrowed to that destination.
     expected = predicted_endings(paths, put_of(hop), length)
     endings = expected
-    if dest and (hop[c.CHANNEL] or hop[c.ROUTE_SOURCE] == RouteSource.RECORDED):
+    if _has_chosen_destination(hop):
         endings = _endings_at_destination(paths, hop, bind, length, expected)
 
     problems = [ending for ending in endings if ending.is_harm or ending.is_unknown]
@@ -377,15 +389,28 @@ def _ending_beyond(paths: Paths, hop: Row, bind: str | None, length: int) -> End
     worst = problems[0]
     # The record contradicts nothing if the put was already predicted to fail further on.
     always_has_problem = problems == endings
-    fails_further_on = worst.reason and worst.qmgr != qmgr
+    fails_further_on = worst.reason and worst.qmgr != hop[AT_QMGR]
     if always_has_problem and worst in expected and fails_further_on:
         return at_root(paths.network, worst)
+    return _unexpected_route(hop, worst)
+
+
+def _has_chosen_destination(hop: Row) -> bool:
+    """Return whether a hop has a destination that a cluster channel or a record stands for."""
+    is_chosen = hop[c.CHANNEL] or hop[c.ROUTE_SOURCE] == RouteSource.RECORDED
+    return bool(hop[c.DEST_QMGR] and is_chosen)
+
+
+def _unexpected_route(hop: Row, problem: Ending) -> Ending:
+    """Return the unknown ending of a put that MQ accepted, although the snapshot has a problem."""
+    dest = hop[c.DEST_QMGR]
+    queue = hop[c.DEST_OBJECT]
     place = f"{queue} on {dest}" if dest else queue
     return unknown_ending(
-        dest or qmgr,
+        dest or hop[AT_QMGR],
         UNEXPECTED_ROUTE,
         queue,
-        f"MQ accepted them for {place}, but according to the snapshot, {worst.detail}",
+        f"MQ accepted them for {place}, but according to the snapshot, {problem.detail}",
         "load the destination's activity trace, or ingest dumps from the time of the puts",
     )
 
@@ -402,23 +427,38 @@ def _endings_at_destination(
     queue = hop[c.DEST_OBJECT]
     endings = predicted_endings(paths, Put(qmgr, queue, dest), length)
     likeliest = endings[0]
-    defbind = paths.network.queue(dest, queue).get(c.DEFBIND)
-    is_unbound = bind == Bind.NOT_FIXED or (bind == Bind.AS_Q_DEF and defbind == DefBind.NOTFIXED)
+    is_unbound = _is_unbound(bind, paths.network.queue(dest, queue).get(c.DEFBIND))
+    # MQ has just chosen this host, so what made routing avoid it no longer holds.
+    is_outdated = is_unbound and likeliest not in expected
 
     # The prediction above names the destination, as a bound message does. An alias on a gateway can
     # fail for that reason alone, and then says nothing about an unbound message.
-    is_alias = likeliest.reason == Reason.UNKNOWN_ALIAS_BASE_Q and (is_unbound or not bind)
-    # MQ has just chosen this host, so what made routing avoid it no longer holds.
-    is_outdated = is_unbound and likeliest not in expected
-    is_down = likeliest.qmgr == qmgr and likeliest.cause == "CHANNEL_DOWN"
-    if is_alias or (is_outdated and is_down) or likeliest.disposition == Disposition.REFUSED:
+    may_be_unbound = is_unbound or not bind
+    fails_only_if_bound = may_be_unbound and likeliest.reason == Reason.UNKNOWN_ALIAS_BASE_Q
+    if fails_only_if_bound or _is_disproved_at_sender(likeliest, qmgr, is_outdated=is_outdated):
         # Skip the sender, and predict from the put that the channel makes at the destination.
         return predicted_endings(paths, Put(dest, queue, via=Via.CLUSTER.value), length)
+
     # MQ does not choose a put-disabled instance, so the queue must have been enabled since the
     # snapshot (P92).
-    if is_outdated and likeliest.reason == Reason.PUT_INHIBITED and likeliest.object == queue:
+    is_put_disabled = likeliest.reason == Reason.PUT_INHIBITED and likeliest.object == queue
+    if is_outdated and is_put_disabled:
         return [Ending(Disposition.DELIVERED, dest, queue)]
     return endings
+
+
+def _is_unbound(bind: str | None, defbind: str | None) -> bool:
+    """Return whether a put is known to choose a destination for each message."""
+    return bind == Bind.NOT_FIXED or (bind == Bind.AS_Q_DEF and defbind == DefBind.NOTFIXED)
+
+
+def _is_disproved_at_sender(ending: Ending, sender: str, *, is_outdated: bool) -> bool:
+    """Return whether the record of an accepted put disproves an obstacle on its queue manager.
+
+    It always disproves a refusal. It disproves a channel's outage if that status `is_outdated`.
+    """
+    waits_for_channel = ending.qmgr == sender and ending.cause == "CHANNEL_DOWN"
+    return (is_outdated and waits_for_channel) or ending.disposition == Disposition.REFUSED
 
 
 def _with_recorded_delay(hops: Sequence[Row], waits: Sequence[Row], records: Records) -> list[Row]:
@@ -427,27 +467,42 @@ def _with_recorded_delay(hops: Sequence[Row], waits: Sequence[Row], records: Rec
     If that record came promptly, the waits before it are dropped. If it came late, the first of
     them ends at its time, and the others are dropped. Later waits stay as they are.
     """
-    visits = [hop[HOP] for hop in hops if hop[AT_QMGR] == records.last.qmgr]
-    recorded_hop = visits[-1] if visits else hops[-1][HOP]
+    recorded_hop = _hop_of_last_record(hops, records)
     earlier_waits = [wait for wait in waits if wait[HOP] < recorded_hop]
     later_waits = [wait for wait in waits if wait[HOP] >= recorded_hop]
-
-    # Start without any delay. `is_late` means that the record came later than different clocks can
-    # explain, and `until` is the end of its minute.
-    delay: Row = dict.fromkeys((*DELAY, REACHED_AT))
-    ended_waits = []
-    if records.is_late and earlier_waits:  # The first wait gets the blame for the whole delay.
-        wait = earlier_waits[0]
-        delay |= {name: wait[name] for name in DELAY}
-        # A wait that was to end in a reallocation keeps no row. Any other ends with the message
-        # being sent, so its queue cannot have been full.
-        if wait[WAIT_END] != WaitEnd.MOVED:
-            end = {LEFT_AT: records.until, DOWN_UNTIL: records.until, WAIT_END: WaitEnd.SENT.value}
-            ended_waits.append(wait | end | {IS_OVER_LIMIT: False})
-    if records.is_late:
-        delay[DELAYED_UNTIL] = records.until
+    delay, ended_waits = _recorded_delay(earlier_waits, records)
 
     # From the next wait on, the hops keep their own delay.
     next_wait = min((wait[HOP] for wait in later_waits), default=hops[-1][HOP] + 1)
     delayed_hops = [hop | delay if hop[HOP] < next_wait else hop for hop in hops]
     return [*delayed_hops, *ended_waits, *later_waits]
+
+
+def _hop_of_last_record(hops: Sequence[Row], records: Records) -> int:
+    """Return the number of the last hop on the last record's queue manager, or else of the last."""
+    visits = [hop for hop in hops if hop[AT_QMGR] == records.last.qmgr]
+    return int((visits or hops)[-1][HOP])
+
+
+def _recorded_delay(earlier_waits: Sequence[Row], records: Records) -> tuple[Row, list[Row]]:
+    """Return the cells for the delay that the last record shows, and the wait that it ends, if any.
+
+    `earlier_waits` are the waits that were predicted before that record's hop.
+    """
+    no_delay: Row = dict.fromkeys((*DELAY, REACHED_AT))
+    # `is_late` means that the record came later than different clocks can explain, and `until` is
+    # the end of its minute.
+    if not records.is_late:
+        return no_delay, []
+    until = records.until
+    if not earlier_waits:
+        return no_delay | {DELAYED_UNTIL: until}, []
+
+    wait = earlier_waits[0]  # The first wait gets the blame for the whole delay.
+    delay = no_delay | {name: wait[name] for name in DELAY} | {DELAYED_UNTIL: until}
+    # A wait that was to end in a reallocation keeps no row.
+    if wait[WAIT_END] == WaitEnd.MOVED:
+        return delay, []
+    # Any other ends with the message being sent, so its queue cannot have been full.
+    end = {LEFT_AT: until, DOWN_UNTIL: until, WAIT_END: WaitEnd.SENT.value, IS_OVER_LIMIT: False}
+    return delay, [wait | end]
