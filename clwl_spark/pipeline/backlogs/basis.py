@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 import pyarrow.compute as pc
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
@@ -137,11 +138,7 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
     trust = trust or Trust()
     catalog = snapshot_catalog(lake)
     lake = replace(lake, span=ALL_TIME)  # Backlogs can be older than the period.
-    # Only the captures that had started by the last put count, and the last of them was in force
-    # then.
-    captures = [
-        head for head in catalog.valid if is_capture(head) and (head.valid_from or 0) <= last_put
-    ]
+    captures = _captures_up_to(catalog, last_put)
     if not captures:
         return Basis(last_put, trust=trust)
 
@@ -157,9 +154,18 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
         return basis
     # Messages have been held, so some from before the period may still wait, or may have failed
     # since the capture that was in force at its first put.
+    return _with_backlogs(lake, basis, _start_of_capture_at(first_put, captures), first_put)
+
+
+def _captures_up_to(catalog: SnapshotCatalog, time: int) -> list[SnapshotHead]:
+    """Return the captures that have started by a time. The last of them is in force then."""
+    return [head for head in catalog.valid if is_capture(head) and (head.valid_from or 0) <= time]
+
+
+def _start_of_capture_at(time: int, captures: Sequence[SnapshotHead]) -> int:
+    """Return the start of the capture that is in force at a time; the time itself if none is."""
     starts = [head.valid_from or 0 for head in captures]
-    capture_start = max((start for start in starts if start <= first_put), default=first_put)
-    return _with_backlogs(lake, basis, capture_start, first_put)
+    return max((start for start in starts if start <= time), default=time)
 
 
 def _last_event(lake: Lake, catalog: SnapshotCatalog, snapshot_id: str) -> int | None:
@@ -233,32 +239,10 @@ def _with_backlogs(lake: Lake, basis: Basis, capture_start: int, first_put: int)
 
     `capture_start` is that of the capture in force at the period's first put.
     """
-    # A null WAIT_END means that the wait has not ended. FAILS_NEXT means that the message fails
-    # before any further wait, and LEFT_AT is when it left the queue.
-    stays = F.isnull(WAIT_END) & (F.col(DISPOSITION) == Disposition.WAITING.value)
-    fails = F.col(FAILS_NEXT) & (F.unix_micros(LEFT_AT) >= capture_start)
-    waits = lake.read(HELD_PATHS.name).where(F.col(PART) == Part.WAIT.value)
-    # Most waits have ended without harm, and their counts need not be read.
-    waits = waits.where(stays | fails | F.col(IS_OVER_LIMIT))
-    counts = read_referenced(lake, HELD_COUNTS, waits, HELD_PATH_ID)
-    rows = waits.join(counts, HELD_PATH_ID).where(F.unix_micros(FIRST_PUT) <= basis.last_put)
-
-    # IS_OVER_LIMIT marks a message that would have found its queue full, had the outage lasted.
-    # Without an earlier wait, REACHED_AT is null, and it was queued at its put.
-    is_earlier = F.unix_micros(LAST_PUT) < first_put
-    queued_at = F.unix_micros(F.coalesce(REACHED_AT, FIRST_PUT))
-    over_limit_at = F.when(F.col(IS_OVER_LIMIT) & ~is_earlier, queued_at)
-    # For each transmission queue: the first possible overflow, and the earlier messages that still
-    # wait, and those that have failed.
-    by_queue = rows.groupBy(c.XMITQ, AT_QMGR).agg(
-        F.min(over_limit_at),
-        F.sum(F.when(is_earlier & stays, F.col(WEIGHT)).otherwise(0)),
-        F.sum(F.when(is_earlier & fails, F.col(WEIGHT)).otherwise(0)),
-    )
-
     all_waiting = 0
     all_failed = 0
     overflows = []
+    by_queue = _backlogs_by_queue(lake, capture_start, first_put, basis.last_put)
     for xmitq, qmgr, full_at, waiting, failed in by_queue.collect():
         all_waiting += waiting
         all_failed += failed
@@ -267,4 +251,32 @@ def _with_backlogs(lake: Lake, basis: Basis, capture_start: int, first_put: int)
     would_fill = min(overflows, default=None)
     return replace(
         basis, earlier_waiting=all_waiting, earlier_failed=all_failed, would_fill=would_fill
+    )
+
+
+def _backlogs_by_queue(lake: Lake, capture_start: int, first_put: int, last_put: int) -> DataFrame:
+    """Sum the waits that concern the period from `first_put` to `last_put`, by transmission queue.
+
+    The columns are the queue, its queue manager, its first possible overflow in the period, the
+    earlier messages that still wait, and those that have failed since `capture_start`.
+    """
+    # A null WAIT_END means that the wait has not ended. FAILS_NEXT means that the message fails
+    # before any further wait, and LEFT_AT is when it left the queue.
+    stays = F.isnull(WAIT_END) & (F.col(DISPOSITION) == Disposition.WAITING.value)
+    fails = F.col(FAILS_NEXT) & (F.unix_micros(LEFT_AT) >= capture_start)
+    waits = lake.read(HELD_PATHS.name).where(F.col(PART) == Part.WAIT.value)
+    # Most waits have ended without harm, and their counts need not be read.
+    waits = waits.where(stays | fails | F.col(IS_OVER_LIMIT))
+    counts = read_referenced(lake, HELD_COUNTS, waits, HELD_PATH_ID)
+    rows = waits.join(counts, HELD_PATH_ID).where(F.unix_micros(FIRST_PUT) <= last_put)
+
+    # IS_OVER_LIMIT marks a message that would have found its queue full, had the outage lasted.
+    # Without an earlier wait, REACHED_AT is null, and it was queued at its put.
+    is_earlier = F.unix_micros(LAST_PUT) < first_put
+    queued_at = F.unix_micros(F.coalesce(REACHED_AT, FIRST_PUT))
+    over_limit_at = F.when(F.col(IS_OVER_LIMIT) & ~is_earlier, queued_at)
+    return rows.groupBy(c.XMITQ, AT_QMGR).agg(
+        F.min(over_limit_at),
+        F.sum(F.when(is_earlier & stays, F.col(WEIGHT)).otherwise(0)),
+        F.sum(F.when(is_earlier & fails, F.col(WEIGHT)).otherwise(0)),
     )

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
-from clwl_spark.paths.channels import Link, cluster_crossing, sender_crossing
+from clwl_spark.paths.channels import Crossing, Link, cluster_crossing, sender_crossing
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.queues import max_depth
@@ -490,10 +490,30 @@ def _subject(link: Link) -> Subject:
 
 def _read_state(network: Network, link: Link) -> ChannelState:
     """Work out a link's state from one snapshot's definitions and status rows."""
-    # Ask what happens to a short message that is on the transmission queue already. Only a cluster
-    # channel's link names its channel. A blank status is looked up in the snapshot.
-    if link.channel:
+    crossing, rows = _crossing_and_status(network, link)
+    # A channel can have several instances, and the one in the best tier decides.
+    best_status = min((row[c.STATUS] or "" for row in rows), key=_tier, default="")
+    is_running = best_status == _RUNNING
+    backlog = sum(row[c.BACKLOG] or 0 for row in rows)
+    is_gone = bool(link.channel) and not is_running and not _cluster_has_channel(network, link)
+    return ChannelState(
+        channel=crossing.link.channel,
+        status=best_status,
+        wait=crossing.wait and at_root(network, crossing.wait),
+        is_gone=is_gone,
+        # Nothing is certain about a queue manager that is known only from others' caches.
+        is_unsure=_may_be_failing(best_status, backlog) or link.qmgr not in network.defined,
+        backlog=backlog,
+        in_doubt=_messages_in_doubt(rows),
+        rows=rows,
+    )
+
+
+def _crossing_and_status(network: Network, link: Link) -> tuple[Crossing, list[Row]]:
+    """Return what a link does with a short, queued message, and its sending end's status rows."""
+    if link.channel:  # Only a cluster channel's link names its channel.
         table = CHANNEL_STATUS
+        # A blank status is looked up in the snapshot.
         crossing = cluster_crossing(network, link, status="", length=0, is_queued=True)
     else:
         table = MESSAGE_CHANNEL_STATUS
@@ -503,27 +523,20 @@ def _read_state(network: Network, link: Link) -> ChannelState:
     instances = network.rows(table, crossing.link.qmgr, c.CHANNEL, crossing.link.channel)
     # Without their snapshot, the rows of two captures can be compared.
     rows = [row | {c.SNAPSHOT_ID: None} for row in instances if _sends_over(row, link)]
+    return crossing, rows
 
-    # A channel can have several instances, and the one in the best tier decides.
-    best_status = min((row[c.STATUS] or "" for row in rows), key=_tier, default="")
-    is_running = best_status == _RUNNING
-    backlog = sum(row[c.BACKLOG] or 0 for row in rows)
-    # CURMSGS is the size of a channel's in-doubt batch.
-    batch_sizes = [row[c.CURMSGS] for row in rows if row.get(c.INDOUBT) == "YES"]
-    is_gone = bool(link.channel) and not is_running and not _cluster_has_channel(network, link)
-    # A channel that is between two states, or idle with messages, may just be between two retries.
-    may_be_failing = _tier(best_status) > 1 or (backlog > 0 and not is_running)
-    return ChannelState(
-        channel=crossing.link.channel,
-        status=best_status,
-        wait=crossing.wait and at_root(network, crossing.wait),
-        is_gone=is_gone,
-        # Nothing is certain about a queue manager that is known only from others' caches.
-        is_unsure=may_be_failing or link.qmgr not in network.defined,
-        backlog=backlog,
-        in_doubt=sum(DEFAULT_BATCHSZ if size is None else size for size in batch_sizes),
-        rows=rows,
-    )
+
+def _may_be_failing(status: str, backlog: int) -> bool:
+    """Return whether a channel may just be between two retries."""
+    is_idle_with_messages = backlog > 0 and status != _RUNNING
+    is_between_states = _tier(status) > 1
+    return is_between_states or is_idle_with_messages
+
+
+def _messages_in_doubt(statuses: Sequence[Row]) -> int:
+    """Sum the in-doubt batches of a channel's instances. CURMSGS is the size of such a batch."""
+    sizes = [status[c.CURMSGS] for status in statuses if status.get(c.INDOUBT) == "YES"]
+    return sum(DEFAULT_BATCHSZ if size is None else size for size in sizes)
 
 
 def _sends_over(status: Row, link: Link) -> bool:

@@ -209,10 +209,8 @@ class EarlierWaits:
 
     def _can_change(self, wait: Row, since: int) -> bool:
         """Return whether the snapshots after a time can give a stored wait another result."""
-        # When the messages reached and left the queue, and when the outage began and ended.
-        time_columns = (REACHED_AT, LEFT_AT, DOWN_SINCE, DOWN_UNTIL)
         # A stored time after `since` was derived from the snapshots that are in question.
-        if any((wait[name] or FIRST) > since for name in time_columns):
+        if _latest_time(wait) > since:
             return True
         # A refused put changes only if the waits of the messages that fill its queue do.
         if wait[WAIT_END] == WaitEnd.REFUSED:
@@ -406,25 +404,31 @@ class PeriodPaths:
         can be blocked or full. `_unsent` has the same for the backlogs that a later capture shows.
         """
         paths = self._paths
-        holding_ids = [
+        is_touched = pc.is_in(paths[ENDING_ID], self._holding_ending_ids())
+        places = self._place_texts([*queues, *self._unsent])
+        for column in (c.CHANNEL, c.XMITQ):
+            parts = (paths[AT_QMGR], paths[column], paths[c.SNAPSHOT_ID])
+            hop_places = pc.binary_join_element_wise(*parts, "\0")
+            is_touched = pc.or_(is_touched, pc.is_in(hop_places, places))
+        return paths.filter(is_touched)
+
+    def _holding_ending_ids(self) -> pa.Array:
+        """Return the IDs of the endings with which a message or a copy waits or blocks."""
+        ids = [
             ending_id
             for ending_id, endings in self.endings.items()
             if any(ending[DISPOSITION] in _HOLDING for ending in endings)
         ]
-        is_touched = pc.is_in(paths[ENDING_ID], pa.array(holding_ids, pa.int64()))
+        return pa.array(ids, pa.int64())
 
-        # Arrow's `is_in` takes one column, so the three values are joined into one text.
-        places = [
+    def _place_texts(self, places: Collection[tuple[str, str, int]]) -> pa.Array:
+        """Join each place's host, name and snapshot into a text, as `is_in` takes one column."""
+        texts = [
             f"{host}\0{name}\0{self._history.names[position]}"
-            for qmgr, name, position in (*queues, *self._unsent)
+            for qmgr, name, position in places
             for host in self._history.hosts(qmgr, name, position)
         ]
-        wanted = pa.array(places, pa.string())
-        for column in (c.CHANNEL, c.XMITQ):
-            parts = (paths[AT_QMGR], paths[column], paths[c.SNAPSHOT_ID])
-            hop_places = pc.binary_join_element_wise(*parts, "\0")
-            is_touched = pc.or_(is_touched, pc.is_in(hop_places, wanted))
-        return paths.filter(is_touched)
+        return pa.array(texts, pa.string())
 
     def _rows_by_path(self, path_ids: list[int]) -> dict[int, list[Row]]:
         """Return each path's rows by step. `paths` can have a row twice, which counts once."""
@@ -473,3 +477,8 @@ class PeriodPaths:
             min(longest, ceilings[exceeded]) if exceeded else None
             for exceeded in range(fewest_exceeded, most_exceeded + 1)
         ]
+
+
+def _latest_time(wait: Row) -> int:
+    """Return the latest time at which a stored wait or its outage began or ended, or else FIRST."""
+    return max(wait[name] or FIRST for name in (REACHED_AT, LEFT_AT, DOWN_SINCE, DOWN_UNTIL))

@@ -218,12 +218,7 @@ class RouteCatalog:
             return False
         history = self._history
         if not self.plans.rule_set.exit_function:
-            # Guessing the later hops now saves a pass for each of them.
-            for snapshot_id in sorted({request.snapshot_id for request in requests}):
-                in_snapshot = [
-                    request for request in requests if request.snapshot_id == snapshot_id
-                ]
-                requests += with_later_hops(history.paths_of(snapshot_id).network, in_snapshot)
+            requests = self._with_likely_later_hops(requests)
 
         # Copy the plans that the lake has, and make the others. `facts` has them as JSON, by
         # sender.
@@ -236,6 +231,15 @@ class RouteCatalog:
             self._planned[request] = (table, table.plans.index[plan_id])
         self._put_plans |= load_plans(self.plans.tables, table.plans.index)
         return True
+
+    def _with_likely_later_hops(self, requests: Sequence[Request]) -> list[Request]:
+        """Add the puts that probably follow these. Planning them now saves a pass for each hop."""
+        extended = list(requests)
+        for snapshot_id in sorted({request.snapshot_id for request in requests}):
+            in_snapshot = [request for request in extended if request.snapshot_id == snapshot_id]
+            network = self._history.paths_of(snapshot_id).network
+            extended += with_later_hops(network, in_snapshot)
+        return extended
 
 
 def ineligible_reason(
@@ -256,28 +260,38 @@ def ineligible_reason(
         is_copy: the message is a publication's copy for one queue manager.
     """
     plan = planned.plan
-    # A plan of the kind QMGR chooses among the routes to a queue manager, and not among a queue's
-    # instances.
-    names_qmgr = plan[c.KIND] == PlanKind.QMGR and plan[c.OBJECT_QMGR]
     if bind in (None, Bind.AS_Q_DEF):
-        # A message that only passes through to another queue manager is not bound here.
-        is_in_transit = is_forwarded and names_qmgr and plan[c.OBJECT_QMGR] != plan[c.QMGR]
-        bind = Bind.NOT_FIXED if is_in_transit else BIND_OF.get(plan[c.BIND_DEFAULT])
-    # In the first edition of the semantics, any ObjectQMgrName ties the message to its route.
-    if semantics.edition == Edition.FIRST:
-        is_tied_to_qmgr = plan[c.OBJECT_QMGR]
-    else:  # The name can be an alias that several queue managers advertise.
-        is_tied_to_qmgr = names_qmgr and len(_possible_hosts(planned, semantics)) == 1
-
+        bind = _default_bind(plan, is_forwarded=is_forwarded)
     can_bind = plan[c.KIND] != PlanKind.TOPIC
     # The first reason that applies is returned.
     reasons = {
         IneligibleReason.BIND_ON_OPEN: can_bind and bind == Bind.ON_OPEN,
         IneligibleReason.LOGICAL_GROUP: can_bind and bind == Bind.ON_GROUP and logical_order,
-        IneligibleReason.NAMED_QMGR: is_tied_to_qmgr or is_copy,
+        IneligibleReason.NAMED_QMGR: _is_tied_to_qmgr(planned, semantics) or is_copy,
         IneligibleReason.SYSTEM_MESSAGE: plan[c.OBJECT_NAME].startswith("SYSTEM."),
     }
     return next((reason for reason, applies in reasons.items() if applies), None)
+
+
+def _names_qmgr(plan: Row) -> bool:
+    """Return whether a put names a queue manager, and so chooses only among the routes to that."""
+    return bool(plan[c.KIND] == PlanKind.QMGR and plan[c.OBJECT_QMGR])
+
+
+def _default_bind(plan: Row, *, is_forwarded: bool) -> str | None:
+    """Return the bind option that AS_Q_DEF stands for. `is_forwarded`: a channel makes the put."""
+    # A message that only passes through to another queue manager is not bound here.
+    is_in_transit = is_forwarded and _names_qmgr(plan) and plan[c.OBJECT_QMGR] != plan[c.QMGR]
+    return Bind.NOT_FIXED if is_in_transit else BIND_OF.get(plan[c.BIND_DEFAULT])
+
+
+def _is_tied_to_qmgr(planned: PutPlan, semantics: Semantics) -> bool:
+    """Return whether a put's ObjectQMgrName leaves its message no other queue manager to go to."""
+    # In the first edition of the semantics, any ObjectQMgrName ties the message to its route.
+    if semantics.edition == Edition.FIRST:
+        return bool(planned.plan[c.OBJECT_QMGR])
+    # The name can be an alias that several queue managers advertise.
+    return _names_qmgr(planned.plan) and len(_possible_hosts(planned, semantics)) == 1
 
 
 def _possible_hosts(planned: PutPlan, semantics: Semantics) -> set[str]:

@@ -168,16 +168,14 @@ def _held_rows(
     """
     # FIRST_HOP is the number of a message's row in `affected.first_hops`. Identical puts share one.
     first_hops = affected.messages[FIRST_HOP].to_numpy()
-    is_held = np.array([_is_held(rows) for rows in rows_by_history])[histories]
-    # Readers cannot tell identical puts apart, so these are all stored if one of them is.
-    is_stored = np.isin(first_hops, first_hops[is_held], kind="table")
-    stored = np.flatnonzero(is_stored)
+    stored = _messages_to_store(first_hops, histories, rows_by_history)
 
     path_ids = np.array([rows[0][HELD_PATH_ID] for rows in rows_by_history], np.int64)
     json_by_history = pa.array(map(json.dumps, rows_by_history), pa.string())
     # Only the first message of each path carries its rows to the driver.
     carries_json = np.zeros(len(histories), np.bool_)
-    carries_json[stored] = ~pd.Index(path_ids[histories[stored]]).duplicated()
+    stored_path_ids = pd.Index(path_ids[histories[stored]])
+    carries_json[stored] = ~stored_path_ids.duplicated()
 
     # The first hops are compressed, and can only be read in order. `places` is the part of `stored`
     # that one batch of them covers.
@@ -193,6 +191,20 @@ def _held_rows(
         columns[PREDICTED_PATH_ID] = pa.nulls(len(messages), pa.int64())
         columns[PATH_ROWS] = json_by_history.take(pa.array(history, mask=~carries_json[messages]))
         yield from pa.table(columns).select(RESULT.names).cast(RESULT).to_batches()
+
+
+def _messages_to_store(
+    first_hops: NDArray[np.int64],
+    histories: NDArray[np.int32],
+    rows_by_history: Sequence[Sequence[Row]],
+) -> NDArray[np.intp]:
+    """Return the indexes of the held messages, and of the puts that are identical to one of them.
+
+    Readers cannot tell identical puts apart, so these are all stored if one of them is.
+    """
+    is_held_history = np.array([_is_held(rows) for rows in rows_by_history])
+    held_first_hops = first_hops[is_held_history[histories]]
+    return np.flatnonzero(np.isin(first_hops, held_first_hops, kind="table"))
 
 
 def _is_held(rows: Sequence[Row]) -> bool:

@@ -79,29 +79,33 @@ def follow_stored(lake: Lake, reader: HopReader, outcomes: DataFrame) -> Followe
 
     `reader` turns each of the `outcomes` into a row of `hops` with its endings.
     """
-    # The reader needs the columns OPTIONS: the bind option, group, length and persistence. A null
-    # stands for the usual case.
-    types = {column.name: column.type for column in MESSAGES.columns}
-    no_options = {name: F.lit(None).cast(types[name]) for name in OPTIONS}
-    without_options = outcomes.withColumns(no_options)
     if not lake.exists(MESSAGES.name):
-        return reader.followed(without_options)
+        return reader.followed(_with_usual_options(outcomes))
 
     # Find out whether any message has unusual options, or is long enough to exceed some MAXMSGL.
     messages = _messages_from_first(lake, outcomes)
     has_options = _has_options(lake)
     ((any_has_options, longest),) = messages.agg(F.max(has_options), F.max(c.MSG_LENGTH)).collect()
-    limits = []
-    if longest:
-        all_limits = reader.length_limits(_snapshots_of(outcomes))
-        limits = [limit for limit in all_limits if limit < longest]
+    limits = _limits_below(longest, reader, outcomes)
     if not any_has_options and not limits:
-        return reader.followed(without_options)
+        return reader.followed(_with_usual_options(outcomes))
 
-    # The limits are sorted, so the first is the lowest.
-    exceeds_a_limit = F.col(c.MSG_LENGTH) > limits[0] if limits else F.lit(False)
+    exceeds_a_limit = F.col(c.MSG_LENGTH) > min(limits) if limits else F.lit(False)
     rows = _join_options(outcomes, messages.where(has_options | exceeds_a_limit))
     return reader.followed(rows, limits)
+
+
+def _with_usual_options(outcomes: DataFrame) -> DataFrame:
+    """Add the bind option, group, length and persistence as nulls, which mean the usual case."""
+    types = {column.name: column.type for column in MESSAGES.columns}
+    return outcomes.withColumns({name: F.lit(None).cast(types[name]) for name in OPTIONS})
+
+
+def _limits_below(length: int | None, reader: HopReader, outcomes: DataFrame) -> list[int]:
+    """Return the length limits that a message of this length exceeds in the outcomes' snapshots."""
+    if not length:
+        return []
+    return [limit for limit in reader.length_limits(_snapshots_of(outcomes)) if limit < length]
 
 
 def _messages_from_first(lake: Lake, outcomes: DataFrame) -> DataFrame:
@@ -564,23 +568,29 @@ def _group_hops_by_put(plans: DataFrame, collect: Collect, hops: DataFrame) -> l
 
 def _unfollowed_snapshots(outcomes: DataFrame, hops: Sequence[_HopGroup]) -> list[str]:
     """Return the snapshots, oldest first, with messages whose later hops are not all stored."""
-    routed = outcomes.groupBy(c.SNAPSHOT_ID).agg(F.sum(WEIGHT), F.unix_micros(F.max(LAST_PUT)))
-    # Each outcome needs a first hop, and each hop that does not end its path needs a next one.
-    lacking: Counter[tuple[str, int]] = Counter()
+    sums = outcomes.groupBy(c.SNAPSHOT_ID).agg(F.sum(WEIGHT), F.unix_micros(F.max(LAST_PUT)))
+    routed = {}
     last_puts = {}
-    for snapshot_id, messages, last_put in routed.collect():
-        lacking[snapshot_id, 1] = messages
+    for snapshot_id, messages, last_put in sums.collect():
+        routed[snapshot_id] = messages
         last_puts[snapshot_id] = last_put or 0
+
+    incomplete = _snapshots_lacking_hops(routed, hops)
+    oldest_first = sorted(last_puts, key=last_puts.__getitem__)
+    # A blank name stands for the outcomes without a snapshot.
+    return [snapshot_id or "" for snapshot_id in oldest_first if snapshot_id in incomplete]
+
+
+def _snapshots_lacking_hops(routed: Mapping[str, int], hops: Sequence[_HopGroup]) -> set[str]:
+    """Return the snapshots that have too few hops. `routed` has each one's number of outcomes."""
+    # Each outcome needs a first hop, and each hop that does not end its path needs a next one.
+    lacking = Counter({(snapshot_id, 1): messages for snapshot_id, messages in routed.items()})
     for group in hops:
         # The hops of early releases have no endings, so they count as missing.
         if group.is_recent:
             lacking[group.snapshot_id, group.hop] -= group.rows
             lacking[group.snapshot_id, group.hop + 1] += 0 if group.ends else group.rows
-
-    incomplete = {snapshot_id for (snapshot_id, _), rows in lacking.items() if rows > 0}
-    oldest_first = sorted(last_puts, key=last_puts.__getitem__)
-    # A blank name stands for the outcomes without a snapshot.
-    return [snapshot_id or "" for snapshot_id in oldest_first if snapshot_id in incomplete]
+    return {snapshot_id for (snapshot_id, _hop), rows in lacking.items() if rows > 0}
 
 
 def sum_dispositions(
@@ -669,32 +679,49 @@ class _CountKey(NamedTuple):
     ordinal: int
     put: Put | None
 
+    def sortable(self) -> "_CountKey":
+        """Return the key with a blank put in place of None, which cannot be sorted."""
+        return self._replace(put=self.put or Put("", ""))
+
 
 def _with_endings(
     lake: Lake, groups: Sequence[_HopGroup], unstored: Sequence[Row] = ()
 ) -> DispositionCounts:
     """Turn grouped hops into counts by ending. `unstored` are endings that the lake lacks."""
     endings = _read_endings(lake, groups, unstored)
-    sums: Counter[_CountKey] = Counter()
-    for group in groups:
-        for ordinal, row in endings.get(group.ending_id or 0, {}).items():
-            # If a later run has continued a path, the ending that says it was cut off is out of
-            # date, and is skipped. That of a subscriber's copy still counts.
-            if group.ends or row[SUBSCRIPTION] or row[CAUSE] not in CUT_OFF_CAUSES:
-                key = _CountKey(group.snapshot_id or "", row[ENDING_ID], ordinal, group.put)
-                sums[key] += group.rows
+    hops_by_key = _sum_hops_by_ending(groups, endings)
 
     counts = []
     is_expected = False
-    no_put = Put("", "")  # None cannot be sorted.
-    for key in sorted(sums, key=lambda key: key._replace(put=key.put or no_put)):
+    for key in sorted(hops_by_key, key=_CountKey.sortable):
         row = endings[key.ending_id][key.ordinal]
         # COPIES is how many messages, or subscribers' copies, end in this way for each hop.
         # IS_EXPECTED means that this is an expected share, and not a routed choice.
-        messages = sums[key] * row[COPIES]
+        messages = hops_by_key[key] * row[COPIES]
         counts.append(EndingCount(key.snapshot_id, stored_ending(row), key.put, messages))
         is_expected |= row[IS_EXPECTED]
     return DispositionCounts(counts, is_expected)
+
+
+def _sum_hops_by_ending(
+    groups: Sequence[_HopGroup], endings: Mapping[int, Mapping[int, Row]]
+) -> Counter[_CountKey]:
+    """Count the hops that have each row of `endings`, which is by ending_id and ordinal."""
+    sums: Counter[_CountKey] = Counter()
+    for group in groups:
+        for ordinal, row in endings.get(group.ending_id or 0, {}).items():
+            if not _is_superseded(row, group):
+                key = _CountKey(group.snapshot_id or "", row[ENDING_ID], ordinal, group.put)
+                sums[key] += group.rows
+    return sums
+
+
+def _is_superseded(ending: Row, group: _HopGroup) -> bool:
+    """Return whether an ending says that a path was cut off, although a later run continued it.
+
+    The ending of a subscriber's copy still counts.
+    """
+    return not group.ends and not ending[SUBSCRIPTION] and ending[CAUSE] in CUT_OFF_CAUSES
 
 
 def _read_endings(

@@ -87,28 +87,39 @@ class PathCounter:
         # These are the distinct sequences, each message's index in them, and the messages' own
         # columns.
         sequences, sequence_of_message, messages = block.paths()
-        shapes, first_legs = self._shapes(sequences)
-        new_shapes = [shape for shape in dict.fromkeys(shapes) if shape not in last_hop_by_shape]
-        for shape, rows in zip(new_shapes, self._paths(new_shapes), strict=True):
-            last_hop_by_shape[shape] = rows[-1]
+        by_sequence = self._describe_sequences(sequences, last_hop_by_shape)
 
-        # A shape's last hop has the put's options, and the path's ID without its snapshot.
-        last_hops = [last_hop_by_shape[shape] for shape in shapes]
-        by_sequence = {
-            PATH_ID: self._snapshot_hashes[first_legs] ^ [hop[PATH_ID] for hop in last_hops],
-            c.BIND: [hop[c.BIND] for hop in last_hops],
-            c.PERSISTENT: [hop[c.PERSISTENT] for hop in last_hops],
-            _CODES: sequences,
-        }
         # In `sums`, the column _CODES is the index of a sequence, by which its values are looked
         # up.
         sums = _sum_by_path(messages.append_column(_CODES, pa.array(sequence_of_message)))
         columns = {name: sums[name] for name in sums.column_names}
         for name, values in by_sequence.items():
-            columns[name] = pa.array(values).take(sums[_CODES])
+            columns[name] = values.take(sums[_CODES])
         columns[PUT_DATE] = (sums[c.PUT_TIME].to_numpy() // DAY).astype(np.int32)
         columns[c.RUN_ID] = pa.repeat(self.run_id, sums.num_rows)
         return pa.table(columns).select(COUNTED_SCHEMA.names).cast(COUNTED_SCHEMA)
+
+    def _describe_sequences(
+        self, sequences: list[bytes], last_hop_by_shape: dict[bytes, Row]
+    ) -> dict[str, pa.Array]:
+        """Return columns with the path, the put's options and the codes of each sequence."""
+        shapes, first_legs = self._shapes(sequences)
+        # A shape's last hop has the put's options, and the path's ID without its snapshot.
+        last_hops = self._last_hops(shapes, last_hop_by_shape)
+        path_ids = self._snapshot_hashes[first_legs] ^ [hop[PATH_ID] for hop in last_hops]
+        return {
+            PATH_ID: pa.array(path_ids),
+            c.BIND: pa.array([hop[c.BIND] for hop in last_hops]),
+            c.PERSISTENT: pa.array([hop[c.PERSISTENT] for hop in last_hops]),
+            _CODES: pa.array(sequences),
+        }
+
+    def _last_hops(self, shapes: list[bytes], cache: dict[bytes, Row]) -> list[Row]:
+        """Return the last hop of each shape. Those that `cache` lacks are built and added to it."""
+        new_shapes = [shape for shape in dict.fromkeys(shapes) if shape not in cache]
+        for shape, rows in zip(new_shapes, self._paths(new_shapes), strict=True):
+            cache[shape] = rows[-1]
+        return [cache[shape] for shape in shapes]
 
     def combine(self, counted: DataFrame | pa.Table) -> tuple[pa.Table, DataFrame | pa.Table]:
         """Turn the results of `count` into rows for `paths` and `path_counts`.

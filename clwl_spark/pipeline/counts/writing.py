@@ -96,22 +96,22 @@ class CountUpdate:
             lake.delete_period(PATHS.name, None)
             versions |= current_versions(lake, [PATHS])
 
-        counts = lake.arrow_schema(PATH_COUNTS.name).empty_table()
-        if rows:
-            paths, counts = rows
-            _add_paths(lake, paths)
-        if replaces:
-            lake.replace_times(PATH_COUNTS.name, counts, replaces)
-        else:
-            lake.append(PATH_COUNTS.name, counts)
+        _write_rows(lake, rows, replaces)
+        return self._mark_as_valid(versions, replaces)
 
+    def _mark_as_valid(self, versions: Mapping[str, Version], replaced: TimeRanges) -> bool:
+        """Write the mark for the counts just stored; return False if another writer intervened.
+
+        `versions` are those from before they were stored, and `replaced` the times they replace.
+        """
+        lake = self.lake
         # Each table got at most one commit from here, so a further one is another writer's.
         written = current_versions(lake, (PATHS, PATH_COUNTS))
         if any(version.number > versions[table].number + 1 for table, version in written.items()):
             return False
         # The times that were out of date before stay pending, unless they have just been replaced.
-        mark = Mark(versions | written, self.outdated & ~replaces, self.last.number + 1)
-        write_mark(lake, COUNT_MARKS, mark)
+        pending = self.outdated & ~replaced
+        write_mark(lake, COUNT_MARKS, Mark({**versions, **written}, pending, self.last.number + 1))
         for table in written:
             lake.backend.compact_small_files(table)
         return True
@@ -128,6 +128,20 @@ class CountUpdate:
             if after.table_id != before.table_id or after.number != before.number + own_commits:
                 return True
         return False
+
+
+def _write_rows(
+    lake: Lake, rows: tuple[DataFrame | pa.Table, DataFrame | pa.Table] | None, replaces: TimeRanges
+) -> None:
+    """Write new paths and their counts. The arguments are those of `CountUpdate.store`."""
+    counts = lake.arrow_schema(PATH_COUNTS.name).empty_table()
+    if rows:
+        paths, counts = rows
+        _add_paths(lake, paths)
+    if replaces:
+        lake.replace_times(PATH_COUNTS.name, counts, replaces)
+    else:
+        lake.append(PATH_COUNTS.name, counts)
 
 
 def _add_paths(lake: Lake, paths: DataFrame | pa.Table) -> None:

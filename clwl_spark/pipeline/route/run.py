@@ -301,27 +301,19 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
 
     Nothing is written if the batch has no messages.
     """
-    if not run.resumed and run.restates is None and is_all_routed(call.lake, run):
+    takes_new_messages = not run.resumed and run.restates is None
+    if takes_new_messages and is_all_routed(call.lake, run):
         runs_embedded = requires_embedded(call.lake, call.options.engine)
         return RunSummary(run.run_id, engine=EMBEDDED if runs_embedded else SparkEngine.name)
 
-    # So far, the run has the previous run's exit and hop limit. None means an unknown exit.
-    if run.exit_function not in (None, call.options.exit_function):
-        structlog.get_logger().warning(
-            "other exit", was=run.exit_function, now=call.options.exit_function, why=_PLANS_STAY
-        )
-    # Only a resumed run has a value here. It keeps that, as it may have written results with it.
-    if run.binding_ttl is not None:
-        options = replace(call.options, binding_ttl=parse_duration(run.binding_ttl))
-        call = replace(call, options=options)
+    # So far, the run has the previous run's exit and hop limit.
+    _warn_of_other_exit(run, call.options)
+    call = _with_binding_ttl_of(run, call)
     # Spark keeps a walk's state in one group, so the checkpoint cannot serve both kinds of run.
     switches_hop_mode = not run.resumed and bool(run.hop_limit) != bool(call.options.hops)
     run = _with_options(run, call.options)
 
-    if run.hop_limit and not call.options.hops:  # An earlier release may have begun the batch.
-        call.lake.create([HOPS, *COUNT_TABLES])
-    # The stored plans are outdated if the setting `dynamic_queues` has changed.
-    correct_plans(call.lake, run.semantics)
+    _prepare_tables(call, run)
     rule_set = RuleSet(run.semantics, call.exit_function)
     # Snapshots that differ only in channel status usually share plans. An exit needs each to have
     # its own.
@@ -332,6 +324,30 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
         engine = EmbeddedEngine(call.workers, call.facts_cache)
         return engine.route(call.lake, run, call.options, rule_set, call.on_progress)
     return _route_stream(call, run, rule_set, regroups=switches_hop_mode)
+
+
+def _warn_of_other_exit(run: Run, options: RouteOptions) -> None:
+    """Warn if the options have another workload exit than `run`, where None means unknown."""
+    if run.exit_function not in (None, options.exit_function):
+        structlog.get_logger().warning(
+            "other exit", was=run.exit_function, now=options.exit_function, why=_PLANS_STAY
+        )
+
+
+def _with_binding_ttl_of(run: Run, call: _Call) -> _Call:
+    """Keep a resumed run's `binding_ttl`, with which it may have written results already."""
+    if run.binding_ttl is None:  # Only a resumed run has one at this point.
+        return call
+    options = replace(call.options, binding_ttl=parse_duration(run.binding_ttl))
+    return replace(call, options=options)
+
+
+def _prepare_tables(call: _Call, run: Run) -> None:
+    """Create the tables that a resumed walk may lack, and correct the stored plans."""
+    if run.hop_limit and not call.options.hops:  # An earlier release may have begun the batch.
+        call.lake.create([HOPS, *COUNT_TABLES])
+    # The stored plans are outdated if the setting `dynamic_queues` has changed.
+    correct_plans(call.lake, run.semantics)
 
 
 def _with_options(run: Run, options: RouteOptions) -> Run:
@@ -421,7 +437,6 @@ def _with_checkpoint(call: _Call, run: Run, *, regroups: bool) -> Run:
 
     `regroups` means that this run walks all hops and the last one did not, or the reverse.
     """
-    operator = call.options.operator
     # A killed batch must be repeated with exactly the same messages.
     if has_lost_its_end(call.lake, run):
         raise cannot_resume_error(call.lake, run)
@@ -435,17 +450,25 @@ def _with_checkpoint(call: _Call, run: Run, *, regroups: bool) -> Run:
             "Route new messages once without --hops to record that in the lake, then retry"
         )
 
-    # A batch whose end is recorded must finish with the operator that it began with.
-    is_incompatible = regroups or (run.upto is None and _has_other_operator(call, run))
-    if not run.checkpoint or is_incompatible or is_checkpoint_lost(call.lake, run):
-        run = _with_new_checkpoint(run, operator, is_lost=not is_incompatible)
-        if run.resumed:
-            update_claim(call.lake, run)
+    run = _replace_unusable_checkpoint(call, run, regroups=regroups)
     # Such a lake marks a run DONE only after Spark's commit. After a kill in between, that commit
     # is deleted, so that the stream repeats the batch.
     if run.resumed and call.lake.backend.needs_jobs:
         reopen_batch(call.lake, run)
     require_matching_checkpoint(call.lake, run)
+    return run
+
+
+def _replace_unusable_checkpoint(call: _Call, run: Run, *, regroups: bool) -> Run:
+    """Give a run a new checkpoint if its own is missing, lost or made for another kind of query."""
+    # A batch whose end is recorded must finish with the operator that it began with.
+    may_change_operator = run.upto is None
+    is_incompatible = regroups or (may_change_operator and _has_other_operator(call, run))
+    if run.checkpoint and not is_incompatible and not is_checkpoint_lost(call.lake, run):
+        return run
+    run = _with_new_checkpoint(run, call.options.operator, is_lost=not is_incompatible)
+    if run.resumed:
+        update_claim(call.lake, run)
     return run
 
 
@@ -561,15 +584,21 @@ def follow(
                         lake, options, progress, facts_cache, pool, _route_all
                     )
                 except (OtherWriterError, LakeBusyError, UncheckedSnapshotError) as error:
-                    if routed_version is None and isinstance(error, LakeBusyError):
-                        raise  # Busy from the start: probably a second `route --follow`.
-                    why = f"another process wrote to the lake, so routing will retry ({error})"
-                    structlog.get_logger().warning("again", why=why)
+                    _warn_or_raise(error, is_first_run=routed_version is None)
                 else:
                     routed_version = version
                     if summary.batch_id is not None:
                         yield summary
             pause(poll_seconds, stop)
+
+
+def _warn_or_raise(conflict: Exception, *, is_first_run: bool) -> None:
+    """Warn that `follow` will retry after a conflict, or raise it if the lake was never free."""
+    # A lake that is busy from the start probably has a second `route --follow`.
+    if is_first_run and isinstance(conflict, LakeBusyError):
+        raise conflict
+    why = f"another process wrote to the lake, so routing will retry ({conflict})"
+    structlog.get_logger().warning("again", why=why)
 
 
 def pause(seconds: float, stop: Callable[[], bool]) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 import pyarrow.compute as pc
+from deltalake import DeltaTable
 
 from clwl_spark.errors import EngineError
 from clwl_spark.filesystem.locations import join_path
@@ -95,25 +96,29 @@ def count_waiting(messages: str, runs: str) -> int:
         return 0
 
     # Retention and restatements make the runs' counts useless, so the log is asked first.
-    last_run = _last_run(runs)
-    version_read = _version_read(last_run) if last_run else None
-    # The log helps only if the runs have read this very table. A negative version means that they
-    # have read nothing, or an unknown part.
-    if (
-        version_read is not None
-        and version_read >= 0
-        and last_run["messages_id"] == messages_table.metadata().id
-    ):
-        added = new_files(messages, version_read, messages_table.version())
-        # `changed` has the files of commits such as a MERGE, which may mix old and new rows.
-        if added is not None and not added.changed:
-            return sum(rows for _, rows in added.appended)
+    appended = _rows_appended_since(_last_run(runs), messages, messages_table)
+    if appended is not None:
+        return appended
 
     routed = 0
     if runs_table is not None:
         counts = arrow_dataset(runs_table).to_table(["messages"])["messages"]
         routed = pc.sum(counts).as_py() or 0
     return max(count_rows(messages, messages_table) - routed, 0)
+
+
+def _rows_appended_since(run: dict[str, Any], folder: str, messages: DeltaTable) -> int | None:
+    """Count the rows that `messages` has gained since a run; None if its log cannot show that."""
+    version_read = _version_read(run) if run else None
+    # The log helps only if the run has read this very table. A negative version means that it has
+    # read nothing, or an unknown part.
+    if version_read is None or version_read < 0 or run["messages_id"] != messages.metadata().id:
+        return None
+    added = new_files(folder, version_read, messages.version())
+    # `changed` has the files of commits such as a MERGE, which may mix old and new rows.
+    if added is None or added.changed:
+        return None
+    return sum(rows for _, rows in added.appended)
 
 
 def _last_run(runs: str) -> dict[str, Any]:

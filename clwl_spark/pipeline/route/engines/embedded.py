@@ -333,18 +333,7 @@ class _EmbeddedBatch:
         tasks = self._pack_tasks(pending)
         in_process = self._fits_in_process(pending.rows)
         packed, puts = self._pack_and_find_puts(tasks, maker, rule_set, in_process=in_process)
-
-        # Plan the first hops, and with a hop limit also the later ones.
-        requests = dict(sorted(puts.requests.items()))
-        walk = None
-        if self.run.hop_limit:
-            maker.make_in_parts(requests)
-            # A message may follow a route that its handle was bound to in an earlier batch.
-            routes_of_bindings = bound_routes(states.items())
-            planner = self.engine.facts_cache.walks
-            walk, facts = planner.plan(self.lake, self.run, rule_set, puts, routes_of_bindings)
-        else:
-            facts = self._plan_and_gather_facts(requests, maker)
+        walk, facts = self._plan(puts, maker, rule_set, states)
 
         # Where a message starts in the walk, or which class it has, is known only after planning.
         # The messages are therefore packed again, with that key.
@@ -356,6 +345,22 @@ class _EmbeddedBatch:
         on_progress("routing", 0, 1)
         routed = self._route_with_duplicates(packed, facts, states, pending.rows, walk)
         return EmbeddedResult(self, pending, packed, routed, bool(puts.classes), walk)
+
+    def _plan(
+        self, puts: DistinctPuts, maker: PlanMaker, rule_set: RuleSet, states: Mapping[str, bytes]
+    ) -> tuple[WalkPlan | None, Mapping[str, str]]:
+        """Plan the first hops, and with a hop limit the later ones; return the walk and the facts.
+
+        The starting routing `states` and the facts are by queue manager.
+        """
+        requests = dict(sorted(puts.requests.items()))
+        if not self.run.hop_limit:
+            return None, self._plan_and_gather_facts(requests, maker)
+        maker.make_in_parts(requests)
+        # A message may follow a route that its handle was bound to in an earlier batch.
+        routes_of_bindings = bound_routes(states.items())
+        planner = self.engine.facts_cache.walks
+        return planner.plan(self.lake, self.run, rule_set, puts, routes_of_bindings)
 
     def _pack_and_find_puts(
         self, tasks: Sequence[PackTask], maker: PlanMaker, rule_set: RuleSet, *, in_process: bool
@@ -466,11 +471,11 @@ class _EmbeddedBatch:
             return routed
 
         earlier_keys = self._look_up_suspects(routed)
-        repeated_tasks = []
-        for task in tasks:
-            if task.bucket in buckets_with_suspects:
-                keys = {qmgr: earlier_keys[qmgr] for qmgr in task.facts if qmgr in earlier_keys}
-                repeated_tasks.append(replace(task, earlier_keys=keys))
+        repeated_tasks = [
+            _with_earlier_keys(task, earlier_keys)
+            for task in tasks
+            if task.bucket in buckets_with_suspects
+        ]
         # A bucket with suspects has given no results in the first pass, so nothing is doubled.
         return routed + self._route_buckets(repeated_tasks, rows, "again", walk)
 
@@ -528,10 +533,7 @@ class _EmbeddedBatch:
         The files follow the order of the splits in `pending`. `reader` unpacks a walk's blocks into
         the table's rows.
         """
-        blocks_by_split: dict[str, list[BytesFile]] = defaultdict(list)
-        for result in routed:
-            for split_name, blocks in result.blocks.items():
-                blocks_by_split[split_name] += blocks
+        blocks_by_split = _blocks_by_split(routed)
         routed_splits = [split for split in pending.splits if split.name in blocks_by_split]
 
         indexed = indexed_columns(self.lake.properties(table), TABLES[table])
@@ -548,14 +550,8 @@ class _EmbeddedBatch:
         """Return the numbers of messages routed and rejected, and the batch's duration so far."""
         # Invalid messages are rejected during packing. Duplicates are packed as valid, and rejected
         # during routing.
-        valid = sum(block.messages for result in packed for block in result.blocks)
-        invalid = sum(block.messages for result in packed for block in result.rejected)
-        duplicates = sum(
-            positions.num_rows
-            for result in routed
-            for tables in result.duplicates.values()
-            for positions in tables
-        )
+        valid, invalid = _count_packed(packed)
+        duplicates = _count_duplicates(routed)
         peaks = [result.peak_mib for result in packed] + [result.peak_mib for result in routed]
         return replace(
             summarize_blocks(self.run, _block_statistics(routed)),
@@ -570,6 +566,37 @@ class _EmbeddedBatch:
     def _scratch_file(self, name: str) -> str:
         """Return the path for a named file in the routing workers' temporary folder."""
         return str(self.engine.workers.folder / name)
+
+
+def _with_earlier_keys(task: BucketTask, keys: Mapping[str, list[SpilledKeys]]) -> BucketTask:
+    """Give a bucket the keys that earlier batches have routed for its own queue managers."""
+    own_keys = {qmgr: keys[qmgr] for qmgr in task.facts if qmgr in keys}
+    return replace(task, earlier_keys=own_keys)
+
+
+def _blocks_by_split(routed: Iterable[RoutedBuckets]) -> dict[str, list[BytesFile]]:
+    """Gather the blocks of results from all workers, by the name of their split."""
+    blocks_by_split: dict[str, list[BytesFile]] = defaultdict(list)
+    for result in routed:
+        for split_name, blocks in result.blocks.items():
+            blocks_by_split[split_name] += blocks
+    return blocks_by_split
+
+
+def _count_packed(packed: Iterable[PackResult]) -> tuple[int, int]:
+    """Return the numbers of valid and of invalid messages that packing has found."""
+    valid = 0
+    invalid = 0
+    for result in packed:
+        valid += sum(block.messages for block in result.blocks)
+        invalid += sum(block.messages for block in result.rejected)
+    return valid, invalid
+
+
+def _count_duplicates(routed: Iterable[RoutedBuckets]) -> int:
+    # Each split has tables with the positions of its duplicates.
+    tables_of_splits = chain.from_iterable(result.duplicates.values() for result in routed)
+    return sum(positions.num_rows for positions in chain.from_iterable(tables_of_splits))
 
 
 def balance_buckets(buckets: Iterable[BucketTask], parts: int) -> list[tuple[BucketTask, ...]]:

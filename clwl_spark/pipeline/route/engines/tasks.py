@@ -471,10 +471,7 @@ def _route_bucket(
     If some may be duplicates, only their keys are added, to be looked up first.
     """
     states = dict(bucket_task.sender_states)  # Routing updates this copy.
-    bucket = Bucket(states, task.refs, task.binding, task.memory_mib, BY_SPLIT, task.message_exit)
-    for waiting in bucket_task.blocks:
-        parts = waiting.stored.read()
-        bucket.add(parts[KEYS], parts[PAYLOAD], waiting.split)
+    bucket = _filled_bucket(bucket_task, task, states)
 
     bucket_result = RoutedBuckets()
     suspects: list[SpilledKeys] = []
@@ -483,11 +480,7 @@ def _route_bucket(
     for block in bucket.route(bucket_task.facts, bucket_task.earlier_keys, create_walker):
         # Every request was planned before routing, so no plan can be missing.
         if block.kind == KIND_MISSING:
-            plan_ids = missing_plan_ids(block.data)
-            raise LakeStateError(
-                f"internal error: {len(plan_ids)} stored sets of routes are missing, including "
-                f"plan_id {plan_ids[:3]}. Please report this as a bug"
-            )
+            raise _missing_plans_error(block)
         if block.kind == KIND_LOOKUP:
             suspects.append(SpilledKeys.write(block.data, file))
         else:
@@ -499,6 +492,23 @@ def _route_bucket(
     # `bucket.routed` names the queue managers that had messages. The others' states are unchanged.
     bucket_result.sender_states = {qmgr: states[qmgr] for qmgr in bucket.routed}
     routed.add(bucket_result)
+
+
+def _filled_bucket(bucket_task: BucketTask, task: RouteTask, states: dict[str, bytes]) -> Bucket:
+    """Return a bucket that has its waiting messages, and starts from the routing `states`."""
+    bucket = Bucket(states, task.refs, task.binding, task.memory_mib, BY_SPLIT, task.message_exit)
+    for waiting in bucket_task.blocks:
+        parts = waiting.stored.read()
+        bucket.add(parts[KEYS], parts[PAYLOAD], waiting.split)
+    return bucket
+
+
+def _missing_plans_error(block: RoutedBlock) -> LakeStateError:
+    plan_ids = missing_plan_ids(block.data)
+    return LakeStateError(
+        f"internal error: {len(plan_ids)} stored sets of routes are missing, including "
+        f"plan_id {plan_ids[:3]}. Please report this as a bug"
+    )
 
 
 def _collect_block(

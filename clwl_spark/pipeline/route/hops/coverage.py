@@ -83,17 +83,21 @@ def _gaps_after(run: Row, gaps: list[HopGap], committed_batch: int) -> list[HopG
     has_lost_hops = has_messages and run[BATCH] > committed_batch
     stored_hops = 0 if has_lost_hops else (run[HOP_LIMIT] or 0)
     if run[RESTATES] and stored_hops:
-        # A gap with fewer hops than this restatement stored is closed, or else it is before the
-        # horizon. Any other gap remains only if it starts before the restated period.
         start = Period.from_text(run[RESTATES]).start
-        gaps = [
-            gap
-            for gap in gaps
-            if gap.stored_hops >= stored_hops and start is not None and gap.since < start
-        ]
-    if has_messages and (run[CUT_OFF_PATHS] or not stored_hops):
+        gaps = [gap for gap in gaps if _survives_restatement(gap, start, stored_hops)]
+
+    lacks_hops = run[CUT_OFF_PATHS] or not stored_hops
+    if has_messages and lacks_hops:
         gaps = [*gaps, HopGap(oldest_put(run), stored_hops)]
     return gaps
+
+
+def _survives_restatement(gap: HopGap, start: int | None, stored_hops: int) -> bool:
+    """Return whether a gap remains after `stored_hops` hops were routed again from `start` on."""
+    # A gap with fewer hops than the restatement stored is closed, or else it is before the horizon.
+    has_as_many_hops = gap.stored_hops >= stored_hops
+    starts_earlier = start is not None and gap.since < start
+    return has_as_many_hops and starts_earlier
 
 
 def record_lost_hops(lake: Lake) -> None:

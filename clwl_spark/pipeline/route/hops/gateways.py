@@ -13,7 +13,7 @@ put, or one copy of a publication, is balanced over. `own_choices` has, by queue
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import pyarrow.compute as pc
 
@@ -46,6 +46,16 @@ class _FirstPut(NamedTuple):
     request: Request
     kind: str
     resolved_qmgr: str | None
+
+
+class _Route(NamedTuple):
+    """A route of a put, or of one `copy` of a publication, that no rule eliminates."""
+
+    put: _FirstPut
+    copy: int
+    dest: str
+    queue: str
+    channel: str
 
 
 class _Target(NamedTuple):
@@ -130,26 +140,36 @@ def _first_hops(lake: Lake, snapshot_id: str) -> tuple[dict[str, set[_Channels]]
     if not aliases:
         return {}, []
 
-    # A put may be forwarded if it goes to a transmission queue outside the cluster.
-    forwarded = {}
-    for request, kind, _ in puts.values():
+    routes = list(_remaining_routes(lake, puts))
+    own_choices = _choices_by_sender(routes)
+    examples = _puts_to_xmitqs(puts.values()) | _puts_to_aliases(routes, aliases)
+    # Only the first few are followed, so targets on hosts with puts of their own come first.
+    targets = sorted(examples, key=lambda target: (target.host not in own_choices, target))
+    requests = dict.fromkeys(examples[target] for target in targets)
+    return own_choices, list(requests)
+
+
+def _puts_to_xmitqs(puts: Iterable[_FirstPut]) -> dict[_Target, Request]:
+    """Return an example put for each name that resolves to a transmission queue of no cluster."""
+    examples = {}
+    for request, kind, _resolved_qmgr in puts:
         if kind == PlanKind.XMITQ:
             name = request.object_qmgr or request.object_name
-            forwarded[_Target("", request.qmgr, name)] = request
-    # It may also be if it arrives at an alias or a remote queue. A queue manager alias matches the
-    # queue manager name that the put resolved to.
-    choices = defaultdict(set)
-    for plan_id, copy, dest, queue, channel in _remaining_candidates(lake, list(puts)):
-        put = puts[plan_id]
-        choices[put.request, copy].add((dest, channel))
-        if (dest, queue) in aliases or (dest, put.resolved_qmgr) in aliases:
-            forwarded[_Target(dest, put.resolved_qmgr or "", queue)] = put.request
+            examples[_Target("", request.qmgr, name)] = request
+    return examples
 
-    own_choices = _choices_by_sender(choices)
-    # Only the first few are followed, so targets on hosts with puts of their own come first.
-    targets = sorted(forwarded, key=lambda target: (target.host not in own_choices, target))
-    requests = dict.fromkeys(forwarded[target] for target in targets)
-    return own_choices, list(requests)
+
+def _puts_to_aliases(
+    routes: Iterable[_Route], aliases: set[tuple[str, ...]]
+) -> dict[_Target, Request]:
+    """Return an example put for each alias or remote queue at which a route arrives."""
+    examples = {}
+    for route in routes:
+        # A queue manager alias matches the queue manager name that the put resolved to.
+        resolved_qmgr = route.put.resolved_qmgr
+        if (route.dest, route.queue) in aliases or (route.dest, resolved_qmgr) in aliases:
+            examples[_Target(route.dest, resolved_qmgr or "", route.queue)] = route.put.request
+    return examples
 
 
 def _read_first_puts(lake: Lake, snapshot_id: str) -> dict[int, _FirstPut]:
@@ -174,19 +194,23 @@ def _read_aliases(lake: Lake, snapshot_id: str) -> set[tuple[str, ...]]:
     return set(as_tuples(aliases.select([c.QMGR, c.QUEUE])))
 
 
-def _remaining_candidates(lake: Lake, plan_ids: list[int]) -> Iterable[tuple[Any, ...]]:
-    """Return the plan, choice, host, queue and channel of the routes that no rule eliminates."""
+def _remaining_routes(lake: Lake, puts: Mapping[int, _FirstPut]) -> Iterator[_Route]:
+    """Yield the routes of some puts, which are given by plan ID."""
     names = [c.PLAN_ID, c.CHOICE, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL]
-    rows = lake.in_memory(
-        ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids, names=[*names, c.ELIMINATED_BY]
+    candidates = lake.in_memory(
+        ROUTE_CANDIDATES.name, c.PLAN_ID, list(puts), names=[*names, c.ELIMINATED_BY]
     )
-    return as_tuples(rows.filter(pc.field(c.ELIMINATED_BY).is_null()).select(names))
+    remaining = candidates.filter(pc.field(c.ELIMINATED_BY).is_null()).select(names)
+    for plan_id, *route in as_tuples(remaining):
+        yield _Route(puts[plan_id], *route)
 
 
-def _choices_by_sender(
-    choices: Mapping[tuple[Request, int], set[tuple[str, str]]],
-) -> dict[str, set[_Channels]]:
-    """Regroup the channels of each put and copy by the queue manager that makes the put."""
+def _choices_by_sender(routes: Iterable[_Route]) -> dict[str, set[_Channels]]:
+    """Return the channels of each put and copy, by the queue manager that makes the put."""
+    choices = defaultdict(set)
+    for route in routes:
+        choices[route.put.request, route.copy].add((route.dest, route.channel))
+
     # A gateway whose forwarded puts were traced has them among its first hops, so it is left out.
     # Its traced puts are those that it received over a cluster channel.
     traced = {request.qmgr for request, _ in choices if request.via == Via.CLUSTER}

@@ -211,14 +211,20 @@ def followed_earlier(lake: Lake) -> EarlierHops:
     # A RESTATING change in `data_changes` says that the hops from its time on are incomplete.
     for restatement in recorded_changes(lake, ChangeKind.RESTATING):
         gaps.append(HopGap(to_epoch_micros(restatement.put_time), stored_hops=0))
-    # Keep each day's earliest gap. One for all days would not do, because a gap before the horizon
-    # must not hide later ones.
+    return EarlierHops(limit, runs_upto, _earliest_of_each_day(gaps))
+
+
+def _earliest_of_each_day(gaps: Sequence[HopGap]) -> list[HopGap]:
+    """Keep each day's earliest gap for each number of stored hops, in order.
+
+    One for all days would not do, because a gap before the horizon must not hide later ones.
+    """
     earliest_by_day = {
         (gap.since // DAY, gap.stored_hops): gap
         for gap in sorted(gaps, reverse=True)
         if gap.since < LAST
     }
-    return EarlierHops(limit, runs_upto, sorted(earliest_by_day.values()))
+    return sorted(earliest_by_day.values())
 
 
 def migrate_hops(lake: Lake, options: RouteOptions) -> None:
@@ -295,11 +301,7 @@ def _merge_states(lake: Lake, log: Sequence[Row], later: Mapping[_Key, bytes]) -
     `log` is the result of `_batch_log`, and `later` has the last states at the later hops.
     """
     first_hop = states_in(current_state_rows(lake))
-    # Skip the queue managers that a killed migration has merged already.
-    receivers = sorted({qmgr for _, qmgr in later})
-    qmgrs = [
-        qmgr for qmgr in receivers if qmgr not in first_hop or not _is_merged(first_hop[qmgr], qmgr)
-    ]
+    qmgrs = _unmerged_receivers(first_hop, later)
     last_run = newest_run(lake) if qmgrs else None
     if last_run is None:
         return
@@ -307,15 +309,28 @@ def _merge_states(lake: Lake, log: Sequence[Row], later: Mapping[_Key, bytes]) -
     # Spark's checkpoint has the unmerged states, so the next run must not use it.
     detach_checkpoint(lake, last_run)
 
-    current = {**later, **{(1, qmgr): state for qmgr, state in first_hop.items()}}
-    merged = _merge_saved_states(lake, log, qmgrs, current)
+    at_hop_1 = {(1, qmgr): state for qmgr, state in first_hop.items()}
+    merged = _merge_saved_states(lake, log, qmgrs, {**later, **at_hop_1})
     if merged:
-        lake.replace(BALANCE_HISTORY.name, history_rows(lake, merged), c.QMGR, merged)
-        batch_id = state_batch_id(lake)
-        # No batch can recreate the merged states, so a copy is kept for repairs.
-        copies = [(_MIGRATED, qmgr, batch_id, state) for qmgr, state in merged.items()]
-        lake.merge(HOP_STATES.name, lake.arrow_rows(HOP_STATES.name, copies))
-        lake.merge(ROUTER_MEMORY.name, state_rows(lake, batch_id, merged))
+        _store_as_current(lake, merged)
+
+
+def _unmerged_receivers(first_hop: Mapping[str, bytes], later: Mapping[_Key, bytes]) -> list[str]:
+    """Return the queue managers of the later hops, except those that a killed migration merged."""
+    receivers = sorted({qmgr for _, qmgr in later})
+    return [
+        qmgr for qmgr in receivers if qmgr not in first_hop or not _is_merged(first_hop[qmgr], qmgr)
+    ]
+
+
+def _store_as_current(lake: Lake, merged: Mapping[str, bytes]) -> None:
+    """Make the merged states the current routing states of their queue managers."""
+    lake.replace(BALANCE_HISTORY.name, history_rows(lake, merged), c.QMGR, merged)
+    batch_id = state_batch_id(lake)
+    # No batch can recreate the merged states, so a copy is kept for repairs.
+    copies = [(_MIGRATED, qmgr, batch_id, state) for qmgr, state in merged.items()]
+    lake.merge(HOP_STATES.name, lake.arrow_rows(HOP_STATES.name, copies))
+    lake.merge(ROUTER_MEMORY.name, state_rows(lake, batch_id, merged))
 
 
 def _merge_saved_states(
@@ -328,15 +343,10 @@ def _merge_saved_states(
     Returns:
         The newest merged state of each. It is not saved here, because it becomes the current one.
     """
-    # A batch with REPLACES is a restatement. If it was killed, it may have replaced only some of
-    # the states from its start on.
-    killed_restatement_starts = [
-        oldest_put(batch) for batch in _lacking_batches(lake, log) if batch[REPLACES]
-    ]
-    valid_until = min(killed_restatement_starts, default=LAST)
+    valid_until = _start_of_killed_restatement(lake, log)
     last_arrivals = cache(partial(_last_arrivals, lake))  # A query that is rarely needed.
 
-    merged = {}
+    newest = {}
     for start in range(0, len(qmgrs), _QMGRS_AT_ONCE):
         group = qmgrs[start : start + _QMGRS_AT_ONCE]
         saved = _saved_states(lake, log, group)
@@ -345,13 +355,25 @@ def _merge_saved_states(
             by_hop = _states_by_hop(qmgr, saved, current, valid_until, last_arrivals)
             states = list(_merge_days(qmgr, by_hop))
             if states:
-                rows += [
-                    _saved_row(qmgr, state, following) for state, following in pairwise(states)
-                ]
-                merged[qmgr] = states[-1]
+                rows += _saved_rows(qmgr, states)
+                newest[qmgr] = states[-1]
         table = table_from_tuples(rows, lake.arrow_schema(SAVED_STATES.name))
         lake.replace(SAVED_STATES.name, table, c.QMGR, group)
-    return merged
+    return newest
+
+
+def _start_of_killed_restatement(lake: Lake, log: Sequence[Row]) -> int:
+    """Return the put time from which a killed restatement may have replaced only some states.
+
+    It is LAST if none was killed. A batch with REPLACES is a restatement.
+    """
+    starts = [oldest_put(batch) for batch in _lacking_batches(lake, log) if batch[REPLACES]]
+    return min(starts, default=LAST)
+
+
+def _saved_rows(qmgr: str, states: Sequence[bytes]) -> list[tuple[object, ...]]:
+    """Return the rows of `saved_states` for all of a queue manager's states but the newest."""
+    return [_saved_row(qmgr, state, following) for state, following in pairwise(states)]
 
 
 def _states_by_hop(
@@ -484,24 +506,38 @@ def _merge_days(qmgr: str, by_hop: Mapping[int, Sequence[bytes]]) -> Iterator[by
     """
     # A hop's positions start with ORIGIN, so index n is that of its n-th state, and 0 means none.
     positions = {hop: [ORIGIN, *map(_position, states)] for hop, states in by_hop.items()}
-    days = {position.span.newest // DAY for chain in positions.values() for position in chain[1:]}
     previous_indexes = dict.fromkeys(positions, 0)
     previous_put_seq = NO_PUT_SEQ
-    for day in sorted(days):
-        end_of_day = (day + 1) * DAY
+    for end_of_day in _ends_of_days(positions):
         # Merge each hop's last state up to the end of this day.
         indexes = {hop: last_before(chain, end_of_day) for hop, chain in positions.items()}
         states = {hop: by_hop[hop][index - 1] for hop, index in indexes.items() if index}
         merged = merge_hop_states(qmgr, states)
-        # This is the earliest put that any hop has routed since the previous merged state.
-        oldest = min(
-            earliest_after(chain[: indexes[hop] + 1], previous_indexes[hop])
-            for hop, chain in positions.items()
-        )
+
         put_seq, span = _position(merged)
+        oldest = _oldest_put_between(positions, previous_indexes, indexes)
         yield _with_span(merged, Span(previous_put_seq, oldest, span.newest))
         previous_indexes = indexes
         previous_put_seq = put_seq
+
+
+def _ends_of_days(positions: Mapping[int, Sequence[Position]]) -> Iterator[int]:
+    """Yield the end of each day that has a state's newest put. `positions` are by hop."""
+    days = {position.span.newest // DAY for chain in positions.values() for position in chain[1:]}
+    for day in sorted(days):
+        yield (day + 1) * DAY
+
+
+def _oldest_put_between(
+    positions: Mapping[int, Sequence[Position]], after: Mapping[int, int], upto: Mapping[int, int]
+) -> int:
+    """Return the earliest put that any hop has routed between two of its states.
+
+    `after` and `upto` have the indexes of those states in each hop's `positions`.
+    """
+    return min(
+        earliest_after(chain[: upto[hop] + 1], after[hop]) for hop, chain in positions.items()
+    )
 
 
 def _saved_row(qmgr: str, state: bytes, following: bytes) -> tuple[object, ...]:
@@ -546,22 +582,25 @@ def _lacking_batches(lake: Lake, log: Sequence[Row]) -> list[Row]:
 def _logged_progress(lake: Lake, log: Sequence[Row]) -> tuple[int, list[HopGap]]:
     """Read from format 5's log the last batch that was followed, and the gaps in its hops."""
     gaps = [HopGap(oldest_put(batch), stored_hops=0) for batch in _lacking_batches(lake, log)]
-    # A batch with REPLACES routed a past period again. IS_CUT_OFF means that the limit ended some
-    # paths after the batch's HOP, and STALE_FROM that some of its messages came late.
     restatements = [batch for batch in log if batch[REPLACES]]
-    incomplete = [batch for batch in log if batch[IS_CUT_OFF] or batch[STALE_FROM]]
-    for batch in incomplete:
-        # A later restatement repairs stale hops, and with a higher limit also cut-off paths.
-        later_limits = [
-            restatement[HOP_LIMIT]
-            for restatement in restatements
-            if restatement[BATCH_ID] >= batch[BATCH_ID]
-        ]
-        if batch[IS_CUT_OFF] and max(later_limits, default=0) <= batch[HOP]:
-            gaps.append(HopGap(oldest_put(batch), batch[HOP]))
-        if batch[STALE_FROM] and not later_limits:
-            gaps.append(HopGap(to_epoch_micros(batch[STALE_FROM]), stored_hops=0))
+    for batch in log:
+        gaps.extend(_unrepaired_gaps(batch, restatements))
     return log[-1][RUNS_UPTO], gaps
+
+
+def _unrepaired_gaps(batch: Row, restatements: Sequence[Row]) -> Iterator[HopGap]:
+    """Yield the gaps that a batch of format 5 left, unless a later restatement has closed them."""
+    later_limits = [
+        restatement[HOP_LIMIT]
+        for restatement in restatements
+        if restatement[BATCH_ID] >= batch[BATCH_ID]
+    ]
+    # The limit ended some paths after the batch's HOP. Only a higher limit repairs those.
+    if batch[IS_CUT_OFF] and max(later_limits, default=0) <= batch[HOP]:
+        yield HopGap(oldest_put(batch), batch[HOP])
+    # Some of its messages came late, which any restatement repairs.
+    if batch[STALE_FROM] and not later_limits:
+        yield HopGap(to_epoch_micros(batch[STALE_FROM]), stored_hops=0)
 
 
 def _scanned_progress(lake: Lake) -> tuple[int, list[HopGap]]:
@@ -571,29 +610,43 @@ def _scanned_progress(lake: Lake) -> tuple[int, list[HopGap]]:
     """
     hops = lake.read_or_empty(HOPS.name)
     hop_lakes = list(later_hop_lakes(lake))
-    # The hops after a message that came out of order are stale.
     gaps = [
-        HopGap(to_epoch_micros(late.since), stored_hops=0)
-        for hop_lake in hop_lakes
-        for late in late_arrivals(hop_lake)
+        *_stale_gaps(hop_lakes),
+        *_cut_off_or_stateless_gaps(lake, hops),
+        *_open_path_gaps(hops, hop_lakes),
     ]
+    runs_upto, unfollowed_from = _progress(lake, hops)
+    return runs_upto, [*gaps, HopGap(unfollowed_from, stored_hops=0)]
 
-    # CUT_OFF has the ends that a higher hop limit may change. Each such path begins a gap.
+
+def _stale_gaps(hop_lakes: Sequence[HopLake]) -> Iterator[HopGap]:
+    """Yield a gap for the hops after each message that came out of order."""
+    for hop_lake in hop_lakes:
+        for late in late_arrivals(hop_lake):
+            yield HopGap(to_epoch_micros(late.since), stored_hops=0)
+
+
+def _cut_off_or_stateless_gaps(lake: Lake, hops: DataFrame) -> Iterator[HopGap]:
+    """Yield a gap for each hop and queue manager that has cut paths off, or has lost its state."""
     states = _current_states(lake, ())
+    # CUT_OFF has the ends that a higher hop limit may change.
     is_cut_off = F.col(ENDS).isin([end.value for end in CUT_OFF])
     first_cut_off = F.min(F.when(is_cut_off, F.unix_micros(c.PUT_TIME)))
     for hop, qmgr, time in hops.groupBy(HOP, AT_QMGR).agg(first_cut_off).collect():
         if time is not None:
-            gaps.append(HopGap(time, hop))
+            yield HopGap(time, hop)
         if hop > 1 and (hop, qmgr) not in states:  # Format 1 kept it only in Spark's checkpoint.
-            gaps.append(_ALL_MISSING)
+            yield _ALL_MISSING
 
-    # A message that was rejected at a later hop leaves its path open, but nothing is missing.
+
+def _open_path_gaps(hops: DataFrame, hop_lakes: Sequence[HopLake]) -> Iterator[HopGap]:
+    """Yield a gap if paths lack their next hop, and the rejected messages do not explain that."""
     open_paths = _open_paths(hops)
-    if open_paths.count() > sum(hop_lake.count(REJECTED_MESSAGES.name) for hop_lake in hop_lakes):
-        gaps.append(HopGap(first_put_time(open_paths), stored_hops=0))
-    runs_upto, unfollowed_from = _progress(lake, hops)
-    return runs_upto, [*gaps, HopGap(unfollowed_from, stored_hops=0)]
+    open_count = open_paths.count()
+    # A message that was rejected at a later hop leaves its path open, but nothing is missing.
+    rejected_count = sum(hop_lake.count(REJECTED_MESSAGES.name) for hop_lake in hop_lakes)
+    if open_count > rejected_count:
+        yield HopGap(first_put_time(open_paths), stored_hops=0)
 
 
 def _open_paths(hops: DataFrame) -> DataFrame:
