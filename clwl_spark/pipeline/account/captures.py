@@ -53,13 +53,9 @@ def _disputed_captures(inquiry: Inquiry) -> Iterator[Doubt]:
     Ingest records such a case in `ingest_rejects`: a disputed status, or a dump without a date.
     """
     lake = inquiry.whole_lake
-    # DISPUTES has the texts that mark those two kinds of reject.
-    rejects = lake.in_memory(INGEST_REJECTS.name, "text", DISPUTES).to_pylist()
-    if not rejects:
+    first_reject = _first_disputes(lake)
+    if not first_reject:
         return
-    # In reverse order, a snapshot's first reject overwrites its others.
-    rejects.sort(key=itemgetter("file", "line"), reverse=True)
-    first_reject = {reject[c.SNAPSHOT_ID]: reject for reject in rejects}
     heads = [head for head in snapshot_catalog(lake).valid if head.base is None]
     for head, start, end in _with_periods(heads):
         reject = first_reject.get(head.snapshot_id)
@@ -68,6 +64,15 @@ def _disputed_captures(inquiry: Inquiry) -> Iterator[Doubt]:
             detail, _, remedy = reject[c.REASON].rpartition(". ")
             remedy += ". Then run the job again"
             yield Doubt(DoubtKind.CAPTURE_GAP, detail, remedy, start, end, subject=reject["file"])
+
+
+def _first_disputes(lake: Lake) -> dict[str, Row]:
+    """Return, by snapshot, the first row of `ingest_rejects` that records a dispute."""
+    # DISPUTES has the texts that mark such a reject.
+    rejects = lake.in_memory(INGEST_REJECTS.name, "text", DISPUTES).to_pylist()
+    # In reverse order, a snapshot's first reject overwrites its others.
+    rejects.sort(key=itemgetter("file", "line"), reverse=True)
+    return {reject[c.SNAPSHOT_ID]: reject for reject in rejects}
 
 
 def _with_periods(

@@ -217,7 +217,15 @@ def _follow(
     puts = list({put for counts in traffic.values() for put in counts})
     flows = Paths(Network(snapshot), rule_set).flows(puts)
     newest_met = {put: _last_altered(recent, flows[put], snapshot) for put in puts}
+    return _count_by_cause(traffic, flows, newest_met)
 
+
+def _count_by_cause(
+    traffic: Mapping[datetime, Counter[Put]],
+    flows: Mapping[Put, Flow],
+    newest_met: Mapping[Put, _Object | None],
+) -> dict[str, Counter[str]]:
+    """Build the result of `_follow`. `newest_met` has each put's last altered object, if any."""
     findings: dict[str, Counter[str]] = defaultdict(Counter)
     for since, counts in traffic.items():
         for put, count in counts.items():

@@ -114,23 +114,31 @@ def check_volumes(inquiry: Inquiry, *, expects_puts: bool = False) -> Inquiry:
     newest_run = _run_of_newest_put(lake)
     if newest_run is None:
         return inquiry
+    doubts = _volume_doubts(inquiry, newest_run, expects_puts=expects_puts)
+    return inquiry if doubts is None else replace(inquiry, volume_doubts=doubts)
 
+
+def _volume_doubts(inquiry: Inquiry, newest_run: Row, *, expects_puts: bool) -> list[Doubt] | None:
+    """Find the doubts about missing puts and a stopped feed; None if no volumes can be read.
+
+    `newest_run` is the run of the newest put, and `expects_puts` is as in `check_volumes`.
+    """
     stored = [doubt for doubt in inquiry.stored_doubts if doubt.kind in _KINDS]
     feed_stop_times = [doubt.since for doubt in stored if doubt.kind == DoubtKind.FEED_STOPPED]
     # The check must cover the period, the newest put and any stored stop of the feed.
     times_to_check = (inquiry.span.since, newest_run[NEWEST_PUT_TIME], *feed_stop_times)
     first_day = _first_day_to_check(min(filter(None, times_to_check)), stored)
     # The weeks before that are read too, to compare with.
-    puts_by_sender = _read_volumes(lake, first_day - HISTORY_DAYS - 1)
+    puts_by_sender = _read_volumes(inquiry.whole_lake, first_day - HISTORY_DAYS - 1)
     if not puts_by_sender:
-        return inquiry
+        return None
 
     doubts = _renew_shortfalls(inquiry, stored, puts_by_sender, first_day)
     # A stop that a job has stored shows that this lake has a feed, whoever the caller is.
     has_feed = expects_puts or feed_stop_times
     if has_feed and _is_feed_overdue(inquiry, newest_run, puts_by_sender):
         doubts.append(_stop_doubt(puts_by_sender))
-    return replace(inquiry, volume_doubts=doubts)
+    return doubts
 
 
 def _renew_shortfalls(

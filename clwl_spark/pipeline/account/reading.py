@@ -164,9 +164,14 @@ def _run_finders(inquiry: Inquiry, kinds: Iterable[DoubtKind], *, is_stored: boo
                 raise
             errors[kind] = str(error).strip().partition("\n")[0]
     if errors:
-        failed_kinds = sorted(errors)
-        first_error = errors[failed_kinds[0]]
-        detail = f"the checks for {', '.join(failed_kinds)} failed ({first_error})"
-        remedy = "Make sure that all of the lake's tables exist, and that you may read them"
-        doubts.append(Doubt(DoubtKind.NOT_CHECKED, detail, remedy))
+        doubts.append(_not_checked(errors))
     return by_urgency(doubts)
+
+
+def _not_checked(errors: Mapping[DoubtKind, str]) -> Doubt:
+    """Build the doubt about the checks that have failed. `errors` has the message of each."""
+    failed_kinds = sorted(errors)
+    first_error = errors[failed_kinds[0]]
+    detail = f"the checks for {', '.join(failed_kinds)} failed ({first_error})"
+    remedy = "Make sure that all of the lake's tables exist, and that you may read them"
+    return Doubt(DoubtKind.NOT_CHECKED, detail, remedy)

@@ -22,6 +22,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Bind, Disposition, Reason, RouteSource
+from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import HARMFUL, UNREADABLE_CAUSES, Put
 from clwl_spark.paths.put_plans import UNKNOWN_NAME_REASONS
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, ToleratedDoubt
@@ -431,26 +432,33 @@ def _assumes_binding(records: DataFrame, counts: Counts, paths_of: OpenPaths) ->
     Args:
         paths_of: takes a snapshot's ID, and returns an object that follows puts through it.
     """
-    # First test: each failing message may depend on a binding, and no record shows a bind option
-    # for its target.
-    failing = _failing_messages(counts)
-    # These are the records of applications' own puts, which no channel made, and which match a row
-    # of `messages`.
-    is_put = F.isnull(c.INBOUND_CHANNEL) & F.isnotnull(c.PUT_SEQ)
-    targets = records.where(is_put).groupBy(*_TARGET).agg(F.count(c.BIND).alias("known_binds"))
-    failing = failing.join(targets, _TARGET, "left")
+    failing = _with_known_binds(_failing_messages(counts), records)
+    # `binds` means that a failing message may depend on a binding.
     is_assumed = F.coalesce(F.col("binds") & (F.col("known_binds") == 0), F.lit(False))
     ((are_all_assumed,),) = failing.agg(F.min(is_assumed)).collect()
     if not are_all_assumed:
         return False
-
     # The binding is to blame only if the same puts would arrive without it.
-    for snapshot_id, qmgr, queue in failing.select(c.SNAPSHOT_ID, *_TARGET).distinct().collect():
-        put = Put(qmgr, queue, bind=Bind.NOT_FIXED.value)
-        flow = paths_of(snapshot_id).flows([put])[put]
-        if any(ending.is_harm for ending in flow.endings):
-            return False
-    return True
+    targets = failing.select(c.SNAPSHOT_ID, *_TARGET).distinct().collect()
+    return all(
+        _arrives_unbound(paths_of(snapshot_id), qmgr, queue) for snapshot_id, qmgr, queue in targets
+    )
+
+
+def _with_known_binds(failing: DataFrame, records: DataFrame) -> DataFrame:
+    """Add `known_binds`: how many recorded puts to a message's target show their bind option."""
+    # These are the records of applications' own puts, which no channel made, and which match a row
+    # of `messages`.
+    is_put = F.isnull(c.INBOUND_CHANNEL) & F.isnotnull(c.PUT_SEQ)
+    targets = records.where(is_put).groupBy(*_TARGET).agg(F.count(c.BIND).alias("known_binds"))
+    return failing.join(targets, _TARGET, "left")
+
+
+def _arrives_unbound(paths: Paths, qmgr: str, queue: str) -> bool:
+    """Return whether a put with BIND_NOT_FIXED comes to no harm on any of its routes."""
+    put = Put(qmgr, queue, bind=Bind.NOT_FIXED.value)
+    flow = paths.flows([put])[put]
+    return not any(ending.is_harm for ending in flow.endings)
 
 
 def _failing_messages(counts: Counts) -> DataFrame:

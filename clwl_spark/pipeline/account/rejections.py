@@ -98,8 +98,8 @@ def _count_by_day(inquiry: Inquiry) -> Iterator[_Rejected]:
         run = runs_by_start.get(run_start, {})
         is_tolerated = inquiry.tolerates(run.get("rejected") or 0, run.get("messages") or 0)
         # A put without a time gets the period of the run that rejected it.
-        period = _period_of_run(run, run_start) if first_put is None else (first_put, last_put)
-        yield _Rejected(is_tolerated, error, *period, puts)
+        first, last = _period_of_run(run, run_start) if first_put is None else (first_put, last_put)
+        yield _Rejected(is_tolerated, error, first, last, puts)
 
 
 def _runs_that_may_reject(inquiry: Inquiry) -> Sequence[Mapping[str, Any]]:

@@ -344,7 +344,7 @@ def _follow(
         snapshot = apply_differences(Snapshot.of(source, snapshot_id), changes)
         return Paths(Network(snapshot), rule_set)
 
-    findings = []
+    findings: list[_Finding] = []
     for interval in intervals:
         puts = list(interval.in_scope)
         counted = paths_with(interval.snapshot_id, frozenset()).flows(puts)
@@ -406,15 +406,17 @@ def _obstructed_shares(
     opened = {hop.place.object_name for hop in possible.hops}
     shares: dict[Gap, float] = defaultdict(float)
     for crossing, share in _crossings_with_shares(possible):
-        link = crossing.link
-        new_causes = {
-            doubt.cause for doubt in crossing.doubts if (link, doubt.cause) not in known_doubts
-        }
-        obstacle = _likeliest_obstacle(changes, link, new_causes, opened)
+        new_causes = _new_causes(crossing, known_doubts)
+        obstacle = _likeliest_obstacle(changes, crossing.link, new_causes, opened)
         if obstacle is not None:
             shares[changes[obstacle]] += share
     for gap, share in shares.items():
         yield _Share(gap, _MAY_BE_SHUT_OUT, min(share, 1.0))
+
+
+def _new_causes(crossing: Crossing, known: set[tuple[Link, str]]) -> set[str]:
+    """Return the causes of a crossing's doubts, except those that are `known` for its link."""
+    return {doubt.cause for doubt in crossing.doubts if (crossing.link, doubt.cause) not in known}
 
 
 def _crossings_with_shares(flow: Flow) -> Iterator[tuple[Crossing, float]]:

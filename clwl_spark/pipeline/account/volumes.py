@@ -245,18 +245,23 @@ class _Sender:
         due = self._due_before()
         # An earlier start finds a shortfall that only ends in the period.
         usual_by_hour = self._low_hours(since - HOURS, due) | self._silent_hours(since - HOURS, due)
-        # A stretch is a list of suspicious hours, with no put in the hours between them.
-        stretches: list[list[int]] = []
-        for hour in sorted(hour for hour in usual_by_hour if hour >= since):
-            if stretches and not self.puts.between(stretches[-1][-1] + 1, hour):
-                stretches[-1].append(hour)
-            else:
-                stretches.append([hour])
-
-        for hours in stretches:
+        suspicious = sorted(hour for hour in usual_by_hour if hour >= since)
+        for hours in self._stretches(suspicious):
+            first = hours[0]
             until = hours[-1] + 1
             usual = sum(usual_by_hour[hour] for hour in hours)
-            yield Shortfall(names, hours[0], until, self.puts.between(hours[0], until), usual)
+            yield Shortfall(names, first, until, self.puts.between(first, until), usual)
+
+    def _stretches(self, hours: Iterable[int]) -> list[list[int]]:
+        """Divide ascending hours into lists. An hour with puts between two of them ends a list."""
+        stretches: list[list[int]] = []
+        stretch: list[int] = []
+        for hour in hours:
+            if not stretch or self.puts.between(stretch[-1] + 1, hour):
+                stretch = []
+                stretches.append(stretch)
+            stretch.append(hour)
+        return stretches
 
     def usual_puts_on(self, day: int) -> int | None:
         """Return the usual puts of a day; None if the earlier days show no pattern."""
@@ -297,25 +302,34 @@ class _Sender:
         unusual: dict[int, int] = {}
         active_hours = self.puts.hours_between(since - _HISTORY_HOURS, due)
         for last_put, next_put in pairwise([*active_hours, due]):
-            # Nothing is expected after a longer silence, such as the years after a wrong clock.
-            stretch_end = min(next_put, last_put + _HISTORY_HOURS)
-            stretch = range(max(last_put + 1, since), stretch_end)
-            # So short a pause is within every sender's leeway.
-            if len(stretch) <= _MIN_LEEWAY:
-                continue
-            usual = self._usual_puts_during(stretch)
-            # Count the silent hours that usually have puts. A holiday begins at local midnight,
-            # whose hour is not known, so each one excuses any 24 of them.
-            unexcused = len(usual) - HOURS * self.rule.count_quiet_days(last_put + 1, next_put)
-            if unexcused <= _MIN_LEEWAY or sum(usual.values()) < self.rule.min_puts:
-                continue
-            # A sender without a schedule has no leeway, and none of its silences is unusual.
-            leeway = self._leeway(last_put // HOURS + 1)
-            if leeway is not None and unexcused > leeway:
-                unusual |= usual
+            unusual |= self._missed_in_silence(last_put, next_put, since)
         return {
-            hour: unusual[hour] for hour in unusual if hour // HOURS not in self.rule.quiet_days
+            hour: puts
+            for hour, puts in unusual.items()
+            if hour // HOURS not in self.rule.quiet_days
         }
+
+    def _missed_in_silence(self, last_put: int, next_put: int, since: int) -> dict[int, int]:
+        """Return {hour: usual puts} between two hours with puts, if that silence is unusual.
+
+        The result is empty if it is not. Only the hours from `since` on count.
+        """
+        # Nothing is expected after a longer silence, such as the years after a wrong clock.
+        end = min(next_put, last_put + _HISTORY_HOURS)
+        silence = range(max(last_put + 1, since), end)
+        # So short a pause is within every sender's leeway.
+        if len(silence) <= _MIN_LEEWAY:
+            return {}
+        usual = self._usual_puts_during(silence)
+        # Count the silent hours that usually have puts. A holiday begins at local midnight, whose
+        # hour is not known, so each one excuses any 24 of them.
+        unexcused = len(usual) - HOURS * self.rule.count_quiet_days(last_put + 1, next_put)
+        if unexcused <= _MIN_LEEWAY or sum(usual.values()) < self.rule.min_puts:
+            return {}
+        # A sender without a schedule has no leeway, and none of its silences is unusual.
+        leeway = self._leeway(last_put // HOURS + 1)
+        is_unusual = leeway is not None and unexcused > leeway
+        return usual if is_unusual else {}
 
     def _usual_puts_during(self, hours: range) -> dict[int, int]:
         """Return the usual puts of those hours that usually have any."""
@@ -345,15 +359,16 @@ class _Sender:
         worst_first = sorted(low_days, key=lambda day: (-day.missing, day.start))
         for start, lag, _missing in worst_first:
             hours = range(start, min(start + HOURS, due))
-            if not described.isdisjoint(hours):
-                continue
-            described.update(hours)
-            usual = {hour: self.puts.at(hour - lag) for hour in hours}
-            low_hours = [
-                hour for hour in hours if self.puts.at(hour) < self.rule.min_share * usual[hour]
-            ]
-            usual_by_hour |= {hour: usual[hour] for hour in range(low_hours[0], low_hours[-1] + 1)}
+            if described.isdisjoint(hours):
+                described.update(hours)
+                usual_by_hour |= self._trimmed_to_low_hours(hours, lag)
         return usual_by_hour
+
+    def _trimmed_to_low_hours(self, hours: range, lag: int) -> dict[int, int]:
+        """Return {hour: usual puts} from the first of some hours with too few puts to the last."""
+        usual = {hour: self.puts.at(hour - lag) for hour in hours}
+        low = [hour for hour in hours if self.puts.at(hour) < self.rule.min_share * usual[hour]]
+        return {hour: usual[hour] for hour in range(low[0], low[-1] + 1)}
 
     def _suspicious_starts(self, since: int, due: int) -> Iterator[int]:
         """Yield the first hour of each 24-hour period that may have too few puts.
@@ -500,19 +515,23 @@ class _Sender:
         within.
         """
         history = self.puts.hours_between((day - HISTORY_DAYS) * HOURS, day * HOURS)
-        distances = []
-        for _, hours in groupby(history, key=lambda hour: hour // HOURS):
-            middle = median_low(hours)
-            for other in (middle - _WEEK_HOURS, middle + _WEEK_HOURS):
-                # A week before or after may lie outside the history, where a lack of puts says
-                # nothing.
-                is_in_history = history[0] // HOURS <= other // HOURS and other <= history[-1]
-                if is_in_history and other // HOURS not in self.rule.quiet_days:
-                    distances.append(self.puts.distance_to_put(other))
+        distances = sorted(map(self.puts.distance_to_put, self._hours_a_week_away(history)))
         if not distances:
             return 0
         regular_count = math.ceil(_REGULAR_SHARE * len(distances))
-        return sorted(distances)[regular_count - 1]
+        return distances[regular_count - 1]
+
+    def _hours_a_week_away(self, history: list[int]) -> Iterator[int]:
+        """Yield the hours a week before and after the middle of each active day, if they count.
+
+        `history` has the hours with puts. A lack of puts says nothing outside it or on a quiet day.
+        """
+        for _day, hours in groupby(history, key=lambda hour: hour // HOURS):
+            middle = median_low(hours)
+            for other in (middle - _WEEK_HOURS, middle + _WEEK_HOURS):
+                is_in_history = history[0] // HOURS <= other // HOURS and other <= history[-1]
+                if is_in_history and other // HOURS not in self.rule.quiet_days:
+                    yield other
 
 
 def _may_be_monthly_run(active_hours: int, silent_hours: int) -> bool:
@@ -552,14 +571,15 @@ def _merge_common_silences(shortfalls: Collection[Shortfall], total: _Puts) -> l
         else:
             by_last_put.setdefault(total.last_before(shortfall.since), []).append(shortfall)
 
-    merged = [
-        Shortfall(
-            senders=tuple(name for part in parts for name in part.senders),
-            since=min(part.since for part in parts),
-            until=max(part.until for part in parts),
-            puts=0,
-            usual=sum(part.usual for part in parts),
-        )
-        for parts in by_last_put.values()
-    ]
+    merged = map(_as_one_silence, by_last_put.values())
     return sorted([*separate, *merged], key=lambda shortfall: (shortfall.since, shortfall.senders))
+
+
+def _as_one_silence(parts: Collection[Shortfall]) -> Shortfall:
+    return Shortfall(
+        senders=tuple(name for part in parts for name in part.senders),
+        since=min(part.since for part in parts),
+        until=max(part.until for part in parts),
+        puts=0,
+        usual=sum(part.usual for part in parts),
+    )

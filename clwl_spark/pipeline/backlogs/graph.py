@@ -563,7 +563,8 @@ class StepPlanner:
         # (P51).
         by_channel = self._semantics.keeps_channel_handles and binds_channel(request, kind, defbind)
         # `arrival` is blank if no channel brought the message, as for a subscriber's copy.
-        if not (sender and origin.arrival and (by_group or by_channel)):
+        is_put_of_channel = sender and origin.arrival
+        if not (is_put_of_channel and (by_group or by_channel)):
             return None, by_group
         # Each channel instance has a handle of its own. This is False if only the group binds.
         channel_instance = by_channel and (sender, origin.inbound_channel)

@@ -172,19 +172,21 @@ class EarlierWaits:
         position = history.in_force(since)
         earliest_capture = history.capture_of(position)
         waits = self._unfinished_waits(since)
-        # A REFUSED wait stands for puts that found their transmission queue full.
-        refusal_times = [wait[LAST_PUT] for wait in waits if wait[WAIT_END] == WaitEnd.REFUSED]
-        last_refusal = max(refusal_times, default=FIRST)
+        last_refusal = _last_refusal(waits)
         for wait in waits:
             link = self._link_of(wait)
             outage = history.outage(link, position, was_down=wait[CHANNEL_STATE] in DOWN)
             # `lasted_until` is the time up to which the evidence shows that the outage lasted.
-            is_proven = outage.lasted_until > since
-            if is_proven or refusal_times:
-                confirming_capture = history.last_confirmed(link, position)
-                # A refusal after the last proof rests on evidence that may have been withdrawn.
-                if is_proven or last_refusal >= history.times[confirming_capture]:
-                    earliest_capture = min(earliest_capture, confirming_capture)
+            has_new_proof = outage.lasted_until > since
+            if not has_new_proof and last_refusal is None:
+                continue
+            confirming_capture = history.last_confirmed(link, position)
+            # A refusal after that capture rests on evidence that may have been withdrawn.
+            has_later_refusal = (
+                last_refusal is not None and last_refusal >= history.times[confirming_capture]
+            )
+            if has_new_proof or has_later_refusal:
+                earliest_capture = min(earliest_capture, confirming_capture)
         return history.times[earliest_capture]
 
     def _start_of_count_row(self, time: int) -> int:
@@ -482,3 +484,9 @@ class PeriodPaths:
 def _latest_time(wait: Row) -> int:
     """Return the latest time at which a stored wait or its outage began or ended, or else FIRST."""
     return max(wait[name] or FIRST for name in (REACHED_AT, LEFT_AT, DOWN_SINCE, DOWN_UNTIL))
+
+
+def _last_refusal(waits: Collection[Row]) -> int | None:
+    """Return the time of the last put that found its transmission queue full; None if none did."""
+    times: list[int] = [wait[LAST_PUT] for wait in waits if wait[WAIT_END] == WaitEnd.REFUSED]
+    return max(times, default=None)

@@ -301,7 +301,8 @@ def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRa
     # The counts of all routed messages may have changed, so the held ones may no longer fit into
     # them.
     unchecked = _unchecked_times(lake, mark)
-    if not (outdated or unchecked) or not _may_release(lake, exit_function):
+    has_work = outdated or unchecked
+    if not (has_work and _may_release(lake, exit_function)):
         return NEVER
 
     # The tables may be missing, or lack the columns of this release. `create` adds only what is

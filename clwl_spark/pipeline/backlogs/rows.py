@@ -158,18 +158,22 @@ def path_rows(
     `first` is its first hop as it was routed at the put.
     """
     described = [(event, row) for event in events for row in _event_rows(plan, event, causes)]
-    # A wait gets FAILS_NEXT if the message fails after it, without another wait in between.
-    waits_before_failure = set()
+    failing_waits = _waits_before_failure(described)
+    rows = [row | {FAILS_NEXT: True} if event in failing_waits else row for event, row in described]
+    return numbered_rows(rows, first)
+
+
+def _waits_before_failure(described: Sequence[tuple[Event, Row]]) -> set[Event | None]:
+    """Return the waits after which a message fails, without another wait in between.
+
+    `described` has each of its rows, with the event that it describes.
+    """
+    waits = set()
     for event, row in described:
         is_passing_hop = event.action == Action.PASSES and row[PART] != Part.WAIT
         if is_passing_hop and has_failure(row[ENDINGS]):
-            # `after` is the event that ended the message's previous wait.
-            waits_before_failure.add(event.after)
-    rows = [
-        row | {FAILS_NEXT: True} if event in waits_before_failure else row
-        for event, row in described
-    ]
-    return numbered_rows(rows, first)
+            waits.add(event.after)  # This event ended the message's previous wait.
+    return waits
 
 
 def numbered_rows(rows: Sequence[Row], first: Row) -> list[Row]:

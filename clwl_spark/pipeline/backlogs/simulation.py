@@ -470,13 +470,14 @@ class Simulation:
         largest = max(backlogs, key=lambda backlog: backlog.earlier + len(backlog.entries))
         # The extended cause is built only once for each reason.
         if largest.reason not in self._cause_numbers:
-            cause, step_number = largest.reason
-            wait = None if step_number is None else self._steps[step_number].wait
-            outage_cells = wait.cells if wait else {}
-            self._cause_numbers[largest.reason] = self._cause_number(
-                self.causes[cause] | outage_cells
-            )
+            self._cause_numbers[largest.reason] = self._cause_with_outage(*largest.reason)
         return self._cause_numbers[largest.reason]
+
+    def _cause_with_outage(self, cause: int, step_number: int | None) -> int:
+        """Return a new cause: a given one, with the cells that describe the outage at a step."""
+        wait = None if step_number is None else self._steps[step_number].wait
+        outage_cells = wait.cells if wait else {}
+        return self._cause_number(self.causes[cause] | outage_cells)
 
     def _release(self, position: int) -> None:
         """Send, reallocate and limit the backlogs that the snapshot at a position affects."""
@@ -507,21 +508,23 @@ class Simulation:
         """
         links = filter(depth.covers, self._links_of_queue[depth.qmgr, depth.xmitq])
         backlogs = [self._backlogs[link] for link in links]
-        # The depth says nothing about the messages that were put after it was taken. `departs` has
-        # the step with which a message leaves at this capture, if it can.
-        counted = self._entries.oldest_first(
-            entry
-            for backlog in backlogs
-            for entry in backlog.entries
-            if self._position in self._wait_of(entry).departs
-            and self._put_times[self._entries.message(entry)] < taken_at
-        )
+        counted = self._entries.oldest_first(self._entries_in_depth(backlogs, taken_at))
         excess = max(len(counted) - depth.messages, 0)
         leaving = counted[:excess]
         for backlog in backlogs:
             backlog.entries.remove(leaving)
         for entry in leaving.data:
             self._send(entry, self._wait_of(entry).departs[self._position])
+
+    def _entries_in_depth(self, backlogs: Sequence[_Backlog], taken_at: int) -> Iterator[int]:
+        """Yield the entries that a depth from the time `taken_at` includes, or else rules out."""
+        for backlog in backlogs:
+            for entry in backlog.entries:
+                # `departs` has the step with which a message leaves at this capture, if it can.
+                can_leave = self._position in self._wait_of(entry).departs
+                # The depth says nothing about the messages that were put after it was taken.
+                if can_leave and self._put_times[self._entries.message(entry)] < taken_at:
+                    yield entry
 
     def _wait_of(self, entry: int) -> Wait:
         """Return the planned ways in which a waiting message can leave its queue."""
@@ -568,22 +571,24 @@ class Simulation:
         # Each entry is taken from the front once. One that stays is appended again.
         for place in range(backlog.earlier, backlog.earlier + len(backlog.entries)):
             entry = backlog.entries.take_first()
-            message = self._entries.message(entry)
-            old_step = self._steps[self._entries.kind(entry).step]
-            # This is None unless the current snapshot lets this message choose again.
-            move = old_step.wait.moves.get(self._position)  # type: ignore[union-attr]
-            new_step_number = None
-            if move:
-                backlog.in_doubt = move.in_doubt
-                if place >= move.in_doubt:  # The oldest messages are the in-doubt batch.
-                    new_step_number = self._choose(message, move.choice)
-            if new_step_number is not None and self._can_reallocate(
-                self._steps[new_step_number], old_step
-            ):
-                last_wait = self._end_wait(entry, _IS_MOVED)
-                self._put(message, new_step_number, last_wait, has_room=True)
-            else:
+            new_step_number = self._new_step_of(entry, backlog, place)
+            if new_step_number is None:
                 backlog.entries.append(entry)
+            else:
+                last_wait = self._end_wait(entry, _IS_MOVED)
+                self._put(self._entries.message(entry), new_step_number, last_wait, has_room=True)
+
+    def _new_step_of(self, entry: int, backlog: _Backlog, place: int) -> int | None:
+        """Choose a new route for the message behind `place` others; None if it has to stay."""
+        old_step = self._steps[self._entries.kind(entry).step]
+        move = old_step.wait.moves.get(self._position)  # type: ignore[union-attr]
+        if not move:  # The current snapshot does not let this message choose again.
+            return None
+        backlog.in_doubt = move.in_doubt
+        if place < move.in_doubt:  # The oldest messages are the in-doubt batch.
+            return None
+        step_number = self._choose(self._entries.message(entry), move.choice)
+        return step_number if self._can_reallocate(self._steps[step_number], old_step) else None
 
     def _can_reallocate(self, new: Step, old: Step) -> bool:
         """Return whether a message can be reallocated from an old step to a new one (P62).

@@ -116,14 +116,19 @@ def _first_steps(plan: ReleasePlan, messages: pa.Table) -> list[Sequence[int]]:
     for offset in range(0, messages.num_rows, _ROWS_AT_ONCE):
         batch = messages.slice(offset, _ROWS_AT_ONCE)
         codes, kinds = factorize_rows(_traits(plan, batch))
-        steps_by_code = []
-        for path, *traits in as_tuples(kinds):
-            planned = _starts_by_traits(plan, path)
-            # A message that was deleted since it was counted has no traits.
-            any_steps = next(iter(planned.values()))
-            steps_by_code.append(planned.get(Traits(*traits)) or any_steps)
+        steps_by_code = [
+            _steps_of_kind(plan, path, Traits(*traits)) for path, *traits in as_tuples(kinds)
+        ]
         starts.extend(steps_by_code[code] for code in codes.tolist())
     return starts
+
+
+def _steps_of_kind(plan: ReleasePlan, path: int, traits: Traits) -> Sequence[int]:
+    """Return the steps of the first hop for a path's messages with some traits."""
+    planned = _starts_by_traits(plan, path)
+    # A message that was deleted since it was counted has no traits, and takes any steps.
+    any_steps = next(iter(planned.values()))
+    return planned.get(traits) or any_steps
 
 
 def _starts_by_traits(plan: ReleasePlan, path: int) -> dict[Traits, Sequence[int]]:
@@ -173,9 +178,7 @@ def _held_rows(
     path_ids = np.array([rows[0][HELD_PATH_ID] for rows in rows_by_history], np.int64)
     json_by_history = pa.array(map(json.dumps, rows_by_history), pa.string())
     # Only the first message of each path carries its rows to the driver.
-    carries_json = np.zeros(len(histories), np.bool_)
-    stored_path_ids = pd.Index(path_ids[histories[stored]])
-    carries_json[stored] = ~stored_path_ids.duplicated()
+    carries_json = _is_first_of_its_path(stored, histories, path_ids)
 
     # The first hops are compressed, and can only be read in order. `places` is the part of `stored`
     # that one batch of them covers.
@@ -205,6 +208,16 @@ def _messages_to_store(
     is_held_history = np.array([_is_held(rows) for rows in rows_by_history])
     held_first_hops = first_hops[is_held_history[histories]]
     return np.flatnonzero(np.isin(first_hops, held_first_hops, kind="table"))
+
+
+def _is_first_of_its_path(
+    stored: NDArray[np.intp], histories: NDArray[np.int32], path_ids: NDArray[np.int64]
+) -> NDArray[np.bool_]:
+    """Mark, among all messages, the first `stored` one of each path. `path_ids` are by history."""
+    is_first = np.zeros(len(histories), np.bool_)
+    stored_path_ids = pd.Index(path_ids[histories[stored]])
+    is_first[stored] = ~stored_path_ids.duplicated()
+    return is_first
 
 
 def _is_held(rows: Sequence[Row]) -> bool:

@@ -137,15 +137,7 @@ def _match_paths(
     keys = all_keys[rows]
     del all_keys  # This has an item for each of millions of messages.
 
-    # A sum does not depend on the order in which the hops arrive.
-    hash_sum_by_key = np.zeros(len(keys), np.int64)
-    for key_numbers, hop_hashes in _numbered_hops(keys, hops):
-        np.add.at(hash_sum_by_key, key_numbers, hop_hashes)
-    path_by_sum = {np.array(hashes[path], np.int64).sum(): path for path in sorted(hashes)}
-    # For each key, find the index of its sum in `path_by_sum`. It is -1 if no path has that sum.
-    path_numbers = pd.Index(list(path_by_sum)).get_indexer(pd.Index(hash_sum_by_key))
-    is_matched = path_numbers >= 0
-    paths = np.array(list(path_by_sum.values()), np.int64)[path_numbers[is_matched]]
+    is_matched, paths = _paths_with_sums(hashes, _hash_sums(keys, hops))
     if is_matched.all():
         return rows, paths
 
@@ -156,6 +148,26 @@ def _match_paths(
     paths = np.append(paths, twin_paths)
     order = np.argsort(rows, kind="stable")
     return rows[order], paths[order]
+
+
+def _hash_sums(keys: pd.Index, hops: CompressedRows) -> NDArray[np.int64]:
+    """Sum the hashes of each key's hops. A sum does not depend on the order of their arrival."""
+    sums = np.zeros(len(keys), np.int64)
+    for key_numbers, hop_hashes in _numbered_hops(keys, hops):
+        np.add.at(sums, key_numbers, hop_hashes)
+    return sums
+
+
+def _paths_with_sums(
+    hashes: PathHashes, sums: NDArray[np.int64]
+) -> tuple[NDArray[np.bool_], NDArray[np.int64]]:
+    """Return whether each sum of hashes is that of a path, and the paths of those that are."""
+    path_by_sum = {np.array(hashes[path], np.int64).sum(): path for path in sorted(hashes)}
+    # This is each sum's index in `path_by_sum`, or -1 if no path has it.
+    path_numbers = pd.Index(list(path_by_sum)).get_indexer(pd.Index(sums))
+    is_matched = path_numbers >= 0
+    path_ids = np.array(list(path_by_sum.values()), np.int64)
+    return is_matched, path_ids[path_numbers[is_matched]]
 
 
 def _unmatched_hops(
@@ -219,17 +231,8 @@ def _in_put_order(
     `rows` and `paths` are the result of `_match_paths`.
     """
     # Message IDs take much memory, and affect the order only between puts with the same time and
-    # sequence number. So the first pass finds the puts that may tie in this way.
-    time_and_seq_hashes = np.empty(len(rows), np.int64)
-    for places, batch in first_hops.take(rows):
-        times = batch[c.PUT_TIME].cast(pa.int64()).to_numpy()
-        time_and_seq_hashes[places] = (
-            times * _LARGE_PRIME + batch[c.PUT_SEQ].fill_null(0).to_numpy()
-        )
-    may_tie = pd.Index(time_and_seq_hashes).duplicated(keep=False)
-    del time_and_seq_hashes
-
-    # The second pass collects the columns to sort by, with a message ID only for those puts.
+    # sequence number. So they are collected only for the puts that may tie in this way.
+    may_tie = _may_tie(first_hops, rows)
     parts = []
     for places, batch in first_hops.take(rows):
         columns = {name: batch[name] for name in (PUT, c.PUT_TIME, c.QMGR, c.PUT_SEQ)}
@@ -241,6 +244,16 @@ def _in_put_order(
     return messages.select([FIRST_HOP, PUT, c.PUT_TIME, PATH_ID]).take(order)
 
 
+def _may_tie(first_hops: CompressedRows, rows: NDArray[np.int32]) -> NDArray[np.bool_]:
+    """Return for each of some rows whether another may have the same put time and put_seq."""
+    hashes = np.empty(len(rows), np.int64)
+    for places, batch in first_hops.take(rows):
+        times = batch[c.PUT_TIME].cast(pa.int64()).to_numpy()
+        put_seqs = batch[c.PUT_SEQ].fill_null(0).to_numpy()
+        hashes[places] = times * _LARGE_PRIME + put_seqs
+    return pd.Index(hashes).duplicated(keep=False)
+
+
 def _with_options(messages: pa.Table, options: CompressedRows) -> pa.Table:
     """Add each message's put options, such as its bind option and length, as columns.
 
@@ -248,12 +261,8 @@ def _with_options(messages: pa.Table, options: CompressedRows) -> pa.Table:
     `recount` makes the same choice.
     """
     puts = options.column(PUT)
-    is_shared = pa.array(pd.Index(puts.to_numpy()).duplicated(keep=False))
-    shared_rows = np.flatnonzero(is_shared).astype(np.int32)
-    greatest_options = None
-    if len(shared_rows):
-        shared = pa.Table.from_batches(batch for _, batch in options.take(shared_rows))
-        greatest_options = shared.group_by(PUT).aggregate([(name, "max") for name in _OPTIONS])
+    greatest_options = _greatest_of_shared_puts(options, puts)
+    if greatest_options is not None:
         # `index_in` finds the first match, so the combined rows are put before the original ones.
         puts = pa.chunked_array([*greatest_options[PUT].chunks, *puts.chunks])
 
@@ -265,3 +274,16 @@ def _with_options(messages: pa.Table, options: CompressedRows) -> pa.Table:
             values = pa.chunked_array([*greatest_options[f"{name}_max"].chunks, *values.chunks])
         messages = messages.append_column(name, values.take(option_rows))
     return messages
+
+
+def _greatest_of_shared_puts(options: CompressedRows, puts: pa.ChunkedArray) -> pa.Table | None:
+    """Return the greatest options of each PUT that has several rows; None if none has.
+
+    `puts` is the column PUT of `options`.
+    """
+    is_shared = pa.array(pd.Index(puts.to_numpy()).duplicated(keep=False))
+    shared_rows = np.flatnonzero(is_shared).astype(np.int32)
+    if not len(shared_rows):
+        return None
+    shared = pa.Table.from_batches(batch for _, batch in options.take(shared_rows))
+    return shared.group_by(PUT).aggregate([(name, "max") for name in _OPTIONS])

@@ -6,6 +6,7 @@ correct it.
 """
 
 from collections import Counter, defaultdict
+from typing import Final
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -18,6 +19,8 @@ from clwl_spark.tables import HOP_ENDINGS, MESSAGES, PATH_COUNTS, PATHS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET, PATH_ID, WEIGHT
 from clwl_spark.tables.hops import CAUSE, ENDING_ID
+
+_CAUSE_NAMES: Final = (CAUSE, "cause_qmgr", "cause_object")
 
 
 def applications_by_cause(counts: Counts, *snapshot_ids: str) -> Applications:
@@ -36,18 +39,21 @@ def applications_by_cause(counts: Counts, *snapshot_ids: str) -> Applications:
     if snapshot_ids:
         paths = paths.where(F.col(c.SNAPSHOT_ID).isin(*snapshot_ids))
 
-    # An ending says how a hop's messages end, and has a blank cause if nothing is wrong. A path
-    # counts once for each cause, even if several of its endings have it.
-    cause_names = (CAUSE, "cause_qmgr", "cause_object")
-    endings = counts.lake.read_or_empty(HOP_ENDINGS.name).where(F.col(CAUSE) != "")
-    path_endings = endings.join(paths.select(PATH_ID, ENDING_ID), ENDING_ID)
-    path_causes = path_endings.select(PATH_ID, *cause_names).distinct()
-    groups = path_causes.join(_sums(path_counts), PATH_ID).groupBy(*cause_names, c.APPLICATION)
+    path_causes = _causes_of_paths(counts, paths)
+    groups = path_causes.join(_sums(path_counts), PATH_ID).groupBy(*_CAUSE_NAMES, c.APPLICATION)
 
     by_cause: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
     for *cause, application, messages in groups.agg(F.sum(WEIGHT)).collect():
         by_cause[tuple(cause)][application] = messages
     return Applications(dict(by_cause))
+
+
+def _causes_of_paths(counts: Counts, paths: DataFrame) -> DataFrame:
+    """Return a row for each path and cause, even if several of the path's endings have it."""
+    # An ending says how a hop's messages end, and has a blank cause if nothing is wrong.
+    endings = counts.lake.read_or_empty(HOP_ENDINGS.name).where(F.col(CAUSE) != "")
+    path_endings = endings.join(paths.select(PATH_ID, ENDING_ID), ENDING_ID)
+    return path_endings.select(PATH_ID, *_CAUSE_NAMES).distinct()
 
 
 def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:

@@ -44,20 +44,23 @@ def hop_request(row: Row, heads: Mapping[str, str]) -> Request:
     `heads` maps each snapshot to the first snapshot of its timeline.
     """
     request = Request(*(row[name] for name in PUT))
-    if row.get(c.VIA):
-        return request._replace(via=row[c.VIA])
+    # Before format 7 there is no `via`.
+    via = row.get(c.VIA) or _via_of_plan(row[c.PLAN_ID], request, heads)
+    return request._replace(via=via)
 
-    # Before format 7 there is no `via`. But the plan ID is a hash of the whole request, so each
-    # value is tried until the hash matches. The plan can be that of any step of the timeline.
+
+def _via_of_plan(plan_id: int, request: Request, heads: Mapping[str, str]) -> str:
+    """Find the `via` with which a request has a plan ID, which is a hash of the whole request."""
+    # The plan can be that of any step of the timeline.
     head = heads.get(request.snapshot_id, request.snapshot_id)
     timeline = (snapshot_id for snapshot_id, its_head in heads.items() if its_head == head)
     for snapshot_id in chain((request.snapshot_id, head), timeline):
         for via in Via:
             guess = request._replace(snapshot_id=snapshot_id, via=via.value)
-            if spark_hash(guess) == row[c.PLAN_ID]:
-                return request._replace(via=via.value)
+            if spark_hash(guess) == plan_id:
+                return via.value
     # No guess matches, so the put is taken to have come over a cluster channel.
-    return request._replace(via=Via.CLUSTER.value)
+    return Via.CLUSTER.value
 
 
 def replan_hops(lake: TableSource, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:

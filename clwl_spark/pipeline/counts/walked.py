@@ -211,16 +211,22 @@ def _rows_of(codes: list[int], legs: dict[int, Row]) -> list[Row]:
     rows = []
     for code in codes:
         leg = legs[code]
-        # This flag means that the message was put to the same object here before. If the hop limit
-        # then cuts its path off, it is in a loop.
-        came_back = bool(code & walk.CAME_BACK)
-        ends = End.LOOP.value if came_back and leg[ENDS] == End.MORE_HOPS else leg[ENDS]
-        # A leg's qmgr is where its own put is made. In a hop, that column has the first sender.
-        rows.append(leg | shared | {AT_QMGR: leg[c.QMGR], CAME_BACK: came_back, ENDS: ends})
+        rows.append(leg | shared | _cells_of_hop(leg, code))
         # Each first hop is also an outcome.
         if leg[HOP] == 1:
             rows.append({name: leg[name] for name in _OF_OUTCOME} | {HOP: OUTCOME_HOP})
     return rows
+
+
+def _cells_of_hop(leg: Row, code: int) -> Row:
+    """Return the cells in which a hop differs from its leg, apart from those of the first put."""
+    # This flag means that the message was put to the same object here before. If the hop limit then
+    # cuts its path off, it is in a loop.
+    came_back = bool(code & walk.CAME_BACK)
+    is_in_loop = came_back and leg[ENDS] == End.MORE_HOPS
+    ends = End.LOOP.value if is_in_loop else leg[ENDS]
+    # A leg's qmgr is where its own put is made. In a hop, that column has the first sender.
+    return {AT_QMGR: leg[c.QMGR], CAME_BACK: came_back, ENDS: ends}
 
 
 def _sum_by_path(messages: pa.Table) -> pa.Table:

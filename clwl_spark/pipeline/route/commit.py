@@ -15,7 +15,7 @@ table. A *block* is a part of a batch's routed messages.
 """
 
 from collections import Counter
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, Protocol, TypeAlias
@@ -451,16 +451,20 @@ def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -
         lake.replace(BALANCE_HISTORY.name, history_rows(lake, states), c.QMGR, states)
         lake.merge(ROUTER_MEMORY.name, state_rows(lake, run.batch_id, states))
 
-    # From now on, this run also answers for the outcomes that it kept (`ledger.staleness`). If a
-    # state does not know the time of its newest put, the latest possible one is assumed.
-    latest_possible = FIRST if period.since is None else period.since - 1
-    newest = run.newest_put_time
-    for put_seq, span in map(read_state_position, states.values()):
-        # NO_PUT_SEQ means that the queue manager has no put before the period.
-        if put_seq != NO_PUT_SEQ:
-            newest = max(newest, latest_possible if span.newest == FIRST else span.newest)
+    # From now on, this run also answers for the outcomes that it kept (`ledger.staleness`).
+    newest = max([run.newest_put_time, *_newest_puts_before(period, states.values())])
     # A `stale_from` of LAST says that nothing is stale any more.
     return replace(run, newest_put_time=newest, stale_from=LAST)
+
+
+def _newest_puts_before(period: Period, states: Iterable[bytes]) -> Iterator[int]:
+    """Yield the time of the newest put in each routing state from the start of a period."""
+    latest_possible = FIRST if period.since is None else period.since - 1
+    for put_seq, span in map(read_state_position, states):
+        # NO_PUT_SEQ means that the queue manager has no put before the period.
+        if put_seq != NO_PUT_SEQ:
+            is_time_known = span.newest != FIRST
+            yield span.newest if is_time_known else latest_possible
 
 
 def summarize_blocks(run: Run, statistics_of_blocks: Iterable[str]) -> RunSummary:

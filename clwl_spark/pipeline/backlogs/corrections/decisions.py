@@ -136,8 +136,13 @@ def _decide_publication(group: Group, paths_of: OpenPaths) -> Iterator[Decision]
         # Whether the publisher's own put succeeded is decided as for any other message.
         only_result = Records([RecordedPut(first_put.qmgr, reason=first_put.reason)])
         yield _decide(group._replace(records=only_result), predicted, paths_of)
-        return
+    else:
+        yield from _decide_copies(group, paths_of)
 
+
+def _decide_copies(group: Group, paths_of: OpenPaths) -> Iterator[Decision]:
+    """Yield a decision if crossings or the records of a publication's copies change its path."""
+    predicted = group.path
     # First end the waits for channels that crossings show to have run. Then apply the records of
     # the copies. Each call returns the same object if it changes nothing.
     sent = sent_by(predicted, group.crossings, group.length, paths_of)

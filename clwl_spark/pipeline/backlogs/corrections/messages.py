@@ -183,15 +183,18 @@ def _decide_day(
     if not any(group.has_evidence for group in groups):
         return None
     decisions, exchanges = plan_privately(partial(decide, groups, rule_set), lake, rule_set)
-    # A decision's path is None if its messages keep the predicted one. `numbered_rows` gives the
-    # others their ID.
-    used = {decision.path for decision in decisions} | {exchange.path for exchange in exchanges}
-    for path in filter(None, used):
-        path_rows[path] = numbered_rows(path.rows, path.first_hop)
+    path_rows.update(_rows_of_new_paths([*decisions, *exchanges]))
     if not decisions:
         return None
     ids = {path: rows[0][HELD_PATH_ID] for path, rows in path_rows.items()}
     return checkpoint(_apply(messages, decisions, exchanges, ids), on_disk=True)
+
+
+def _rows_of_new_paths(results: Sequence[Decision | Exchange]) -> dict[Path, list[Row]]:
+    """Return the rows of `held_paths`, with their ID, for each path that messages are moved to."""
+    # A decision's path is None if its messages keep the predicted one.
+    new_paths = filter(None, {result.path for result in results})
+    return {path: numbered_rows(path.rows, path.first_hop) for path in new_paths}
 
 
 def _dated_by_crossings(results: DataFrame) -> DataFrame:
@@ -327,21 +330,24 @@ def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group
     groups = []
     for row in rows:
         path = predicted[row[PATH_ID], row[PREDICTED_PATH_ID]]
-        first = path.first_hop
-        # A family is the groups with the same first put. RECORDS and CROSSED have the records and
-        # crossings as text.
-        group = Group(
-            group_id=row[_GROUP],
-            family=(first[c.SNAPSHOT_ID], first[FIRST_PLAN_ID], row[c.BIND], row[c.PERSISTENT]),
-            path=path,
-            records=Records.parse(row[RECORDS], row[_UNTIL], is_late=row[_IS_LATE]),
-            bind=row[c.BIND],
-            messages=row["count"],
-            crossings=Crossing.parse(row[CROSSED] or ""),
-            length=lengths[row[_LIMITS_EXCEEDED]],
-        )
-        groups.append(group)
+        groups.append(_as_group(row, path, length=lengths[row[_LIMITS_EXCEEDED]]))
     return groups
+
+
+def _as_group(row: Row, path: Path, length: int) -> Group:
+    """Build a group from its sums. RECORDS and CROSSED have its records and crossings as text."""
+    first = path.first_hop
+    first_put = (first[c.SNAPSHOT_ID], first[FIRST_PLAN_ID], row[c.BIND], row[c.PERSISTENT])
+    return Group(
+        group_id=row[_GROUP],
+        family=first_put,
+        path=path,
+        records=Records.parse(row[RECORDS], row[_UNTIL], is_late=row[_IS_LATE]),
+        bind=row[c.BIND],
+        messages=row["count"],
+        crossings=Crossing.parse(row[CROSSED] or ""),
+        length=length,
+    )
 
 
 def _read_paths(

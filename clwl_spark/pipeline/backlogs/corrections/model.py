@@ -228,16 +228,16 @@ class Path:
         if put.dest not in self.hosts or put.dead_letter_queue:
             return True
         # A wait counts too, because it has the route that a reallocated message was first given.
-        for row in (*self.route, *self.waits):
-            if row[AT_QMGR] != put.qmgr:
-                continue
-            # Through a queue manager alias, MQ can record the addressee instead of the gateway.
-            addressees = {later[c.OBJECT_QMGR] for later in self.route if later[HOP] > row[HOP]}
-            # The destination is not compared if the hop uses a sender channel to another host.
-            is_point_to_point = row[c.XMITQ] and not row[c.CHANNEL] and put.dest != put.qmgr
-            if is_point_to_point or put.dest in (row[c.DEST_QMGR], *addressees):
-                return True
-        return False
+        rows = (*self.route, *self.waits)
+        return any(self._can_lead_to(put, row) for row in rows if row[AT_QMGR] == put.qmgr)
+
+    def _can_lead_to(self, put: RecordedPut, hop: Row) -> bool:
+        """Return whether a hop on a put's queue manager allows the put's recorded destination."""
+        # Through a queue manager alias, MQ can record the addressee instead of the gateway.
+        addressees = {later[c.OBJECT_QMGR] for later in self.route if later[HOP] > hop[HOP]}
+        # The destination is not compared if the hop uses a sender channel to another host.
+        is_point_to_point = hop[c.XMITQ] and not hop[c.CHANNEL] and put.dest != put.qmgr
+        return bool(is_point_to_point) or put.dest in (hop[c.DEST_QMGR], *addressees)
 
     def fits(self, records: Records) -> bool:
         """Return whether the records leave nothing to correct."""
@@ -260,12 +260,18 @@ class Path:
             # An application can address the dead-letter queue like any other.
             return ending.queue == last.dead_letter_queue
         # A recorded delivery settles the doubts about a path, so one that has any is rewritten.
-        # NO_STATUS does not count, because it only notes that a channel is assumed to run.
-        has_doubts = any(is_doubt(row) and row[CAUSE] != NO_STATUS for row in self._endings)
+        return self._arrives_on(last.queue) and not self._has_doubts()
+
+    def _arrives_on(self, queue: str) -> bool:
+        """Return whether a recorded queue can be the one on which the path ends."""
         # A blank queue stands for the name that the application used. A dynamic queue is predicted
         # as a pattern such as AMQ.*, so its name cannot match.
-        is_same_queue = last.queue in ("", ending.queue, self.hops[-1][c.OBJECT_NAME])
-        return (is_same_queue or ending.is_on_dynamic_queue) and not has_doubts
+        is_same_queue = queue in ("", self.ending.queue, self.hops[-1][c.OBJECT_NAME])
+        return is_same_queue or self.ending.is_on_dynamic_queue
+
+    def _has_doubts(self) -> bool:
+        # NO_STATUS does not count, because it only notes that a channel is assumed to run.
+        return any(is_doubt(row) and row[CAUSE] != NO_STATUS for row in self._endings)
 
     def _passes_on(self, put: RecordedPut) -> bool:
         """Return whether the message reaches a put's queue manager, and leaves it as recorded."""

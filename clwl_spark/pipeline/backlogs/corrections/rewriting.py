@@ -89,19 +89,25 @@ def rewritten(path: Path, group: Group, paths_of: OpenPaths) -> Path:
         *passed, last = _hops_to_last_record(path, records)
         last = _last_hop(last, path, group, paths)
         hops = [*passed, last]
-        # The message got this far, so no full queue refused it on the way. FAILS_NEXT says whether
-        # it fails after a wait, which now depends on the new last hop.
-        waits = [
-            wait | {FAILS_NEXT: bool(last["final_reason"])}
-            for wait in waits
-            if wait[HOP] < last[HOP] and wait[WAIT_END] != WaitEnd.REFUSED
-        ]
+        waits = _waits_before(last, waits)
 
     rerouted = replace(path, rows=[*hops, *waits])
     # The predicted waits stand if they have all ended, and agree with the last record's time.
     if rerouted.waits_like(records) and all(wait[WAIT_END] for wait in waits):
         return rerouted
     return replace(path, rows=_with_recorded_delay(hops, waits, records))
+
+
+def _waits_before(last_hop: Row, waits: Sequence[Row]) -> list[Row]:
+    """Keep the predicted waits that a message can have had on its way to a new last hop."""
+    # FAILS_NEXT says whether it fails after a wait, which now depends on that hop.
+    fails_next = {FAILS_NEXT: bool(last_hop["final_reason"])}
+    # The message got this far, so no full queue refused it on the way.
+    return [
+        wait | fails_next
+        for wait in waits
+        if wait[HOP] < last_hop[HOP] and wait[WAIT_END] != WaitEnd.REFUSED
+    ]
 
 
 def _hops_to_last_record(path: Path, records: Records) -> list[Row]:
@@ -142,24 +148,26 @@ def _route_through_records(path: Path, records: Records) -> list[Row]:
     is built for each record.
     """
     route = path.route
-    qmgrs = [row[AT_QMGR] for row in route]
     hops = route[:1]
     for put in records.puts:
         # The application's put, and a further put on the same queue manager, add no hop.
-        if not put.previous or put.qmgr == hops[-1][AT_QMGR]:
-            continue
-        # A record further along the route also accounts for the hops in between, which may not be
-        # traced.
-        is_still_on_route = hops == route[: len(hops)]
-        qmgrs_ahead = qmgrs[len(hops) :]
-        if is_still_on_route and put.qmgr in qmgrs_ahead:
-            position = qmgrs.index(put.qmgr, len(hops))
-            hops = route[: position + 1]
-        else:
-            # A blank queue stands for the name that the application used.
-            queue = put.queue or route[0][c.OBJECT_NAME]
-            hops = [*hops, _unpredicted_hop(hops[-1], put, queue)]
+        if put.previous and put.qmgr != hops[-1][AT_QMGR]:
+            hops = _continued_to(put, hops, route)
     return hops
+
+
+def _continued_to(put: RecordedPut, hops: list[Row], route: list[Row]) -> list[Row]:
+    """Continue the hops so far to a recorded put, along the predicted route if that leads there."""
+    is_still_on_route = hops == route[: len(hops)]
+    qmgrs_ahead = [hop[AT_QMGR] for hop in route[len(hops) :]]
+    # A record further along the route also accounts for the hops in between, which may not be
+    # traced.
+    if is_still_on_route and put.qmgr in qmgrs_ahead:
+        further_hops = qmgrs_ahead.index(put.qmgr) + 1
+        return route[: len(hops) + further_hops]
+    # A blank queue stands for the name that the application used.
+    queue = put.queue or route[0][c.OBJECT_NAME]
+    return [*hops, _unpredicted_hop(hops[-1], put, queue)]
 
 
 def _unpredicted_hop(before: Row, put: RecordedPut, queue: str) -> Row:
@@ -287,15 +295,19 @@ def _recorded_ending(
     predicted = stored_ending(copy)
     records = Records([put])
     names_its_queue = put.queue in filter(None, (predicted.queue, predicted.object))
-    # A copy that is forwarded to a queue manager stands for all subscribers there.
-    is_forwarded = not put.queue or put.queue.startswith("SYSTEM.INTER.QMGR.")
-    is_for_all = is_forwarded and put.qmgr == hop[c.DEST_QMGR]
-    is_this_copy = names_its_queue or is_only_copy or is_for_all
+    is_this_copy = names_its_queue or is_only_copy or _is_for_all_subscribers(put, hop)
     if put.dead_letter_queue and predicted.has_arrived and is_this_copy:
         return _failure(hop, records, Disposition.DEAD_LETTERED)
-    if names_its_queue and predicted.reason and records.disposition == Disposition.DELIVERED:
+    was_delivered = names_its_queue and records.disposition == Disposition.DELIVERED
+    if predicted.reason and was_delivered:
         return _arrival(paths_of(hop[ROUTED_UNDER]), put.qmgr, put.queue)
     return None
+
+
+def _is_for_all_subscribers(put: RecordedPut, hop: Row) -> bool:
+    """Return whether a put is of the one copy that a hop forwards for all subscribers there."""
+    is_forwarded = not put.queue or put.queue.startswith("SYSTEM.INTER.QMGR.")
+    return is_forwarded and put.qmgr == hop[c.DEST_QMGR]
 
 
 def _with_copy_ending(hop: Row, copy: Row, ending: Ending) -> Row:

@@ -228,16 +228,7 @@ class _Query:
         class_map = self.provider.class_map
         walk = None
         if self.run.hop_limit:
-            # Plan the later hops of the batch's puts, and of the routes that handles are bound to
-            # already, which a message may still follow.
-            walk, facts_by_qmgr = self.provider.walk(_bound_routes(self.lake, self.run))
-            # A walk passes many queue managers, so one bucket has the facts of all of them.
-            options = replace(
-                options, buckets=1, transitions=walk.transitions, passed_qmgrs=facts_by_qmgr
-            )
-            # The facts travel in `options`, so these rows only carry each one's starting state.
-            qmgr_rows = [(qmgr, None) for qmgr in facts_by_qmgr]
-            facts = frame_from_rows(self.lake.spark, qmgr_rows, _FACTS_SCHEMA)
+            walk, facts, options = self._plan_walk(options)
         else:
             facts = self.provider.facts()
 
@@ -262,6 +253,18 @@ class _Query:
             surveyed_upto=self.provider.surveyed_upto,
         )
         self._route_and_store(messages, route, batch)
+
+    def _plan_walk(self, options: BucketOptions) -> tuple[WalkPlan, DataFrame, BucketOptions]:
+        """Plan the later hops; return the walk, a row per queue manager, and the walk's options."""
+        # A message may still follow a route that its handle is bound to, so those are planned too.
+        walk, facts_by_qmgr = self.provider.walk(_bound_routes(self.lake, self.run))
+        # A walk passes many queue managers, so one bucket has the facts of all of them.
+        options = replace(
+            options, buckets=1, transitions=walk.transitions, passed_qmgrs=facts_by_qmgr
+        )
+        # The facts travel in `options`, so these rows only carry each one's starting state.
+        qmgr_rows = [(qmgr, None) for qmgr in facts_by_qmgr]
+        return walk, frame_from_rows(self.lake.spark, qmgr_rows, _FACTS_SCHEMA), options
 
     @property
     def _is_stateful(self) -> bool:

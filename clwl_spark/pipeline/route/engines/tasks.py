@@ -287,26 +287,31 @@ class _Packer:
 
     def pack_split(self, split: Split) -> None:
         """Store a split's valid messages in blocks by bucket, and its invalid ones apart."""
-        task = self._task
         # Small tables are combined first, so that each bucket gets blocks of a useful size.
-        for messages in gather_tables(self._read(split), task.buckets):
+        for messages in gather_tables(self._read(split), self._task.buckets):
             routable, rejected = split_off_rejects(messages)
-            # This adds where each message starts in the walk, or the plan of its name's class.
-            if task.add_keys and routable.num_rows:
-                routable = task.add_keys(routable)
-            blocks = message_blocks(
-                routable, task.buckets, self._seen_qmgrs, self._payload_columns, split.name
-            )
-            for block in blocks:
-                # The other blocks ask for a sender's facts, which only Spark has to fetch.
-                if block[KIND] == KIND_MESSAGES:
-                    self.result.blocks.append(self._store_block(block))
-
+            self._store_routable(routable, split)
             if rejected.num_rows:
-                # Only the keys were read so far, but a rejected message is stored whole.
-                positions = rejected[SPLIT_ROW].to_numpy()
-                block = reject_block("", rejected_rows(split, positions, rejected[REJECT]))
-                self.result.rejected.append(self._store_block(block))
+                self._store_rejected(rejected, split)
+
+    def _store_routable(self, messages: pa.Table, split: Split) -> None:
+        task = self._task
+        # This adds where each message starts in the walk, or the plan of its name's class.
+        if task.add_keys and messages.num_rows:
+            messages = task.add_keys(messages)
+        blocks = message_blocks(
+            messages, task.buckets, self._seen_qmgrs, self._payload_columns, split.name
+        )
+        for block in blocks:
+            # The other blocks ask for a sender's facts, which only Spark has to fetch.
+            if block[KIND] == KIND_MESSAGES:
+                self.result.blocks.append(self._store_block(block))
+
+    def _store_rejected(self, rejected: pa.Table, split: Split) -> None:
+        # Only the keys were read so far, but a rejected message is stored whole.
+        positions = rejected[SPLIT_ROW].to_numpy()
+        block = reject_block("", rejected_rows(split, positions, rejected[REJECT]))
+        self.result.rejected.append(self._store_block(block))
 
     def _read(self, split: Split) -> Iterator[pa.Table]:
         """Yield the messages to pack.

@@ -669,7 +669,15 @@ def _progress(lake: Lake, hops: DataFrame) -> tuple[int, int]:
     is_checked_by_time = pc.field(RESTATES).is_valid() | pc.field(NEWEST_PUT_TIME).is_null()
     batches_checked_by_time = runs.filter(is_checked_by_time)[BATCH_ID].to_pylist()
     messages = _count_followed(lake, hops, runs.filter(~is_checked_by_time))
+    last_followed, missing_from = _last_batch_and_first_missing(messages, hops)
+    return max([last_followed, *batches_checked_by_time]), missing_from
 
+
+def _last_batch_and_first_missing(messages: DataFrame, hops: DataFrame) -> tuple[int, int]:
+    """Return the last batch with a followed message, and the first put time that lacks its hops.
+
+    They are -1 and LAST if there is none. `messages` is the result of `_count_followed`.
+    """
     # Users may have deleted the oldest hops, which must not look like hops that are missing.
     first_hop_time = first_put_time(hops)
     kept_from = FIRST if first_hop_time == LAST else first_hop_time
@@ -681,9 +689,10 @@ def _progress(lake: Lake, hops: DataFrame) -> tuple[int, int]:
     is_missing = ~is_followed & batch.isNull() & (time >= kept_from)
     summary = messages.agg(F.max(F.when(is_followed, batch)), F.min(F.when(is_missing, time)))
     ((last_followed, missing_from),) = summary.collect()
-
-    runs_upto = max([-1 if last_followed is None else last_followed, *batches_checked_by_time])
-    return runs_upto, LAST if missing_from is None else missing_from
+    return (
+        -1 if last_followed is None else last_followed,
+        LAST if missing_from is None else missing_from,
+    )
 
 
 def _count_followed(lake: Lake, hops: DataFrame, runs: pa.Table) -> DataFrame:
