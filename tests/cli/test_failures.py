@@ -75,6 +75,11 @@ def test_our_own_error_is_found_in_what_a_worker_or_java_made_of_it():
             "read feature: x: the table uses Delta features that this version does not support",
             2,
         ),
+        (
+            "[DELTA_CONFIGURE_SPARK_SESSION_WITH_EXTENSION_AND_CATALOG] This Delta operation\n...",
+            "spark.sql.catalog.spark_catalog=org.apache.spark.sql.delta.catalog.DeltaCatalog",
+            2,
+        ),
         ("[INTERNAL_ERROR] The plan\nhas two lines", "[INTERNAL_ERROR] The plan; run with", 3),
     ],
 )
