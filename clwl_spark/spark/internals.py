@@ -131,34 +131,48 @@ def newest_delta_version(
     name = (catalog, schema, table)
     try:
         if name not in loaders:
-            loaders[name] = _table_loader(spark, *name)
-        if loaders[name] is None:
-            return None
-        snapshot = loaders[name]().initialSnapshot()
-        number = snapshot.version()
-        if number < 0:  # The folder has no log.
-            return None
-        checksum = snapshot.checksumOpt()
-        size = None
-        if checksum.isDefined():
-            totals = checksum.get()
-            size = (totals.numFiles(), totals.tableSizeBytes())
-        return DeltaVersion(snapshot.metadata().id(), number, snapshot.timestamp(), size)
+            # A session with this setting accepts an outdated version.
+            may_be_stale = spark.conf.get("spark.databricks.delta.stalenessLimit", None) is not None
+            loaders[name] = None if may_be_stale else _TableLoader(spark, *name)
+        loader: _TableLoader | None = loaders[name]
+        return None if loader is None else loader.newest_version()
     except (Py4JError, PySparkException):
         return None
 
 
-def _table_loader(
-    spark: SparkSession, catalog: str, schema: str, table: str
-) -> Callable[[], Any] | None:
-    """Return a function that loads a table; None if the session accepts an outdated version."""
-    if spark.conf.get("spark.databricks.delta.stalenessLimit", None) is not None:
+class _TableLoader:
+    """Loads one table from its catalog, with few calls to the JVM: a job does that very often."""
+
+    def __init__(self, spark: SparkSession, catalog: str, schema: str, table: str) -> None:
+        jvm: Any = spark._jvm
+        namespace = jvm.java.util.regex.Pattern.compile("`").split(schema)  # A String[] of one.
+        identifier = jvm.org.apache.spark.sql.connector.catalog.Identifier.of(namespace, table)
+        plug_in = spark._jsparkSession.sessionState().catalogManager().catalog(catalog)
+        self.load = partial(plug_in.loadTable, identifier)
+        self.last_seen: tuple[Any, DeltaVersion | None] = (None, None)
+
+    def newest_version(self) -> DeltaVersion | None:
+        """Return the table's newest version; None if its folder has no log."""
+        snapshot = self.load().initialSnapshot()
+        last_snapshot, version = self.last_seen
+        # Delta returns the same object until the log changes.
+        if not snapshot.equals(last_snapshot):
+            version = _version_of(snapshot)
+            self.last_seen = (snapshot, version)
+        return version
+
+
+def _version_of(snapshot: Any) -> DeltaVersion | None:
+    """Describe one of Delta's snapshots; None if it is that of a folder without a log."""
+    number = snapshot.version()
+    if number < 0:
         return None
-    jvm: Any = spark._jvm
-    namespace = jvm.java.util.regex.Pattern.compile("`").split(schema)  # A String[] of one name.
-    identifier = jvm.org.apache.spark.sql.connector.catalog.Identifier.of(namespace, table)
-    plug_in = spark._jsparkSession.sessionState().catalogManager().catalog(catalog)
-    return partial(plug_in.loadTable, identifier)
+    checksum = snapshot.checksumOpt()
+    size = None
+    if checksum.isDefined():
+        totals = checksum.get()
+        size = (totals.numFiles(), totals.tableSizeBytes())
+    return DeltaVersion(snapshot.metadata().id(), number, snapshot.timestamp(), size)
 
 
 @contextmanager

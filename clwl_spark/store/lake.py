@@ -32,6 +32,7 @@ from pathlib import Path
 from typing import Any, Final, Self, TypeVar, cast
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from deltalake import DeltaTable
 from pyarrow.dataset import Dataset
 from pyspark.sql import DataFrame, SparkSession
@@ -614,12 +615,21 @@ class Lake(WritableSource):
     def greatest(self, table: str, column: str) -> list[dict[str, Any]]:
         """Return a table's rows that have the greatest number in a column, as dicts."""
         rows = self.backend.greatest_rows(table, column)
+        if rows is None:
+            rows = self._greatest_in_copy(table, column)
         schema = self.declared_schema(table)
         # The base class runs a query. That is also needed if the stored types are not the declared
         # ones.
         if rows is None or rows.schema.types != schema.types:
             return super().greatest(table, column)
         return cast("list[dict[str, Any]]", rows.to_pylist())
+
+    def _greatest_in_copy(self, table: str, column: str) -> pa.Table | None:
+        """Return the rows with a column's maximum; None unless Spark's copy has the whole table."""
+        rows = None if self._has_mirror(table) else self._copied_rows(table, self._copy(table))
+        if rows is None:
+            return None
+        return rows.filter(pc.equal(rows[column], pc.max(rows[column])))
 
     def stream(self, table: str, after: int | None = None, *, is_early: bool = False) -> DataFrame:
         """Return `stream_as_stored` with the declared columns and types, as `read` has them."""

@@ -21,7 +21,6 @@ from clwl_spark.spark.conf import (
     TIMESTAMPS_AS_MICROS,
     in_one_task,
     interpreting,
-    reading_logs,
     small_log_settings,
     with_settings,
 )
@@ -175,7 +174,7 @@ def has_transaction_by_spark(lake: TableNames, table: Table, transaction: Transa
     one_row = lake.spark.range(0, 1, step=1, numPartitions=1)
     failing_row = one_row.where(F.assert_true(F.col("id") < 0, message).isNull())
     try:
-        with reading_logs(lake.spark):
+        with interpreting(lake.spark):
             append_frame(lake, table, failing_row.select(*nulls), transaction)
     except (PySparkException, Py4JJavaError) as error:
         if f"{_PROBE_FAILURE}0" not in str(error):
@@ -312,7 +311,10 @@ def _transaction_options(transaction: Transaction | None) -> dict[str, str]:
 
 def _table_writer(table: Table, frame: DataFrame, mode: str) -> DataFrameWriter:
     """Return a Delta writer for the table's declared columns of a frame."""
-    writer = frame.select(*table.names).write.format("delta").mode(mode)
+    # Selecting takes several calls to the JVM for each column.
+    is_as_declared = frame.columns == list(table.names)
+    declared = frame if is_as_declared else frame.select(*table.names)
+    writer = declared.write.format("delta").mode(mode)
     if any(column.optional for column in table.columns):
         # A table that others created may lack these columns, so add them.
         writer = writer.option("mergeSchema", "true")

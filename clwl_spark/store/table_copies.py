@@ -28,7 +28,7 @@ from pyspark.sql import DataFrame, Row, SparkSession
 from clwl_spark.spark.conf import (
     allows_setting,
     in_one_task,
-    reading_logs,
+    interpreting,
     serverless_folder,
     setting,
 )
@@ -127,8 +127,8 @@ class TableCopy:
             if not files:
                 return to_arrow_schema(load().schema).empty_table()
             self.refresh_spark_cache(spark)
-            # With a bare limit, Delta would parse each file's statistics to choose among them.
-            return collect_if_few(load().coalesce(1), most)
+            # With a bare limit, Delta would choose among the files in a slower way.
+            return collect_if_few(_without_table_totals(load()).coalesce(1), most)
 
         return self.remember(_ROWS, read)
 
@@ -154,6 +154,15 @@ def _copies_of(spark: SparkSession) -> dict[str, TableCopy]:
 def is_small_size(files: int, size: int) -> bool:
     """Return whether a table of so many files, and `size` bytes in all, is worth keeping whole."""
     return files <= _SMALL_FILES and size <= _SMALL_BYTES
+
+
+def _without_table_totals(frame: DataFrame) -> DataFrame:
+    """Add a filter that keeps every row of a table's frame, which saves one of its three jobs.
+
+    Without a filter on a column, Delta first adds up the table's files and bytes in a job of its
+    own. With one, it does that while it lists the files. A hash is never null.
+    """
+    return frame.where(f"hash(`{frame.columns[0]}`) % 1 = 0")
 
 
 def collect_if_few(frame: DataFrame, most: int = MAX_ROWS) -> pa.Table | None:
@@ -240,7 +249,7 @@ def _version_by_sql(spark: SparkSession, name: str, known: TableCopy | None) -> 
 
 def table_detail(spark: SparkSession, name: str) -> Row:
     """Return the row of DESCRIBE DETAIL."""
-    with reading_logs(spark):
+    with interpreting(spark):
         return spark.sql(f"DESCRIBE DETAIL {name}").collect()[0]  # to select from it takes a job
 
 
@@ -296,7 +305,7 @@ def table_history(spark: SparkSession, name: str, limit: int) -> list[Row]:
 
 
 def _read_history(spark: SparkSession, name: str, limit: int) -> list[Row]:
-    with reading_logs(spark):
+    with interpreting(spark):
         return spark.sql(f"DESCRIBE HISTORY {name} LIMIT {limit:d}").collect()
 
 

@@ -18,7 +18,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.mirror import READ_FILES
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.store.table_copies import after_append, writing_through
-from clwl_spark.tables import MESSAGES, QUEUES, SNAPSHOTS
+from clwl_spark.tables import COUNT_MARKS, MESSAGES, QUEUES, SNAPSHOTS
+from clwl_spark.tables.counts import MARK, MARK_ID
 
 pytestmark = [pytest.mark.full, pytest.mark.spark]
 
@@ -79,6 +80,7 @@ def names(lake, table="snapshots"):
     return sorted(lake.in_memory(table)["snapshot_id"].to_pylist())
 
 
+@pytest.mark.core
 def test_own_writes_are_applied_and_not_read_back(lake, rival, readings):
     assert names(lake) == ["A"]
     once = Transaction("test", 1)
@@ -103,6 +105,7 @@ def test_a_rivals_commits_and_own_deletions_are_seen_at_once(lake, rival):
     assert names(lake) == ["B"]
 
 
+@pytest.mark.core
 def test_a_table_that_the_user_has_cached_does_not_hide_a_rivals_commit(governed, rival):
     governed.spark.sql("CACHE TABLE governed.snapshots")
     rival.append("snapshots", rows("B"))
@@ -111,6 +114,7 @@ def test_a_table_that_the_user_has_cached_does_not_hide_a_rivals_commit(governed
     assert names(governed) == ["A", "B", "C"]
 
 
+@pytest.mark.core
 def test_a_write_is_not_applied_if_a_rival_commits_meanwhile(lake, rival):
     table = lake.sql_name("snapshots")
     frame = frame_from_arrow(lake.spark, rows("ours"))
@@ -125,12 +129,31 @@ def test_a_write_is_not_applied_if_a_rival_commits_meanwhile(lake, rival):
     assert names(lake) == ["A", "instead", "ours", "too"]
 
 
+@pytest.mark.core
 def test_a_failed_write_is_not_applied_when_a_rival_takes_its_version(governed, rival):
     assert names(governed) == ["A"]
     with pytest.raises((PySparkException, Py4JJavaError)):
         governed.append("snapshots", rows("failed", status="no such status"))
     rival.append("snapshots", rows("B"))
     assert names(governed) == ["A", "B"]
+
+
+def test_the_greatest_row_comes_from_the_copy_and_follows_a_rival(governed, rival):
+    rival.create([COUNT_MARKS])
+    register(rival, "count_marks")
+    assert governed.greatest("count_marks", MARK_ID) == []
+    for number in (2, 1):
+        rival.append("count_marks", rival.arrow_rows("count_marks", [(number, "[]")]))
+        assert governed.greatest("count_marks", MARK_ID) == [{MARK_ID: 2, MARK: "[]"}]
+
+
+def test_the_first_read_of_a_version_takes_two_jobs(governed):
+    # Only Spark's commits come with a checksum, which shows the table's size without a job.
+    governed.append("snapshots", rows("B"))
+    governed.append("snapshots", rows("C"))
+    with counting_jobs(governed.spark) as jobs:
+        assert names(governed) == ["A", "B", "C"]
+    assert jobs.total() == 2
 
 
 def test_a_merge_updates_every_row_with_a_repeated_key(governed, rival):
@@ -179,13 +202,19 @@ def test_only_a_users_frame_of_an_empty_table_is_live(governed):
         assert (kept.count(), governed.read("messages").count()) == (1, 1)
 
 
-def test_a_snapshot_that_a_rival_stores_at_the_same_time_is_not_doubled(
-    governed, rival, monkeypatch
-):
+@pytest.fixture
+def queues(governed, rival):
+    """One row for the table `queues`, which is empty."""
     rival.create([QUEUES])
     register(rival, "queues")
     queue = {"snapshot_id": "A", "observer": "*", "qmgr": "QM1", "queue": "Q", "cluster": ""}
-    queues = pa.Table.from_pylist([queue], rival.arrow_schema("queues"))
+    return pa.Table.from_pylist([queue], rival.arrow_schema("queues"))
+
+
+@pytest.mark.core
+def test_a_snapshot_that_a_rival_stores_at_the_same_time_is_not_doubled(
+    governed, rival, queues, monkeypatch
+):
     append = lake_module.append_frame
 
     def append_second(*arguments):
@@ -195,4 +224,11 @@ def test_a_snapshot_that_a_rival_stores_at_the_same_time_is_not_doubled(
     monkeypatch.setattr(lake_module, "append_frame", append_second)
     governed.replace("queues", queues, "snapshot_id", ["A"])
     assert rival.version("queues") == 3
+    assert names(rival, "queues") == names(governed, "queues") == ["A"]
+
+
+def test_rows_that_a_killed_ingest_left_doubled_are_replaced_by_the_next(governed, rival, queues):
+    rival.append("queues", queues)
+    rival.append("queues", queues)
+    governed.replace("queues", queues, "snapshot_id", ["A"])
     assert names(rival, "queues") == names(governed, "queues") == ["A"]
