@@ -58,33 +58,40 @@ def authority_findings(
         # A group's first event is the cause, and entries of other kinds only follow from it.
         alike = [event for event in group if event.meaning.kind == group[0].meaning.kind]
         latest = max(alike, key=lambda event: event.order)
-        # Merge the values of all the group's entries. Those of the latest entry win.
-        values: dict[str, str] = {}
-        for event in (*reversed(group), latest):
-            values.update(event.values)
-        values |= {"qmgr": denial.qmgr, "name": denial.user}
+        values = _merged_values(denial, group, latest)
 
         finding = _denial_finding(denial, group, latest.meaning, values)
         if latest.meaning.kind == "not-authorized":
             finding = _with_grants(finding, denial.user, alike)
         elif denial.kind == "chlauth":
             finding = replace(finding, confirm=_runcheck_command(values) or finding.confirm)
-        # Such a denial affects only tools, so its age does not matter, and it explains no failed
-        # call.
-        if finding.impact == Impact.RISK:
-            yield finding
-            continue
 
-        time, _ = latest.order
-        # An entry without a time may be about a failure that is over.
-        if not time:
-            finding = replace(finding, impact=Impact.SUSPECTED, established=False)
-        elif is_old(latest):
-            summary = (
-                f"{finding.summary} The log shows no such entry after {format_log_time(time)}."
-            )
-            finding = replace(finding, summary=summary, impact=Impact.SUSPECTED, established=False)
-        yield _with_subjects(finding, denial, values)
+        # A risk affects only tools, so its age does not matter, and it explains no failed call.
+        if finding.impact != Impact.RISK:
+            finding = _suspected_unless_recent(finding, latest, is_old)
+            finding = _with_subjects(finding, denial, values)
+        yield finding
+
+
+def _merged_values(denial: _Denial, group: Sequence[LogEvent], latest: LogEvent) -> dict[str, str]:
+    """Merge the fields of a denial's log entries. Those of the `latest` entry win."""
+    values: dict[str, str] = {}
+    for event in (*reversed(group), latest):
+        values.update(event.values)
+    return values | {"qmgr": denial.qmgr, "name": denial.user}
+
+
+def _suspected_unless_recent(
+    finding: Finding, latest: LogEvent, is_old: Callable[[LogEvent], bool]
+) -> Finding:
+    """Downgrade a denial that may be over, because its latest entry is old or has no time."""
+    time, _ = latest.order
+    if not time:
+        return replace(finding, impact=Impact.SUSPECTED, established=False)
+    if is_old(latest):
+        summary = f"{finding.summary} The log shows no such entry after {format_log_time(time)}."
+        return replace(finding, summary=summary, impact=Impact.SUSPECTED, established=False)
+    return finding
 
 
 def _is_connect(denial: _Denial, values: dict[str, str]) -> bool:
@@ -135,37 +142,51 @@ def _with_subjects(finding: Finding, denial: _Denial, values: dict[str, str]) ->
 
 def _group_by_cause(events: Iterable[LogEvent]) -> dict[_Denial, list[LogEvent]]:
     """Group logged authority failures by cause. One rejected connection can log three entries."""
-    groups: dict[_Denial, list[LogEvent]] = defaultdict(list)
-    # The latest denied connections, which the entries that follow from them join.
-    connect_by_user: dict[tuple[str, str], _Denial] = {}
-    connect_by_minute: dict[tuple[str, str, str], _Denial] = {}
     newest_first = sorted(events, key=lambda event: event.order, reverse=True)
     # These entries only follow from another, whose group must exist by then.
     sequels = ("AMQ9557", "AMQ5540")
-    for event in sorted(newest_first, key=lambda event: event.message_id.startswith(sequels)):
-        kind = event.meaning.kind
-        user = event.values.get("name", "")
-        name = event.values.get("channel" if kind == "chlauth" else "queue", "")
-        if kind == "not-authorized" and _affects_only_tools(event):
-            kind = "tool-not-authorized"
-            name = ""
-        time, _ = event.order
-        minute = time[:16]
+    sequels_last = sorted(newest_first, key=lambda event: event.message_id.startswith(sequels))
 
-        denial = _Denial(event.qmgr, kind, user, name)
-        # These two kinds of entry join the denied connection that they follow from. The first is
-        # matched by its user. The second names no user, and is matched by its minute.
-        if kind == "user-rejected":
-            logins = (event.values.get("login"), user)
-            earlier = (connect_by_user.get((event.qmgr, login)) for login in logins if login)
-            denial = next(filter(None, earlier), denial)
-        elif kind == "password-missing" and not user:
-            denial = connect_by_minute.get((event.qmgr, kind, minute), denial)
-        elif kind.startswith("password") or "connect" in _permissions(event):
-            connect_by_user.setdefault((event.qmgr, user), denial)
-            connect_by_minute.setdefault((event.qmgr, kind, minute), denial)
-        groups[denial].append(event)
+    connections = _DeniedConnections()
+    groups: dict[_Denial, list[LogEvent]] = defaultdict(list)
+    for event in sequels_last:
+        groups[connections.cause_of(event)].append(event)
     return groups
+
+
+class _DeniedConnections:
+    """Remembers the latest denied connections, for the log entries that follow from them."""
+
+    def __init__(self) -> None:
+        self._by_user: dict[tuple[str, str], _Denial] = {}
+        self._by_minute: dict[tuple[str, str, str], _Denial] = {}
+
+    def cause_of(self, event: LogEvent) -> _Denial:
+        """Return the denied connection that an entry follows from, or else its own denial."""
+        denial = _own_denial(event)
+        time, _ = event.order
+        minute_key = (event.qmgr, denial.kind, time[:16])
+        if denial.kind == "user-rejected":
+            logins = filter(None, (event.values.get("login"), denial.user))
+            earlier = (self._by_user.get((event.qmgr, login)) for login in logins)
+            return next(filter(None, earlier), denial)
+        if denial.kind == "password-missing" and not denial.user:
+            return self._by_minute.get(minute_key, denial)  # Only its time can match it.
+
+        if denial.kind.startswith("password") or "connect" in _permissions(event):
+            self._by_user.setdefault((event.qmgr, denial.user), denial)
+            self._by_minute.setdefault(minute_key, denial)
+        return denial
+
+
+def _own_denial(event: LogEvent) -> _Denial:
+    """Return the denial that a log entry states by itself. One user's tool failures are one."""
+    kind = event.meaning.kind
+    user = event.values.get("name", "")
+    if kind == "not-authorized" and _affects_only_tools(event):
+        return _Denial(event.qmgr, "tool-not-authorized", user, "")
+    name = event.values.get("channel" if kind == "chlauth" else "queue", "")
+    return _Denial(event.qmgr, kind, user, name)
 
 
 def _permissions(event: LogEvent) -> set[str]:
@@ -211,33 +232,9 @@ def _describe_lack(name: str, kind: str, permissions: set[str]) -> str:
 def _with_grants(finding: Finding, user: str, events: Sequence[LogEvent]) -> Finding:
     """Add a user's missing permissions, and SET AUTHREC commands for them, to a 2035 finding."""
     missing = _missing_permissions(events)
-    objects = sorted(missing)[:_MAX_OBJECTS_LISTED]
-    lacks = "; ".join(_describe_lack(name, kind, missing[name, kind]) for name, kind in objects)
-    if len(missing) > len(objects):
-        lacks += f"; and authority for {len(missing) - len(objects):,} more"
-    who = f"User {user}" if user else "A user"
-    summary = f"{who} lacks {lacks}, so its calls fail with 2035."
-
     requested = set[str]().union(*missing.values())
-    grants = " and ".join(
-        _grant_command(user, name, kind, missing[name, kind]) for name, kind in objects
-    )
-
-    # The obvious grant is too wide for two of MQ's own objects, so those get other advice.
-    name, kind = objects[0]
-    fix = f"If the access is intended, run {grants}."
-    if name.startswith("SYSTEM.CLUSTER.TRANSMIT.") and "put" in requested:
-        fix = (
-            "Authority for this queue would allow puts to every queue in the cluster. Instead, "
-            "define a local alias for the cluster queue, make the application open it, and run "
-            f"{_grant_command(user, '', 'queue', requested)} for the alias."
-        )
-    elif name == "SYSTEM.BASE.TOPIC":
-        fix = (
-            "Authority for this topic would cover the whole topic tree. Instead, define a topic "
-            "object for the application's topic string, and run "
-            f"{_grant_command(user, '', kind, requested)}."
-        )
+    summary = _describe_missing(user, missing)
+    fix = _grant_advice(user, missing, requested)
 
     # Lower the impact if the denial may not stop any message.
     impact = finding.impact
@@ -250,10 +247,43 @@ def _with_grants(finding: Finding, user: str, events: Sequence[LogEvent]) -> Fin
     elif not requested:
         impact = Impact.SUSPECTED
         fix += " The EXPLANATION of the entry lists the permissions."
+
+    name, kind = min(missing)
     confirm = commands.display(
         "ENTAUTH", PRINCIPAL=user or ..., **_name_and_type("OBJNAME", name, kind)
     )
     return replace(finding, summary=summary, fix=fix + _GROUP_NOTE, impact=impact, confirm=confirm)
+
+
+def _describe_missing(user: str, missing: dict[tuple[str, str], set[str]]) -> str:
+    """Return the sentence on what a user lacks. `missing` is by object name and type."""
+    objects = sorted(missing)[:_MAX_OBJECTS_LISTED]
+    lacks = "; ".join(_describe_lack(name, kind, missing[name, kind]) for name, kind in objects)
+    if len(missing) > len(objects):
+        lacks += f"; and authority for {len(missing) - len(objects):,} more"
+    who = f"User {user}" if user else "A user"
+    return f"{who} lacks {lacks}, so its calls fail with 2035."
+
+
+def _grant_advice(user: str, missing: dict[tuple[str, str], set[str]], requested: set[str]) -> str:
+    """Advise how to grant what is `missing`. `requested` has the permissions of all objects."""
+    objects = sorted(missing)[:_MAX_OBJECTS_LISTED]
+    first_name, first_kind = objects[0]
+    # The obvious grant is too wide for two of MQ's own objects, so those get other advice.
+    if first_name.startswith("SYSTEM.CLUSTER.TRANSMIT.") and "put" in requested:
+        return (
+            "Authority for this queue would allow puts to every queue in the cluster. Instead, "
+            "define a local alias for the cluster queue, make the application open it, and run "
+            f"{_grant_command(user, '', 'queue', requested)} for the alias."
+        )
+    if first_name == "SYSTEM.BASE.TOPIC":
+        return (
+            "Authority for this topic would cover the whole topic tree. Instead, define a topic "
+            "object for the application's topic string, and run "
+            f"{_grant_command(user, '', first_kind, requested)}."
+        )
+    grants = [_grant_command(user, name, kind, missing[name, kind]) for name, kind in objects]
+    return f"If the access is intended, run {' and '.join(grants)}."
 
 
 def _name_and_type(keyword: str, name: str, kind: str) -> dict[str, Any]:

@@ -19,7 +19,7 @@ from clwl_spark.mq.evidence.catalog import parse_reason
 from clwl_spark.mq.evidence.failed_calls import Call
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import ObjectType
-from clwl_spark.paths.findings import merge_and_rank
+from clwl_spark.paths.findings import Finding, merge_and_rank
 from clwl_spark.paths.model import Put
 
 
@@ -88,46 +88,28 @@ def diagnose_evidence(
 
     `estate` has what the definitions and the traffic show, and `symptom` is what the user reported.
     """
-    put = symptom.put_to_explain
-    # The split, which is how the put's messages are divided among hosts, needs definitions.
-    if put and not estate.split:
-        raise UsageError(
-            f"definitions are needed to explain where puts to {put.target} go. Pass the output of "
-            f"dmpmqcfg -a from {put.qmgr} and from the queue's hosts, or --lake DIR. If the put "
-            "failed, add its --reason"
-        )
+    _check_split_is_known(estate, symptom.put_to_explain)
     if not (snapshot_id or symptom.reason):
         # The files are the only evidence, so it is an error if none of them is recognized.
         check_recognized(files, estate)
 
-    # Explain the failures that were observed: puts and browsed messages first, then logged calls.
-    estate_diagnosis = estate.found
-    paths = estate.paths
     failed_puts = [*symptom.failures(), *estate.failures]
-    failed_put_findings = failure_findings([*failed_puts, *browsed_failures(files.browsed)], paths)
-    logged_reasons = {call.reason for call in files.calls.groups}
-    failed_call_findings = list(call_findings(files.calls, paths))
-    # A bare reason code from the user adds nothing if the logs have that code too.
-    failed_call_findings += [
-        reason_finding(call, paths)
-        for call in symptom.calls()
-        if call.name or call.reason not in logged_reasons
+    findings = [
+        *estate.found.findings,
+        *log_findings(files.logs, estate.status_of),
+        *_failed_call_findings(estate, files, symptom),
+        *estate.events,
+        *_failed_put_findings(estate, [*failed_puts, *browsed_failures(files.browsed)]),
     ]
+    # Merge symptoms into their causes, and add the applications whose messages met each cause.
+    merged = [
+        replace(finding, applications=estate.applications.meeting(finding.root_causes))
+        for finding in merge_and_rank(findings)
+    ]
+    ordered = _asked_about_first(merged, estate, symptom)
 
-    # A finding is downgraded if it depends on a guessed queue manager name. That is possible only
-    # if the definitions were used for it, which `retry` or `established` shows.
-    with_guesses = estate.guesses.applied_to
-    findings = [*estate_diagnosis.findings, *log_findings(files.logs, estate.status_of)]
-    findings += [
-        with_guesses(finding) if finding.retry else finding for finding in failed_call_findings
-    ]
-    findings += estate.events
-    findings += [
-        with_guesses(finding) if finding.retry or finding.established else finding
-        for finding in failed_put_findings
-    ]
     examined = replace(
-        estate_diagnosis.examined,
+        estate.found.examined,
         files=files.count,
         log_entries=files.logs.ids.total(),
         browsed_messages=files.browsed.count,
@@ -135,29 +117,68 @@ def diagnose_evidence(
         failed_calls=files.calls.count + len(symptom.calls()),
         message_ids=dict(sorted(files.logs.ids.items())),
     )
-
-    # Merge symptoms into their causes, and add the applications whose messages met each cause.
-    merged = [
-        replace(finding, applications=estate.applications.meeting(finding.root_causes))
-        for finding in merge_and_rank(findings)
-    ]
     details: dict[str, Any] = {
         "examined": examined,
         "damage": files.damage,
         "snapshot_id": snapshot_id,
-        "assumption": estate_diagnosis.assumption,
+        "assumption": estate.found.assumption,
         "skipped": files.skipped,
-        "period": estate_diagnosis.period,
-        "doubts": estate_diagnosis.doubts,
+        "period": estate.found.period,
+        "doubts": estate.found.doubts,
     }
-    # List first the findings about the put or the name that the user asked about.
+    if estate.split:
+        return PutDiagnosis(ordered, **details, split=estate.split)
+    return Diagnosis(ordered, **details)
+
+
+def _check_split_is_known(estate: Estate, put: Put | None) -> None:
+    """Raise UsageError if the user asks where a put goes, but gave no definitions."""
+    if put and not estate.split:
+        raise UsageError(
+            f"definitions are needed to explain where puts to {put.target} go. Pass the output of "
+            f"dmpmqcfg -a from {put.qmgr} and from the queue's hosts, or --lake DIR. If the put "
+            "failed, add its --reason"
+        )
+
+
+def _failed_call_findings(estate: Estate, files: EvidenceFiles, symptom: Symptom) -> list[Finding]:
+    """Explain the failed MQ calls in application logs, and the one that the user reported."""
+    findings = list(call_findings(files.calls, estate.paths))
+    # A bare reason code from the user adds nothing if the logs have that code too.
+    logged_reasons = {call.reason for call in files.calls.groups}
+    findings += [
+        reason_finding(call, estate.paths)
+        for call in symptom.calls()
+        if call.name or call.reason not in logged_reasons
+    ]
+    # A guessed queue manager name matters only if the definitions were used, which `retry` shows.
+    return [
+        estate.guesses.applied_to(finding) if finding.retry else finding for finding in findings
+    ]
+
+
+def _failed_put_findings(estate: Estate, failures: list[Failure]) -> list[Finding]:
+    """Explain the puts that were refused, and the messages that were dead-lettered or wait."""
+    # A guessed queue manager name matters only if the definitions were used, which `retry` or
+    # `established` shows.
+    return [
+        estate.guesses.applied_to(finding) if finding.retry or finding.established else finding
+        for finding in failure_findings(failures, estate.paths)
+    ]
+
+
+def _asked_about_first(findings: list[Finding], estate: Estate, symptom: Symptom) -> list[Finding]:
+    """Move up the findings about the put or the name that the user asked about.
+
+    Those about a put come first. Those about a name only precede others of the same impact.
+    """
     split = estate.split
     if split:
-        merged.sort(key=lambda finding: not finding.concerns(split.put))
-        return PutDiagnosis(merged, **details, split=split)
+        return sorted(findings, key=lambda finding: not finding.concerns(split.put))
     name = symptom.qmgr or symptom.object_name
     if symptom.reason is None and name:
-        merged.sort(
-            key=lambda finding: (finding.impact, name not in (finding.qmgr, finding.object))
+        return sorted(
+            findings,
+            key=lambda finding: (finding.impact, name not in (finding.qmgr, finding.object)),
         )
-    return Diagnosis(merged, **details)
+    return findings

@@ -1,7 +1,7 @@
 """The part of a diagnosis that needs an engine: definitions, status and traffic."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from clwl_spark.analyses.diagnose.diagnose import Symptom, diagnose_evidence
@@ -10,7 +10,7 @@ from clwl_spark.analyses.diagnose.logs import StatusLookup
 from clwl_spark.analyses.diagnose.recorded import with_account
 from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
 from clwl_spark.analyses.diagnose.routed_split import Traffic, with_traffic
-from clwl_spark.analyses.diagnose.sources import Estate
+from clwl_spark.analyses.diagnose.sources import Estate, PutSplit
 from clwl_spark.analyses.diagnose.split import predict_split, split_findings, with_simulated_fixes
 from clwl_spark.analyses.diagnose.traffic import (
     count_puts_in_files,
@@ -26,8 +26,9 @@ from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
 from clwl_spark.checks.usage import FlowUsage, History
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.mq.read.owners import unconfirmed_names
+from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import put_names
+from clwl_spark.paths.findings import Finding, put_names
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.verdicts import describe_assumptions
@@ -95,80 +96,131 @@ def examine_estate(
     user asks about, if any. The result then has its split: how its messages are divided among
     hosts. `paths` is the snapshot's engine, if the caller has it open.
     """
-    # Start with what the traffic files show by themselves. Without definitions, that is all.
     loaded = _read_traffic(context, files, observer) if files.traffic else []
     puts_in_files = count_puts_in_files(context.source.spark, loaded)
-    estate = Estate(
-        Diagnosis((), Examined(messages=puts_in_files.total())),
-        events=[*event_findings(loaded), *in_doubt_findings(files.readings)],
-        failures=[*failed_puts(loaded)],
-        has_traffic=bool(loaded),
-    )
-    if not (snapshot_id or files.readings):
+    estate = _estate_of_files(files, loaded, puts_in_files.total())
+    if not (snapshot_id or files.readings):  # There are no definitions to follow puts through.
         return estate
 
     rule_set = context.rule_set()
     paths = paths or Paths(_open_network(context, snapshot_id, files), rule_set)
-    network = paths.network
-    if put_to_explain and put_to_explain.qmgr not in network.defined:
-        hint = "; use --observer NAME for files that name none" if files.guessed else ""
-        raise UsageError(
-            f"there are no definitions of queue manager {put_to_explain.qmgr!r}: "
-            f"{did_you_mean(put_to_explain.qmgr, network.defined)}{hint}"
-        )
+    _check_sender_is_defined(put_to_explain, paths.network, files)
 
-    # Check the definitions with the puts of the lake and of the files. Names that are routed alike,
-    # such as dynamic queues, count as one. `guesses` has the queue manager names that nothing
-    # proves.
-    puts_in_lake, history = puts_and_history(context.lake, paths, is_edited=bool(files.readings))
-    traffic = puts_in_lake + Counter(merged_by_class(puts_in_files, paths))
-    guesses = Guesses(files.guessed, () if observer else unconfirmed_names(files.readings))
-    put_to_explain = put_to_explain and _with_usual_bind(put_to_explain, traffic)
-    diagnosis = _diagnose_unranked(paths, traffic, put_to_explain, history)
+    checks = _Checks(context, paths, files, loaded, puts_in_files)
+    diagnosis, split = checks.run(put_to_explain, rule_set.algorithm)
     if snapshot_id:
         diagnosis = replace(diagnosis, period=covered_period(context.lake, MESSAGES.name))
 
-    # Predict the split of the put that the user asks about. If it has messages, add how they were
-    # really divided, and the causes of any skew.
-    split = None
-    if put_to_explain:
-        put = put_to_explain
-        split = predict_split(paths, paths.flow(put), rule_set.algorithm)
-        # The files may repeat the lake's messages, so only one of the two is routed.
-        is_in_files = put_names(put) in map(put_names, puts_in_files)
-        own_puts = [(other, 1.0) for other in traffic if put_names(other) == put_names(put)]
-        if own_puts:
-            source = (
-                tables_of_files(context.source.spark, loaded) if is_in_files else context.source
-            )
-            known_traffic = Traffic(
-                puts=[*traffic],
-                messages=source.read(MESSAGES.name),
-                records=source.read_or_empty(OBSERVED_ROUTES.name).where(
-                    is_under(source, network.snapshot_id)
-                ),
-                options=route_options(context.settings),
-                lake=None if is_in_files or files.readings else context.lake,
-            )
-            split, split_causes = with_traffic(paths, split, known_traffic)
-            flows = FlowUsage(paths, {}, traffic, history=history).affected(own_puts)
-            split_causes = [replace(finding, flows=flows) for finding in split_causes]
-            diagnosis = replace(diagnosis, findings=[*diagnosis.findings, *split_causes])
-
-    # Downgrade the findings that depend on a guessed name.
+    guesses = _guessed_names(files, observer)
     diagnosis = replace(diagnosis, findings=[*map(guesses.applied_to, diagnosis.findings)])
     # The lake's doubts and MQ's records apply only if no file has changed the snapshot.
     if snapshot_id and not files.readings:
-        diagnosis = with_account(diagnosis, context, snapshot_id, history, estate)
+        diagnosis = with_account(diagnosis, context, snapshot_id, checks.history, estate)
     return replace(
         estate,
         found=diagnosis,
         paths=paths,
-        status_of=_current_status(context, network, files),
+        status_of=_current_status(context, paths.network, files),
         guesses=guesses,
         split=split,
-        applications=history.applications,
+        applications=checks.history.applications,
     )
+
+
+def _estate_of_files(files: EvidenceFiles, loaded: list[LoadFile], messages: int) -> Estate:
+    """Return what the files show without following any put: events and failed puts."""
+    return Estate(
+        Diagnosis((), Examined(messages=messages)),
+        events=[*event_findings(loaded), *in_doubt_findings(files.readings)],
+        failures=[*failed_puts(loaded)],
+        has_traffic=bool(loaded),
+    )
+
+
+def _guessed_names(files: EvidenceFiles, observer: str | None) -> Guesses:
+    """Return the queue manager names that neither the files nor --observer prove."""
+    unconfirmed = () if observer else unconfirmed_names(files.readings)
+    return Guesses(files.guessed, unconfirmed)
+
+
+def _check_sender_is_defined(put: Put | None, network: Network, files: EvidenceFiles) -> None:
+    """Raise UsageError if the user asks about a put on a queue manager without definitions."""
+    if put and put.qmgr not in network.defined:
+        hint = "; use --observer NAME for files that name none" if files.guessed else ""
+        raise UsageError(
+            f"there are no definitions of queue manager {put.qmgr!r}: "
+            f"{did_you_mean(put.qmgr, network.defined)}{hint}"
+        )
+
+
+class _Checks:
+    """Checks a snapshot's definitions with the puts of the lake and of the user's files.
+
+    Attributes:
+        traffic: the number of messages of each put, in the lake and in the files together.
+        history: which of the lake's messages were routed under the snapshot, and how they ended.
+        loaded: the files that have traffic.
+        is_edited: the files have definitions, which change the snapshot.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        paths: Paths,
+        files: EvidenceFiles,
+        loaded: Sequence[LoadFile],
+        puts_in_files: Counter[Put],
+    ) -> None:
+        self.context = context
+        self.paths = paths
+        self.loaded = loaded
+        self.puts_in_files = puts_in_files
+        self.is_edited = bool(files.readings)
+        puts_in_lake, self.history = puts_and_history(context.lake, paths, is_edited=self.is_edited)
+        # Names that are routed alike, such as dynamic queues, count as one.
+        self.traffic = puts_in_lake + Counter(merged_by_class(puts_in_files, paths))
+
+    def run(
+        self, put_to_explain: Put | None, algorithm: Algorithm
+    ) -> tuple[Diagnosis, PutSplit | None]:
+        """Return the unranked findings, and the split of the put that the user asks about."""
+        if put_to_explain is None:
+            return _diagnose_unranked(self.paths, self.traffic, None, self.history), None
+        put = _with_usual_bind(put_to_explain, self.traffic)
+        diagnosis = _diagnose_unranked(self.paths, self.traffic, put, self.history)
+        split, skew_causes = self._explain_split(put, algorithm)
+        return replace(diagnosis, findings=[*diagnosis.findings, *skew_causes]), split
+
+    def _explain_split(self, put: Put, algorithm: Algorithm) -> tuple[PutSplit, list[Finding]]:
+        """Predict a put's split. If it has messages, add the real split and any causes of skew."""
+        paths = self.paths
+        split = predict_split(paths, paths.flow(put), algorithm)
+        own_puts = [(other, 1.0) for other in self.traffic if put_names(other) == put_names(put)]
+        if not own_puts:
+            return split, []
+        split, causes = with_traffic(paths, split, self._traffic_to_route(put))
+        flows = FlowUsage(paths, {}, self.traffic, history=self.history).affected(own_puts)
+        return split, [replace(finding, flows=flows) for finding in causes]
+
+    def _traffic_to_route(self, put: Put) -> Traffic:
+        """Return the files' messages if they have this put, and otherwise the lake's.
+
+        The files may repeat the lake's messages, so only one of the two is routed.
+        """
+        context = self.context
+        is_in_files = put_names(put) in map(put_names, self.puts_in_files)
+        source = (
+            tables_of_files(context.source.spark, self.loaded) if is_in_files else context.source
+        )
+        messages = source.read(MESSAGES.name)
+        records = source.read_or_empty(OBSERVED_ROUTES.name)
+        return Traffic(
+            puts=[*self.traffic],
+            messages=messages,
+            records=records.where(is_under(source, self.paths.network.snapshot_id)),
+            options=route_options(context.settings),
+            lake=None if is_in_files or self.is_edited else context.lake,
+        )
 
 
 def _with_usual_bind(put: Put, traffic: Mapping[Put, int]) -> Put:
@@ -245,19 +297,24 @@ def _open_network(context: Context, snapshot_id: str | None, files: EvidenceFile
     return open_network(MemoryTables(lake.spark, tables=tables), name)
 
 
+def _begins_after_logs(context: Context, snapshot_id: str, files: EvidenceFiles) -> bool:
+    """Return whether a snapshot takes effect after the last entry of the error logs."""
+    heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
+    # Without any logged time, "9999" makes every snapshot count as older.
+    log_end = max(files.logs.latest.values(), default="9999")
+    return all(
+        valid_from and valid_from.isoformat() > log_end
+        for valid_from in heads[c.VALID_FROM].to_pylist()
+    )
+
+
 def _current_status(context: Context, network: Network, files: EvidenceFiles) -> StatusLookup:
     """Return a function that looks up a channel's status, to compare it with the error logs.
 
     A snapshot that is older than the end of the logs cannot show whether a logged failure is over.
     Then only the status in the given files is used.
     """
-    heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [network.snapshot_id])
-    # Without any logged time, "9999" makes every snapshot count as older.
-    log_end = max(files.logs.latest.values(), default="9999")
-    is_recent = all(
-        valid_from and valid_from.isoformat() > log_end
-        for valid_from in heads[c.VALID_FROM].to_pylist()
-    )
+    is_recent = _begins_after_logs(context, network.snapshot_id, files)
     sources = tuple(f"{reading.source}:" for reading in files.readings)
 
     def status_of(qmgr: str, channel: str) -> str | None:

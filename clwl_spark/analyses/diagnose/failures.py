@@ -8,7 +8,7 @@ follows puts through the definitions, and is None without any.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -23,7 +23,7 @@ from clwl_spark.mq.evidence.failed_calls import Call, FailedCalls, Occurrences
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import REASON_TEXTS, ObjectType, Reason
 from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence
-from clwl_spark.paths.model import Put
+from clwl_spark.paths.model import Ending, Put
 
 if TYPE_CHECKING:
     from clwl_spark.paths.engine import Paths
@@ -78,34 +78,44 @@ def browsed_failures(browsed: BrowsedMessages) -> Iterator[Failure]:
 def failure_findings(failures: Sequence[Failure], paths: Paths | None) -> Iterator[Finding]:
     """Yield findings for failed puts and stuck messages, with the faulty definition if known."""
     prefixes = paths.rule_set.semantics.dynamic_prefixes if paths else DYNAMIC_PREFIXES
+    combined = _combine_failures(failures, prefixes)
+    flows = _follow_failed_puts(combined, paths) if paths else {}
+    for failure in combined:
+        if failure.reason is None:
+            finding = _waiting_finding(failure)
+        else:
+            finding = _failed_put_finding(failure, failure.reason, prefixes)
+        can_replay = failure.put in flows and not _is_deleted_dynamic_queue(failure, prefixes)
+        if paths and can_replay:
+            finding = replay_failure(finding, failure, paths.network, flows[failure.put])
+        yield finding
+
+
+def _combine_failures(failures: Sequence[Failure], prefixes: Sequence[str]) -> list[Failure]:
+    """Add up the messages of failures that have the same put, reason and queue."""
     combined: dict[tuple[object, ...], Failure] = {}
     for failure in failures:
         put = failure.put
-        # Each requester has its own queue, but the cause is the same.
         if _is_deleted_dynamic_queue(failure, prefixes):
-            # Drop the 16 digits that MQ generated.
+            # Each requester has its own queue, but the cause is the same. So drop the 16 digits
+            # that MQ generated.
             put = replace(put, object_name=put.object_name[:-16])
         key = (put, failure.reason, failure.queue)
         first = combined.setdefault(key, failure._replace(messages=0))
         combined[key] = first._replace(messages=first.messages + failure.messages)
+    return list(combined.values())
 
-    # Follow the puts that the definitions can explain, to see whether they would fail again.
-    defined = paths.network.defined if paths else ()
-    puts = [
-        failure.put
-        for failure in combined.values()
-        if failure.put.qmgr in defined and failure.put.object_name
-    ]
-    flows = paths.flows(puts) if paths else {}
-    for failure in combined.values():
-        finding = (
-            _waiting_finding(failure)
-            if failure.reason is None
-            else _failed_put_finding(failure, failure.reason, prefixes)
-        )
-        if paths and failure.put in flows and not _is_deleted_dynamic_queue(failure, prefixes):
-            finding = replay_failure(finding, failure, paths.network, flows[failure.put])
-        yield finding
+
+def _follow_failed_puts(failures: Sequence[Failure], paths: Paths) -> Mapping[Put, Flow]:
+    """Follow the failed puts that have a target, and whose queue manager has definitions."""
+    defined = paths.network.defined
+    return paths.flows(
+        [
+            failure.put
+            for failure in failures
+            if failure.put.qmgr in defined and failure.put.object_name
+        ]
+    )
 
 
 def _is_deleted_dynamic_queue(failure: Failure, prefixes: Sequence[str]) -> bool:
@@ -143,45 +153,53 @@ def _waiting_finding(failure: Failure) -> Finding:
 def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) -> Finding:
     """Build the finding for messages that were refused or dead-lettered with a reason code."""
     put = failure.put
-    reason = reason_code(code)
-    is_one = failure.messages == 1
-    name = put.object_name
-
-    # A 2035 is only a hint, so that the queue manager's log entry on the denial absorbs it.
-    is_denied = code == NOT_AUTHORIZED
-    # Without a dead-letter queue in the failure, the put was refused to the application.
-    if failure.queue is None:
-        count = "A put" if is_one else f"{failure.messages:,} puts"
-        summary = f"{count} from {put.qmgr} to {put.target} failed with {reason}."
-    else:
-        count, verb = ("1 message", "was") if is_one else (f"{failure.messages:,} messages", "were")
-        summary = f"{count} for {put.target} {verb} dead-lettered with {reason}."
-    fix = fill_template(reason.fix, {"queue": name})
+    summary = _describe_failed_put(failure, code)
+    fix = fill_template(reason_code(code).fix, {"queue": put.object_name})
     if _is_deleted_dynamic_queue(failure, prefixes):
         summary += " The name is that of a dynamic queue, which was deleted before the reply came."
         fix = (
             "Make the requester wait longer, or give its replies an expiry or a permanent queue. "
             "A retry cannot succeed."
         )
-    confirm = commands.display("QUEUE", name or "*", "CLUSINFO", "ALL")
-    if code in (Reason.UNKNOWN_REMOTE_Q_MGR, Reason.CLUSTER_RESOLUTION_ERROR):
-        confirm = commands.display("CLUSQMGR", "*", "QMTYPE", "STATUS")
+
+    # A 2035 is only a hint, so that the queue manager's log entry on the denial absorbs it.
+    is_denied = code == NOT_AUTHORIZED
+    dead_letters = (("dead letters", put.qmgr), ("dead letters", ""))
     return Finding(
         f"reason-{code}",
         put.qmgr,
-        name,
+        put.object_name,
         summary,
         fix,
         established=False,
-        confirm=f"{confirm} on {put.qmgr}" if put.qmgr else confirm,
+        confirm=_command_to_confirm(put, code),
         evidence=(failure.evidence,),
         held=failure.messages,
         depth=Depth.HINT if is_denied else Depth.ERROR,
-        subjects=(denial_subject(put.qmgr, name),) if is_denied else (),
-        explains=()
-        if failure.queue is None
-        else (("dead letters", put.qmgr), ("dead letters", "")),
+        subjects=(denial_subject(put.qmgr, put.object_name),) if is_denied else (),
+        explains=() if failure.queue is None else dead_letters,
     )
+
+
+def _describe_failed_put(failure: Failure, code: int) -> str:
+    """Return the sentence that says how many messages were refused or dead-lettered, and why."""
+    put = failure.put
+    reason = reason_code(code)
+    is_one = failure.messages == 1
+    # Without a dead-letter queue in the failure, the put was refused to the application.
+    if failure.queue is None:
+        count = "A put" if is_one else f"{failure.messages:,} puts"
+        return f"{count} from {put.qmgr} to {put.target} failed with {reason}."
+    count, verb = ("1 message", "was") if is_one else (f"{failure.messages:,} messages", "were")
+    return f"{count} for {put.target} {verb} dead-lettered with {reason}."
+
+
+def _command_to_confirm(put: Put, code: int) -> str:
+    """Return the DISPLAY command that shows the object behind a failed put's reason code."""
+    command = commands.display("QUEUE", put.object_name or "*", "CLUSINFO", "ALL")
+    if code in (Reason.UNKNOWN_REMOTE_Q_MGR, Reason.CLUSTER_RESOLUTION_ERROR):
+        command = commands.display("CLUSQMGR", "*", "QMTYPE", "STATUS")
+    return f"{command} on {put.qmgr}" if put.qmgr else command
 
 
 def replay_failure(finding: Finding, failure: Failure, network: Network, flow: Flow) -> Finding:
@@ -214,15 +232,24 @@ def replay_failure(finding: Finding, failure: Failure, network: Network, flow: F
     if failure.reason is None:
         return finding
 
-    # The snapshot does not predict the failure that was seen, so only the advice on a retry is
-    # added.
+    # The snapshot does not predict the failure that was seen, so only advice on a retry is added.
+    if not flow.problems and _can_be_checked(failure.reason, network, flow):
+        return _with_successful_retry(finding, failure)
+    return _with_doubtful_retry(finding, harms)
+
+
+def _with_doubtful_retry(finding: Finding, harms: Sequence[Ending]) -> Finding:
+    """Add that a retry would fail for another reason, if there are `harms`, or else that it may."""
     if harms:
         text = f"A retry would not arrive either, for another reason: {harms[0].detail}."
         fix = as_sentence(harms[0].fix)
         return replace(finding, summary=f"{finding.summary} {text}", fix=fix, retry="fails")
-    if flow.problems or not _can_be_checked(failure.reason, network, flow):
-        text = "The snapshot does not show whether a retry would succeed."
-        return replace(finding, summary=f"{finding.summary} {text}")
+    text = "The snapshot does not show whether a retry would succeed."
+    return replace(finding, summary=f"{finding.summary} {text}")
+
+
+def _with_successful_retry(finding: Finding, failure: Failure) -> Finding:
+    """Add that a retry would succeed, and how to make it."""
     fix = "Retry the messages with the dead-letter queue handler, runmqdlq."
     if failure.queue is None:
         fix = (
@@ -277,20 +304,26 @@ def call_findings(calls: FailedCalls, paths: Paths | None) -> Iterator[Finding]:
     for call, occurrences in calls.groups.items():
         if _has_only_reason(call, occurrences) and (occurrences.source, call.reason) in detailed:
             continue
-        finding = _call_finding(call, _call_evidence(call, occurrences))
-        finding = replace(finding, entries=occurrences.total)
         is_old = is_long_before(occurrences.time, calls.latest[occurrences.source])
-        is_named = call.name or call.channel or call.user
-        # A failure is harm only if it is known to be recent, names what failed, and is not of a
-        # kind that applications recover from.
-        if occurrences.time and is_named and not is_old and call.reason not in _TRANSIENT_REASONS:
-            finding = replace(finding, impact=Impact.HARM)
-        if paths:
-            finding = _check_against_definitions(finding, call, paths)
-        if is_old:
-            note = f"The log shows no such failure after {occurrences.time[:19]}."
-            finding = replace(finding, summary=f"{finding.summary} {note}")
-        yield finding
+        yield _logged_call_finding(call, occurrences, paths, is_old=is_old)
+
+
+def _logged_call_finding(
+    call: Call, occurrences: Occurrences, paths: Paths | None, *, is_old: bool
+) -> Finding:
+    """Build the finding for a logged call. `is_old` means that its log continues for hours."""
+    finding = _call_finding(call, _call_evidence(call, occurrences))
+    finding = replace(finding, entries=occurrences.total)
+    is_recent = occurrences.time and not is_old
+    is_named = call.name or call.channel or call.user
+    if is_recent and is_named and call.reason not in _TRANSIENT_REASONS:
+        finding = replace(finding, impact=Impact.HARM)
+    if paths:
+        finding = _check_against_definitions(finding, call, paths)
+    if is_old:
+        note = f"The log shows no such failure after {occurrences.time[:19]}."
+        finding = replace(finding, summary=f"{finding.summary} {note}")
+    return finding
 
 
 def reason_finding(call: Call, paths: Paths | None) -> Finding:
@@ -325,36 +358,12 @@ def _call_evidence(call: Call, occurrences: Occurrences) -> Evidence:
 
 def _call_finding(call: Call, evidence: Evidence) -> Finding:
     """Build the finding for a failed MQ call, from its reason code and names only."""
-    reason = reason_code(call.reason)
-    # A client can log a nested error, whose meaning and fix are more specific than the reason
-    # code's.
-    cause = client_cause(call.cause)
     values = {"queue": call.name, "qmgr": call.qmgr, "channel": call.channel, "host": call.host}
-    what = _describe_call(call)
-    summary = fill_template(what + "[ at {host}][ over channel {channel}]", values)
+    what = fill_template(_describe_call(call) + "[ at {host}][ over channel {channel}]", values)
     as_user = f" as user {call.user}" if call.user else ""
-    summary += f"{as_user}: {reason}. {cause.meaning}"
-    fix = cause.fix or reason.fix
-    confirm = reason.confirm
-
-    # For these two reasons, the advice depends on what the call did.
-    if call.reason == NOT_AUTHORIZED:
-        fix = _authority_fix(call)
-        confirm = ""
-    elif call.reason == Reason.UNKNOWN_OBJECT_NAME:
-        fix = "Correct the name in the application, or define {queue}. Names are case-sensitive."
-        if call.verb != "put":
-            fix += " A get needs a local queue: it cannot read a cluster queue that is elsewhere."
-    if not call.name:
-        fix = fix.replace("{queue}", "the queue")
-    if not confirm and call.name and not call.is_topic:
-        confirm = "DISPLAY QUEUE({QUEUE}) CLUSINFO ALL"
-
-    # This subject lets the queue manager's log entry on the same denial absorb the finding.
-    subjects: tuple[tuple[str, ...], ...] = ()
-    if call.reason == NOT_AUTHORIZED:
-        target = "" if call.verb == "connect" else call.name or "*"
-        subjects = (denial_subject(call.qmgr, target, call.user),)
+    summary = f"{what}{as_user}: {reason_code(call.reason)}. {client_cause(call.cause).meaning}"
+    fix, confirm = _advice_templates(call)
+    subjects = _call_subjects(call)
     return Finding(
         f"reason-{call.reason}",
         call.qmgr,
@@ -368,6 +377,37 @@ def _call_finding(call: Call, evidence: Evidence) -> Finding:
         depth=Depth.HINT if subjects else Depth.ERROR,
         subjects=subjects,
     )
+
+
+def _advice_templates(call: Call) -> tuple[str, str]:
+    """Return the templates of a failed call's fix, and of the command that confirms its cause."""
+    reason = reason_code(call.reason)
+    # A client can log a nested error, whose fix is more specific than the reason code's.
+    fix = client_cause(call.cause).fix or reason.fix
+    confirm = reason.confirm
+
+    # For these two reasons, the advice depends on what the call did.
+    if call.reason == NOT_AUTHORIZED:
+        fix = _authority_fix(call)
+        confirm = ""
+    elif call.reason == Reason.UNKNOWN_OBJECT_NAME:
+        fix = "Correct the name in the application, or define {queue}. Names are case-sensitive."
+        if call.verb != "put":
+            fix += " A get needs a local queue: it cannot read a cluster queue that is elsewhere."
+
+    if not call.name:
+        fix = fix.replace("{queue}", "the queue")
+    elif not confirm and not call.is_topic:
+        confirm = "DISPLAY QUEUE({QUEUE}) CLUSINFO ALL"
+    return fix, confirm
+
+
+def _call_subjects(call: Call) -> tuple[tuple[str, ...], ...]:
+    """Return the subject by which the queue manager's log entry on a denial absorbs the call's."""
+    if call.reason != NOT_AUTHORIZED:
+        return ()
+    target = "" if call.verb == "connect" else call.name or "*"
+    return (denial_subject(call.qmgr, target, call.user),)
 
 
 def _describe_call(call: Call) -> str:
@@ -426,17 +466,24 @@ def _check_against_definitions(finding: Finding, call: Call, paths: Paths) -> Fi
     note = _connection_note(call, qmgr, network)
     if note:
         return replace(finding, summary=f"{finding.summary} {note}")
-    # Only a call that may have been a put can be replayed on the definitions.
-    if qmgr not in network.defined or not call.name or call.verb not in ("put", "open", ""):
-        return finding
+    if qmgr in network.defined and _can_be_replayed(call):
+        return _replay_call(finding, call, qmgr, paths)
+    return finding
 
+
+def _can_be_replayed(call: Call) -> bool:
+    """Return whether following a put through the definitions can explain a failed call."""
+    may_be_put = bool(call.name) and call.verb in ("put", "open", "")
     # Following a put shows neither a user's authority nor a passing fault.
-    if call.reason == NOT_AUTHORIZED or call.reason in _TRANSIENT_REASONS:
-        return finding
+    return may_be_put and call.reason not in (NOT_AUTHORIZED, *_TRANSIENT_REASONS)
+
+
+def _replay_call(finding: Finding, call: Call, qmgr: str, paths: Paths) -> Finding:
+    """Follow a failed call as a put on `qmgr`, and add what that shows to its finding."""
     kind = ObjectType.TOPIC if call.is_topic else ObjectType.QUEUE
     put = Put(qmgr, call.name, call.object_qmgr, object_type=kind.value)
     failure = Failure(put, call.reason, finding.entries, finding.evidence[0])
-    replayed = replay_failure(finding, failure, network, paths.flows([put])[put])
+    replayed = replay_failure(finding, failure, paths.network, paths.flows([put])[put])
 
     # CONFIRMED means that the definitions predict the very failure that was logged.
     if call.verb != "put" and replayed.depth != Depth.CONFIRMED:
@@ -464,29 +511,45 @@ def _infer_qmgr(call: Call, network: Network) -> str:
 
 def _connection_note(call: Call, qmgr: str, network: Network) -> str:
     """Return a sentence if a failed client used an undefined queue manager, channel or port."""
+    if qmgr not in network.defined:
+        return _unknown_qmgr_note(call, qmgr, network)
+    if call.reason == _UNKNOWN_CHANNEL and call.channel:
+        return _unknown_channel_note(call.channel, qmgr, network)
+    used_ports = re.findall(r"\((\d+)\)", call.host)
+    if call.reason == _NO_LISTENER and used_ports:
+        return _wrong_port_note(used_ports, qmgr, network)
+    return ""
+
+
+def _unknown_qmgr_note(call: Call, qmgr: str, network: Network) -> str:
+    if call.reason != _WRONG_QMGR or not qmgr:
+        return ""
+    ending = _suggest_similar(qmgr, sorted(network.defined))
+    return f"The definitions have no queue manager {qmgr}{ending}"
+
+
+def _unknown_channel_note(channel: str, qmgr: str, network: Network) -> str:
+    if not network.has_all_channels(qmgr) or network.channel(qmgr, channel):
+        return ""
+    ending = _suggest_similar(channel, sorted(network.definitions(qmgr, "channel")))
+    return f"The definitions of {qmgr} have no channel {channel}{ending}"
+
+
+def _wrong_port_note(used_ports: Sequence[str], qmgr: str, network: Network) -> str:
+    """Return a sentence if a queue manager's listeners use none of the ports that were tried."""
     from clwl_spark.tables import LISTENERS  # noqa: PLC0415
     from clwl_spark.tables import columns as c  # noqa: PLC0415
 
-    def similar(name: str, known: list[str]) -> str:
-        """Return the end of the sentence, which suggests the most similar known name, if any."""
-        by_case = {other.upper(): other for other in known}
-        close = get_close_matches(name.upper(), by_case, 1)
-        return f", but there is {by_case[close[0]]}." if close else "."
-
-    used_ports = re.findall(r"\((\d+)\)", call.host)
-    if qmgr not in network.defined:
-        if call.reason == _WRONG_QMGR and qmgr:
-            ending = similar(qmgr, sorted(network.defined))
-            return f"The definitions have no queue manager {qmgr}{ending}"
-    elif call.reason == _UNKNOWN_CHANNEL and call.channel:
-        if network.has_all_channels(qmgr) and not network.channel(qmgr, call.channel):
-            ending = similar(call.channel, sorted(network.definitions(qmgr, "channel")))
-            return f"The definitions of {qmgr} have no channel {call.channel}{ending}"
-    elif call.reason == _NO_LISTENER and used_ports:
-        listeners = network.snapshot.lookup(LISTENERS, c.QMGR, [qmgr])
-        # A listener with PORT(0) uses the default port, 1414.
-        ports = {str(row[c.PORT] or 1414) for row in listeners if row[c.PORT] is not None}
-        if ports and ports.isdisjoint(used_ports):
-            listed = ", ".join(sorted(ports))
-            return f"The listeners of {qmgr} use port {listed}, not {used_ports[0]}."
+    listeners = network.snapshot.lookup(LISTENERS, c.QMGR, [qmgr])
+    # A listener with PORT(0) uses the default port, 1414.
+    ports = {str(row[c.PORT] or 1414) for row in listeners if row[c.PORT] is not None}
+    if ports and ports.isdisjoint(used_ports):
+        return f"The listeners of {qmgr} use port {', '.join(sorted(ports))}, not {used_ports[0]}."
     return ""
+
+
+def _suggest_similar(name: str, known: Sequence[str]) -> str:
+    """Return the end of a sentence, which suggests the most similar known name, if any."""
+    by_case = {other.upper(): other for other in known}
+    close = get_close_matches(name.upper(), by_case, 1)
+    return f", but there is {by_case[close[0]]}." if close else "."

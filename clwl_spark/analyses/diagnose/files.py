@@ -3,7 +3,7 @@
 import re
 import shutil
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from io import BytesIO
@@ -204,10 +204,7 @@ class _Sorter:
             if reading.error and reading.source in self.unnamed
         }
         for at, source in unnamed.items():
-            # A queue manager's name has at most 48 characters.
-            qmgr = re.sub(r"[^A-Za-z0-9_]", "_", Path(source).name.partition(".")[0])[:48] or "_"
-            if len(logged) == len(unnamed) == 1:
-                qmgr = min(logged)
+            qmgr = min(logged) if len(logged) == len(unnamed) == 1 else _qmgr_named_after(source)
             found.readings[at] = _read_configuration(self.unnamed[source], source, qmgr)
             found.guessed.add(qmgr)
             problem = f"it names no queue manager, so it was read as {qmgr}; use --observer NAME"
@@ -241,41 +238,46 @@ class _Sorter:
         the content is not a file of its own, as for a member of an archive.
         """
         text = decode(head, self.encoding)
-        lower = name.lower()
         is_evidence = log_entries.is_log(text) or browsed.is_browsed(text)
         if not is_evidence and path is None:  # It may be traffic, which is read from a file.
-            copy = self._copy_to_temporary_file(head, rest)
-            with copy.open("rb") as file:
-                self._add_stream(file.read(_BLOCK), file, name, copy)
+            self._add_copy(head, rest, name)
             return
         self.found.count += 1
         if not text.strip():  # MQ creates AMQERR02.LOG and AMQERR03.LOG empty.
             return
-        is_document = lower.endswith(_DOCUMENTS)
-        if _MQ_NAME.search(name) or (not is_document and _MQ_ERROR.search(text)):
+        if _seems_to_come_from_mq(name, text):
             self.found.expect_evidence(name)
+
         is_configuration = _has_configuration(text)
-        # The first block shows neither logs nor definitions, so check for traffic and binary files.
-        if not (is_evidence or is_configuration) and path:
-            is_table = lower.endswith(_TABLES) or (
-                is_binary(text) and head.startswith(_TABLE_STARTS)
-            )
-            # DISPLAY CHSTATUS output has message counters, but is read as status and not as
-            # traffic.
-            is_records = has_mq_records(head) and not counters.CHSTATUS_SIGN.search(text)
-            if (is_table and not _is_csv_export(text)) or is_records:
-                self.found.traffic.append((name, path))
+        if path and not (is_evidence or is_configuration):
+            if self._list_traffic_or_binary(name, path, head, text):
                 return
-            if is_binary(text):
-                self.found.not_recognized(name)
-                return
+            is_table = name.lower().endswith(_TABLES)
             is_configuration = not is_table and _reads_as_configuration(text, name)
 
-        # Read the whole file as evidence. If it has none, it may still be traffic in a text format.
         blocks = decode_blocks(head, rest, self.encoding) if len(head) == _BLOCK else iter([text])
-        if self._classify(blocks, name, is_configuration=is_configuration):
-            return
-        if path is None or lower.endswith(_NO_TRAFFIC):
+        if not self._classify(blocks, name, is_configuration=is_configuration):
+            self._add_without_evidence(name, path)
+
+    def _list_traffic_or_binary(self, name: str, path: Path, head: bytes, text: str) -> bool:
+        """List a file that need not be searched for evidence; return whether it is one."""
+        if _is_traffic(name, head, text):
+            self.found.traffic.append((name, path))
+            return True
+        if is_binary(text):
+            self.found.not_recognized(name)
+            return True
+        return False
+
+    def _add_copy(self, head: bytes, rest: IO[bytes], name: str) -> None:
+        """Copy a stream to a temporary file, and add that file under the stream's name."""
+        copy = self._copy_to_temporary_file(head, rest)
+        with copy.open("rb") as file:
+            self._add_stream(file.read(_BLOCK), file, name, copy)
+
+    def _add_without_evidence(self, name: str, path: Path | None) -> None:
+        """List a text without logs or definitions as possible traffic, or else as unrecognized."""
+        if path is None or name.lower().endswith(_NO_TRAFFIC):
             self.found.not_recognized(name)
         else:
             self.found.traffic.append((name, path))
@@ -286,33 +288,22 @@ class _Sorter:
         `is_configuration` means that the file's first block already showed definitions or DISPLAY
         output.
         """
-        folder = _QMGR_FOLDER.search(name)
-        # In the name of a queue manager's folder, MQ writes ! for a period.
-        qmgr = folder[1].replace("!", ".") if folder else expand_observer(self.observer, name)
-        unwrapper = envelopes.Unwrapper(Source(name, qmgr=qmgr or ""), self.found.damage)
+        unwrapper = envelopes.Unwrapper(Source(name, qmgr=self._qmgr_of(name)), self.found.damage)
+        definitions = _Definitions(name)
         line = 1
         is_recognized = False
-        definitions = _Definitions(name)
         try:
             for block in _split_between_entries(blocks, name):
                 # Text from a web page has non-breaking spaces.
                 passages = unwrapper.passages(block.replace("\xa0", " "), line)
-                # Each item says whether a passage has evidence, and has the text that is left of
-                # it.
-                results = [self._read_passage(passage) for passage in passages]
-                is_recognized |= any(is_evidence for is_evidence, _ in results)
-                is_configuration = is_configuration or any(
-                    _has_configuration(rest) for _, rest in results
-                )
-                # In a log tool's JSON or CSV export, only the unwrapped text can be parsed. Other
-                # files are parsed as they are, but without the bodies of browsed messages.
+                has_evidence, remainders = self._read_passages(passages)
+                is_recognized |= has_evidence
+                is_configuration = is_configuration or any(map(_has_configuration, remainders))
+                # In a log tool's JSON or CSV export, only the unwrapped text can be parsed.
                 if is_configuration and unwrapper.is_export:
-                    definitions.add("".join(rest for _, rest in results), line)
+                    definitions.add("".join(remainders), line)
                 elif is_configuration:
-                    has_bodies = any(
-                        self.found.browsed.is_reading(passage.source) for passage in passages
-                    )
-                    definitions.add(browsed.without_bodies(block) if has_bodies else block, line)
+                    definitions.add(self._without_message_bodies(block, passages), line)
                 line += block.count("\n")
         finally:  # A damaged archive ends the file early.
             self.found.logs.finish()
@@ -322,6 +313,28 @@ class _Sorter:
         if text:
             self.configurations.append((name, text))
         return is_recognized or bool(text)
+
+    def _qmgr_of(self, name: str) -> str:
+        """Return the queue manager that a file's folder or --observer names, or ''."""
+        folder = _QMGR_FOLDER.search(name)
+        if folder:
+            return folder[1].replace("!", ".")  # In a folder's name, MQ writes ! for a period.
+        return expand_observer(self.observer, name) or ""
+
+    def _read_passages(self, passages: Sequence[Passage]) -> tuple[bool, list[str]]:
+        """Collect the evidence in passages. Return whether there is any, and the text left over."""
+        has_evidence = False
+        remainders = []
+        for passage in passages:
+            is_evidence, remainder = self._read_passage(passage)
+            has_evidence |= is_evidence
+            remainders.append(remainder)
+        return has_evidence, remainders
+
+    def _without_message_bodies(self, block: str, passages: Sequence[Passage]) -> str:
+        """Remove the bodies of browsed messages from a block, if its passages have any."""
+        has_bodies = any(self.found.browsed.is_reading(passage.source) for passage in passages)
+        return browsed.without_bodies(block) if has_bodies else block
 
     def _parse_configurations(self) -> None:
         """Parse the collected definitions and DISPLAY output.
@@ -361,8 +374,9 @@ class _Sorter:
         """
         found = self.found
         text = passage.text
-        # This is true if the text has several lines, and each of them is a log entry.
-        if text.count("\n", 0, 1 << 14) > 1 and not _NO_LOG_LINE.search(text):
+        has_several_lines = text.count("\n", 0, 1 << 14) > 1
+        has_only_log_lines = has_several_lines and not _NO_LOG_LINE.search(text)
+        if has_only_log_lines:
             found.logs.read(passage)  # Searching it for other evidence would take as long again.
             return True, ""
         is_fdc = FDC_TITLE in text
@@ -377,16 +391,22 @@ class _Sorter:
             found.browsed.read(passage)
             text = browsed.without_bodies(text)
         passage = passage._replace(text=text)
-        failed = _CONTAINER_FAILED.search(text)
-        if failed:
-            line = passage.lines[text.count("\n", 0, failed.start())]
-            problem = "the container could not start its queue manager; this line has the reason"
-            found.damage.add(passage.source.file, line, problem)
+        has_failed_start = self._report_failed_start(passage)
         is_log = found.logs.is_reading(passage.source) or log_entries.is_log(text)
         if is_log:
             found.logs.read(passage)
         has_calls = found.calls.read(passage)
-        return has_calls or any((is_fdc, is_browsed, is_log, failed)), text
+        return any((has_calls, is_fdc, is_browsed, is_log, has_failed_start)), text
+
+    def _report_failed_start(self, passage: Passage) -> bool:
+        """Record a container's failure to start its queue manager; return whether there is one."""
+        failed = _CONTAINER_FAILED.search(passage.text)
+        if not failed:
+            return False
+        line = passage.lines[passage.text.count("\n", 0, failed.start())]
+        problem = "the container could not start its queue manager; this line has the reason"
+        self.found.damage.add(passage.source.file, line, problem)
+        return True
 
 
 @dataclass(slots=True)
@@ -423,17 +443,15 @@ def _split_between_entries(blocks: Iterator[str], name: str) -> Iterator[str]:
     yield text
 
 
-def _split_export(blocks: Iterable[str], name: str) -> Iterator[str]:
+def _split_export(blocks: Iterator[str], name: str) -> Iterator[str]:
     """Cut a CSV or JSON export of logs into chunks within the size limit, not inside a cell."""
+    first = next(blocks)
+    is_table = _is_csv_export(first)
+    is_document = envelopes.is_json_document(first)
     parts: list[str] = []
     size = 0
     quotes = 0
-    is_table = None
-    is_document = None
-    for block in blocks:
-        if is_table is None:
-            is_table = _is_csv_export(block)
-            is_document = envelopes.is_json_document(block)
+    for block in chain([first], blocks):
         parts.append(block)
         size += len(block)
         quotes += block.count('"')
@@ -441,17 +459,44 @@ def _split_export(blocks: Iterable[str], name: str) -> Iterator[str]:
         is_in_cell = is_table and quotes % 2 and size < 2 * limits.EXPORT_BYTES
         if size <= limits.EXPORT_BYTES or is_in_cell:
             continue
-        if is_document and any(map(log_entries.is_log, parts)):
-            raise limits.LimitError(
-                f"{name} exceeds the limit of {limits.format_limit(limits.EXPORT_BYTES)} for one "
-                "JSON document of logs; export it as CSV or JSON Lines"
-            )
-        if is_document:  # Probably puts, which have no such limit.
+        if is_document:  # It cannot be cut. Without logs, it is probably puts, which have no limit.
+            _reject_document_of_logs(parts, name)
             return
         yield "".join(parts)
         parts = []
         size = 0
     yield "".join(parts)
+
+
+def _reject_document_of_logs(parts: Sequence[str], name: str) -> None:
+    """Raise LimitError if the parts of an oversized JSON document have log entries."""
+    if any(map(log_entries.is_log, parts)):
+        raise limits.LimitError(
+            f"{name} exceeds the limit of {limits.format_limit(limits.EXPORT_BYTES)} for one "
+            "JSON document of logs; export it as CSV or JSON Lines"
+        )
+
+
+def _qmgr_named_after(file: str) -> str:
+    """Turn a file's name, up to its first period, into a valid name of at most 48 characters."""
+    stem, _, _ = Path(file).name.partition(".")
+    return re.sub(r"[^A-Za-z0-9_]", "_", stem)[:48] or "_"
+
+
+def _seems_to_come_from_mq(name: str, text: str) -> bool:
+    """Return whether a file is named like one of MQ's, or has an MQ error and is no document."""
+    if _MQ_NAME.search(name):
+        return True
+    return not name.lower().endswith(_DOCUMENTS) and bool(_MQ_ERROR.search(text))
+
+
+def _is_traffic(name: str, head: bytes, text: str) -> bool:
+    """Return whether a file's first block, as bytes and as text, begins a table or MQ's records."""
+    is_binary_table = head.startswith(_TABLE_STARTS) and is_binary(text)
+    is_table = name.lower().endswith(_TABLES) or is_binary_table
+    # DISPLAY CHSTATUS output has message counters, but is read as status and not as traffic.
+    is_records = has_mq_records(head) and not counters.CHSTATUS_SIGN.search(text)
+    return (is_table and not _is_csv_export(text)) or is_records
 
 
 def _is_csv_export(text: str) -> bool:

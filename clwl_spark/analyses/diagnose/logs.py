@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.analyses.diagnose.authority import authority_findings
 from clwl_spark.mq.evidence.catalog import errno_text, fill_template, reason_code
@@ -71,58 +71,78 @@ def _time(order: Order) -> str:
 
 def log_findings(logs: ErrorLogs, status_of: StatusLookup) -> Iterator[Finding]:
     """Yield a finding for each problem in MQ error logs, noting whether it still continues."""
-    events_by_channel: dict[tuple[Log, str], list[LogEvent]] = defaultdict(list)
-    worked = _latest_normal_ends(logs)
-    # Authority failures are reported separately at the end, except those that are removed below.
+    yield from _standalone_findings(logs)
+
+    # Authority failures are reported by user, further down, unless their channel has recovered.
     denials = {
         id(event): event for event in logs.events.values() if event.meaning.role == "authority"
     }
-
-    # A "risk" has done no harm yet, and a "problem" is harm that no later start undoes. Both are
-    # reported by themselves. Other events are grouped by channel, or by whatever else they name.
-    for event in logs.events.values():
-        role = event.meaning.role
-        name = event.values.get("channel") or event.values.get("queue")
-        if role == "risk":
-            finding = replace(_error_finding([event]), impact=Impact.RISK, subjects=())
-            yield _limit_certainty(finding, event)
-        elif role == "problem":
-            finding = replace(_error_finding([event]), subjects=(("dead letters", event.qmgr),))
-            yield _limit_certainty(finding, event)
-        elif role != "authority" or "channel" in event.values:
-            events_by_channel[
-                event.log, name or _partner_address(event) or event.message_id
-            ].append(event)
-
-    # Report each channel's last failure, with an impact that depends on what happened afterwards.
-    for (log, name), events in events_by_channel.items():
-        errors = _latest_errors(events)
-        if not errors:
-            continue
-        status = status_of(log.qmgr, name)
-        history = _History(events, logs.ends.get(log, ""), status, worked[log.qmgr, name])
-        impact, note = _assess_failure(errors, history)
-        if errors[0].meaning.role == "authority":
-            # Each user is a cause of its own, unless a message channel has connected since.
+    for failure in _last_failures(logs, status_of):
+        impact, note = _assess_failure(failure)
+        if failure.cause.meaning.role == "authority":
             if impact != Impact.RECOVERED:
                 continue
-            for error in errors:
+            for error in failure.errors:
                 denials.pop(id(error), None)
-        yield from _unknown_error_findings(events, errors[0], impact)
-        finding = _error_finding(errors)
-        yield replace(
-            finding,
-            summary=f"{finding.summary} {note}".strip(),
-            impact=impact,
-            established=finding.established and impact == Impact.HARM,
-            # An error that is over must not be taken for the cause of a current symptom.
-            subjects=finding.subjects if impact.is_cause and impact != Impact.RISK else (),
-        )
-    yield from authority_findings(
-        denials.values(),
-        lambda denial: is_long_before(_time(denial.order), logs.ends.get(denial.log, "")),
-    )
+        yield from _unknown_error_findings(failure.history.events, failure.cause, impact)
+        yield _with_assessment(_error_finding(failure.errors), impact, note)
+
+    def is_old(denial: LogEvent) -> bool:
+        return is_long_before(_time(denial.order), logs.ends.get(denial.log, ""))
+
+    yield from authority_findings(denials.values(), is_old)
     yield from _first_failure_findings(logs)
+
+
+def _standalone_findings(logs: ErrorLogs) -> Iterator[Finding]:
+    """Yield the findings that do not depend on what their channel did afterwards.
+
+    A "risk" has done no harm yet, and a "problem" is harm that no later start undoes.
+    """
+    for event in logs.events.values():
+        if event.meaning.role == "risk":
+            finding = replace(_error_finding([event]), impact=Impact.RISK, subjects=())
+            yield _limit_certainty(finding, event)
+        elif event.meaning.role == "problem":
+            finding = replace(_error_finding([event]), subjects=(("dead letters", event.qmgr),))
+            yield _limit_certainty(finding, event)
+
+
+def _events_by_channel(logs: ErrorLogs) -> dict[tuple[Log, str], list[LogEvent]]:
+    """Group the starts, ends and errors of each log by channel, or by whatever else they name."""
+    groups: dict[tuple[Log, str], list[LogEvent]] = defaultdict(list)
+    for event in logs.events.values():
+        role = event.meaning.role
+        is_denial_without_channel = role == "authority" and "channel" not in event.values
+        if role in ("risk", "problem") or is_denial_without_channel:
+            continue
+        name = event.values.get("channel") or event.values.get("queue")
+        groups[event.log, name or _partner_address(event) or event.message_id].append(event)
+    return groups
+
+
+def _last_failures(logs: ErrorLogs, status_of: StatusLookup) -> Iterator["_Failure"]:
+    """Yield the last failure of each channel that has one, separately for each log."""
+    worked = _latest_normal_ends(logs)
+    for (log, name), events in _events_by_channel(logs).items():
+        errors = _latest_errors(events)
+        if errors:
+            status = status_of(log.qmgr, name)
+            history = _History(events, logs.ends.get(log, ""), status, worked[log.qmgr, name])
+            yield _Failure(errors, history)
+
+
+def _with_assessment(finding: Finding, impact: Impact, note: str) -> Finding:
+    """Give a channel's finding its impact, and the note on whether the failure continues."""
+    # An error that is over must not be taken for the cause of a current symptom.
+    may_continue = impact.is_cause and impact != Impact.RISK
+    return replace(
+        finding,
+        summary=f"{finding.summary} {note}".strip(),
+        impact=impact,
+        established=finding.established and impact == Impact.HARM,
+        subjects=finding.subjects if may_continue else (),
+    )
 
 
 def _unknown_error_findings(
@@ -216,137 +236,238 @@ def _latest_errors(events: Sequence[LogEvent]) -> list[LogEvent]:
     If that attempt shows only symptoms, an earlier one since the channel last worked can show why.
     """
     failed = _latest(events, *_DEPTHS)
-    failed_at = _time(failed)
     before = [event for event in events if event.order < failed]
     started = _latest(before, "start")
-    worked = _latest(before, "end")
-    errors = sorted(
-        (event for event in events if event.meaning.role in _DEPTHS and event.order > worked),
-        key=lambda error: error.order,
-        reverse=True,
-    )
-    # The last attempt has the errors since the last start that are close to the last failure.
-    last = [
-        error
-        for error in errors
-        if error.order > started and _elapsed(_time(error.order), failed_at) <= _ATTEMPT
-    ]
-    if all(_DEPTHS[error.meaning.role] < Depth.ERROR for error in last):
-        earlier = (error for error in errors if not is_long_before(_time(error.order), failed_at))
-        causes = [
-            error
-            for error in earlier
-            if error.meaning.role == "failure" and error.meaning.kind != "stopped"
-        ]
-        last += causes[:1]
-    return sorted(last, key=lambda error: [*_DEPTHS].index(error.meaning.role))
+    errors = _errors_since(events, _latest(before, "end"))
+
+    def is_of_last_attempt(error: LogEvent) -> bool:
+        return error.order > started and _elapsed(_time(error.order), _time(failed)) <= _ATTEMPT
+
+    last_attempt = list(filter(is_of_last_attempt, errors))
+    has_only_symptoms = all(_DEPTHS[error.meaning.role] < Depth.ERROR for error in last_attempt)
+    if has_only_symptoms:
+        causes = [error for error in errors if _can_explain(error, _time(failed))]
+        last_attempt += causes[:1]
+    roles = list(_DEPTHS)
+    return sorted(last_attempt, key=lambda error: roles.index(error.meaning.role))
 
 
-def _assess_failure(errors: Sequence[LogEvent], history: _History) -> tuple[Impact, str]:
+def _errors_since(events: Sequence[LogEvent], since: Order) -> list[LogEvent]:
+    """Return the errors that were logged after `since`, the newest first."""
+    errors = [event for event in events if event.meaning.role in _DEPTHS and event.order > since]
+    return sorted(errors, key=lambda error: error.order, reverse=True)
+
+
+def _can_explain(error: LogEvent, failed_at: str) -> bool:
+    """Return whether an error names a cause, and is recent enough to explain a later failure."""
+    names_cause = error.meaning.role == "failure" and error.meaning.kind != "stopped"
+    return names_cause and not is_long_before(_time(error.order), failed_at)
+
+
+class _Failure:
+    """A channel's last failed attempt to run, and what its log shows before and after it.
+
+    Attributes:
+        errors: those of the attempt, with the cause first.
+        failed, started, worked: the orders of the last error, start and normal end. Each is _NEVER
+            if the log has none.
+    """
+
+    def __init__(self, errors: Sequence[LogEvent], history: _History) -> None:
+        self.errors = errors
+        self.history = history
+        self.cause = errors[0]
+        self.failed = _latest(errors, *_DEPTHS)
+        self.failed_at = _time(self.failed)
+        self.started = _latest(history.events, "start")
+        self.worked = _latest(history.events, "end")
+        self.abends = [event for event in history.events if event.meaning.role == "abend"]
+
+    @property
+    def has_abended(self) -> bool:
+        """Whether this attempt ended abnormally."""
+        return _latest(self.errors, "abend") != _NEVER
+
+    @property
+    def is_named(self) -> bool:
+        """Whether one of the errors names a channel or a queue."""
+        return any("channel" in error.values or "queue" in error.values for error in self.errors)
+
+    @property
+    def is_message_channel(self) -> bool:
+        """Whether the channel is known to be a message channel. MQ logs the start of no other."""
+        return self.started != _NEVER or self.history.status is not None
+
+    @property
+    def is_client(self) -> bool:
+        """Whether the channel's name suggests a client channel, and nothing contradicts that."""
+        name = self.cause.values.get("channel", "")
+        return not self.is_message_channel and bool(_CLIENT.search(name))
+
+    @property
+    def is_old(self) -> bool:
+        """Whether the log continues for hours after the failure."""
+        return is_long_before(self.failed_at, self.history.log_end)
+
+    @property
+    def has_started_since(self) -> bool:
+        """Whether another attempt has begun, whatever its result."""
+        return self.started > self.failed
+
+    @property
+    def has_worked_since(self) -> bool:
+        """Whether a log with times shows a normal end after the failure."""
+        return self.cause.log.is_timed and self.worked > self.failed
+
+    @property
+    def has_recovered(self) -> bool:
+        """Whether a log with times shows a later normal end, or a later start that succeeded."""
+        # A start proves a recovery only after a stop, or if the log continues for long enough to
+        # show that the attempt did not fail.
+        was_stopped = self.cause.meaning.kind == "stopped"
+        has_lasted = _elapsed(_time(self.started), self.history.log_end) > _ATTEMPT
+        has_restarted = self.has_started_since and (was_stopped or has_lasted)
+        return self.has_worked_since or (self.cause.log.is_timed and has_restarted)
+
+    @property
+    def abend_count(self) -> int:
+        """The number of the channel's abnormal ends in the whole log."""
+        return sum(abend.count for abend in self.abends)
+
+    @property
+    def previous_abend(self) -> Order:
+        """The order of the channel's last abnormal end but one; _NEVER if there is none."""
+        # An event stands for all repeats of one entry, so this can be in the event's `previous`.
+        orders = sorted(order for abend in self.abends for order in (abend.order, abend.previous))
+        return orders[-2] if orders else _NEVER
+
+    @property
+    def is_failed_retry(self) -> bool:
+        """Whether the previous abnormal end was within a retry interval of this failure."""
+        return _elapsed(_time(self.previous_abend), self.failed_at) <= _RETRY
+
+    @property
+    def is_unreliable(self) -> bool:
+        """Whether a message channel has failed often, and in separate outages of the last day."""
+        is_frequent = self.is_message_channel and self.abend_count >= _REPEATS
+        is_recent = _elapsed(_time(self.previous_abend), self.history.log_end) <= _RECENT
+        return is_frequent and is_recent and not self.is_failed_retry
+
+
+class _Case(NamedTuple):
+    """A condition, and the impact and the note that a failure gets if it holds."""
+
+    applies: bool
+    impact: Impact
+    note: str = ""
+
+
+def _assess_failure(failure: _Failure) -> tuple[Impact, str]:
     """Return the impact of a channel's logged failure, and a note on whether it continues.
 
-    The first case that applies wins.
-
-    `errors` are those of the channel's last failed attempt, with the cause first. If no case
-    applies, the failure is harm.
+    The first case that applies wins. If none does, the failure is harm.
     """
-    events = history.events
-    log_end = history.log_end
-    status = history.status
-    cause = errors[0].meaning
-    is_timed = errors[0].log.is_timed
-
-    # `failed`, `started` and `worked` are the orders of the last error, start and normal end. Each
-    # is _NEVER if the log has none.
-    failed = _latest(errors, *_DEPTHS)
-    failed_at = _time(failed)
-    started = _latest(events, "start")
-    worked = _latest(events, "end")
-    has_abended = _latest(errors, "abend") != _NEVER
-    is_named = any("channel" in error.values or "queue" in error.values for error in errors)
-    # MQ logs the start of message channels only.
-    is_message_channel = started != _NEVER or status is not None
-    is_client = not is_message_channel and bool(_CLIENT.search(errors[0].values.get("channel", "")))
-    is_dropped = cause.role == "dropped"
-    is_stopped = cause.kind == "stopped"
-
-    # A start proves a recovery only after a stop, or if the log continues for long enough to show
-    # that the attempt did not fail.
-    has_restarted = started > failed and (
-        is_stopped or _elapsed(_time(started), log_end) > _ATTEMPT
-    )
-    has_recovered = is_timed and (worked > failed or has_restarted)
-    # An event stands for all repeats of one entry, so the previous abend can be in its `previous`.
-    abends = [event for event in events if event.meaning.role == "abend"]
-    abend_orders = sorted(order for abend in abends for order in (abend.order, abend.previous))
-    previous_abend = abend_orders[-2] if abends else _NEVER
-    abend_count = sum(abend.count for abend in abends)
-    keeps_failing = previous_abend > worked and _elapsed(_time(previous_abend), failed_at) <= _RETRY
-    # Each case has its condition, the impact and the note.
     cases = (
-        (cause.role == "unknown" and not has_abended, Impact.UNCLEAR, ""),
-        (
-            not is_named and (cause.kind == "invalid-data" or (is_dropped and has_abended)),
-            Impact.NOISE,
-            "The connection never named a channel.",
-        ),
-        (is_stopped and started < failed and status != "RUNNING", Impact.SUSPECTED, ""),
-        (
-            max(started, worked) > failed
-            and not is_long_before(failed_at, log_end)
-            and _only_others_worked(errors, events),
+        *_cases_by_cause(failure),
+        *_cases_by_later_success(failure),
+        *_cases_by_status(failure),
+        *_cases_of_vague_entries(failure),
+        *_cases_of_doubt(failure),
+    )
+    matches = ((case.impact, case.note) for case in cases if case.applies)
+    return next(matches, (Impact.HARM, ""))
+
+
+def _cases_by_cause(failure: _Failure) -> list[_Case]:
+    """List the causes that need not be faults: an unknown message, a stray connection, a stop."""
+    cause = failure.cause.meaning
+    is_unexplained = cause.role == "unknown" and not failure.has_abended
+    was_cut_off = cause.role == "dropped" and failure.has_abended
+    is_stray = not failure.is_named and (cause.kind == "invalid-data" or was_cut_off)
+    has_stayed_down = failure.started < failure.failed and failure.history.status != "RUNNING"
+    return [
+        _Case(is_unexplained, Impact.UNCLEAR),
+        _Case(is_stray, Impact.NOISE, "The connection never named a channel."),
+        _Case(cause.kind == "stopped" and has_stayed_down, Impact.SUSPECTED),
+    ]
+
+
+def _cases_by_later_success(failure: _Failure) -> list[_Case]:
+    """List the cases in which the log shows that the channel ran after its failure."""
+    has_run_since = max(failure.started, failure.worked) > failure.failed
+    works_only_for_others = (
+        has_run_since
+        and not failure.is_old
+        and _only_others_worked(failure.errors, failure.history.events)
+    )
+    return [
+        _Case(
+            works_only_for_others,
             Impact.SUSPECTED,
             "It works for other partners, but the log does not show that this one has recovered.",
         ),
-        (
-            has_recovered
-            and is_message_channel
-            and abend_count >= _REPEATS
-            and _elapsed(_time(previous_abend), log_end) <= _RECENT
-            and _elapsed(_time(previous_abend), failed_at) > _RETRY,
+        _Case(
+            failure.has_recovered and failure.is_unreliable,
             Impact.RISK,
-            f"It works in between, but has failed {abend_count:,} times.",
+            f"It works in between, but has failed {failure.abend_count:,} times.",
         ),
-        (is_timed and worked > failed, Impact.RECOVERED, "It has worked since."),
-        (has_recovered, Impact.RECOVERED, "It has started since, without an error."),
-        (status == "RETRYING", Impact.HARM, ""),
-        (
-            status == "RUNNING" and ((is_timed and started > failed) or not has_abended),
-            Impact.RECOVERED,
-            "Its status is RUNNING.",
-        ),
-        (
-            status == "RUNNING",
-            Impact.UNCLEAR,
-            "Its status is RUNNING, but the log shows no restart.",
-        ),
-        (is_client and (is_dropped or cause.role == "abend"), Impact.NOISE, ""),
-        (is_dropped and not is_message_channel, Impact.UNCLEAR, "This may be only a client."),
-        (not is_timed, Impact.SUSPECTED, _NO_TIME),
-        (not is_named, Impact.SUSPECTED, "The log does not name the channel."),
-        (
-            started > failed and not keeps_failing,
+        _Case(failure.has_worked_since, Impact.RECOVERED, "It has worked since."),
+        _Case(failure.has_recovered, Impact.RECOVERED, "It has started since, without an error."),
+    ]
+
+
+def _cases_by_status(failure: _Failure) -> list[_Case]:
+    """List the cases that the channel's captured status decides."""
+    is_running = failure.history.status == "RUNNING"
+    shows_restart = failure.cause.log.is_timed and failure.has_started_since
+    log_agrees = shows_restart or not failure.has_abended
+    return [
+        _Case(failure.history.status == "RETRYING", Impact.HARM),
+        _Case(is_running and log_agrees, Impact.RECOVERED, "Its status is RUNNING."),
+        _Case(is_running, Impact.UNCLEAR, "Its status is RUNNING, but the log shows no restart."),
+    ]
+
+
+def _cases_of_vague_entries(failure: _Failure) -> list[_Case]:
+    """List the cases in which the entries may be about a client, or lack a time or a name."""
+    role = failure.cause.meaning.role
+    may_be_dropped_client = role == "dropped" and not failure.is_message_channel
+    return [
+        _Case(failure.is_client and role in ("dropped", "abend"), Impact.NOISE),
+        _Case(may_be_dropped_client, Impact.UNCLEAR, "This may be only a client."),
+        _Case(not failure.cause.log.is_timed, Impact.SUSPECTED, _NO_TIME),
+        _Case(not failure.is_named, Impact.SUSPECTED, "The log does not name the channel."),
+    ]
+
+
+def _cases_of_doubt(failure: _Failure) -> list[_Case]:
+    """List the remaining reasons why a failure is only suspected to stop messages."""
+    keeps_failing = failure.previous_abend > failure.worked and failure.is_failed_retry
+    never_abended = failure.started != _NEVER and not failure.abends
+    last_time = format_log_time(failure.failed_at)
+    return [
+        _Case(
+            failure.has_started_since and not keeps_failing,
             Impact.SUSPECTED,
             "The log ends before the result of the next attempt.",
         ),
-        (is_client, Impact.SUSPECTED, "The name suggests a client channel."),
-        (
-            cause.kind == "unreachable" and started != _NEVER and not abends,
+        _Case(failure.is_client, Impact.SUSPECTED, "The name suggests a client channel."),
+        _Case(
+            failure.cause.meaning.kind == "unreachable" and never_abended,
             Impact.SUSPECTED,
             "It did not end, so it may be running on another address in its CONNAME.",
         ),
-        (
-            history.worked_elsewhere > failed_at,
+        _Case(
+            failure.history.worked_elsewhere > failure.failed_at,
             Impact.SUSPECTED,
             "Another log of a queue manager with this name shows it working later.",
         ),
-        (
-            is_long_before(failed_at, log_end),
+        _Case(
+            failure.is_old,
             Impact.SUSPECTED,
-            f"The log shows neither a failure nor a recovery after {format_log_time(failed_at)}.",
+            f"The log shows neither a failure nor a recovery after {last_time}.",
         ),
-    )
-    return next(((impact, note) for applies, impact, note in cases if applies), (Impact.HARM, ""))
+    ]
 
 
 def _only_others_worked(errors: Sequence[LogEvent], events: Sequence[LogEvent]) -> bool:
@@ -358,11 +479,14 @@ def _only_others_worked(errors: Sequence[LogEvent], events: Sequence[LogEvent]) 
     cause = errors[0]
     failing = {host for error in errors for host in _host_names(error)}
     # A broken connection or an unreachable address does not point to one partner of a receiver.
-    if not failing or cause.meaning.role == "dropped" or cause.meaning.kind in _ADDRESS_ERRORS:
+    is_network_error = cause.meaning.role == "dropped" or cause.meaning.kind in _ADDRESS_ERRORS
+    if not failing or is_network_error:
         return False
     ends = [event for event in events if event.meaning.role == "end" and _host_names(event)]
     same_partner = [end for end in ends if failing & _host_names(end)]
-    return len(same_partner) < len(ends) and all(end.order < cause.order for end in same_partner)
+    others_worked = len(same_partner) < len(ends)
+    worked_only_before = all(end.order < cause.order for end in same_partner)
+    return others_worked and worked_only_before
 
 
 def _host_names(event: LogEvent) -> set[str]:
@@ -374,44 +498,14 @@ def _host_names(event: LogEvent) -> set[str]:
 def _error_finding(errors: Sequence[LogEvent]) -> Finding:
     """Build one finding from related error log entries, of which the first is the cause."""
     cause = errors[0]
-    meaning = errors[0].meaning
-    # Merge the values of all the entries. Those of the cause win.
-    values = {name: value for error in reversed(errors) for name, value in error.values.items()}
-    values |= {"qmgr": cause.qmgr, "id": cause.message_id, "text": cause.message}
-    hosts = sorted(
-        {
-            error.values["host"]
-            for error in errors
-            if error.meaning is meaning and "host" in error.values
-        }
-    )
-    values["host"] = " or ".join(hosts[:3]) or values.get("host", "")
-    if meaning.role == "unknown" and "reason" not in cause.values:
-        values.pop("reason", None)  # It belongs to another message.
-
-    # Replace the numeric codes with their texts, for the templates of the summary and the fix.
-    errno = int(values.pop("errno", 0))
-    reason = int(values.pop("reason", 0))
-    if errno:
-        values["errno"] = errno_text(errno)
-    if reason:
-        values["reason"] = str(reason_code(reason))
-    values["remedy"] = fill_template(reason_code(reason).fix, values)
+    meaning = cause.meaning
+    hosts = _hosts_of_cause(errors)
+    values = _with_codes_explained(_merged_values(errors, hosts))
     channel = values.get("channel", "")
-    queue = cause.values.get("queue", "")
-
-    # A "status" subject is this end of a channel, and a "channel" subject joins both of its ends.
-    subjects: list[tuple[str, ...]] = [("queue", cause.qmgr, queue)] if queue else []
-    if channel:
-        subjects.append(("status", cause.qmgr, channel))
-    if channel and meaning.kind != "stopped":
-        subjects.append(("channel", channel))
-    if meaning.kind in _ADDRESS_ERRORS:
-        subjects += [("address", host) for host in hosts]
     return Finding(
         meaning.kind,
         cause.qmgr,
-        queue or channel or values.get("name") or values["host"],
+        cause.values.get("queue") or channel or values.get("name") or values["host"],
         fill_template(meaning.summary, values),
         fill_template(meaning.fix, values),
         established=meaning.role in ("failure", "problem", "risk"),
@@ -420,5 +514,61 @@ def _error_finding(errors: Sequence[LogEvent]) -> Finding:
         entries=sum(error.count for error in errors),
         may_be_deliberate=meaning.kind in ("stopped", "chlauth"),
         depth=_DEPTHS.get(meaning.role, Depth.SYMPTOM),
-        subjects=tuple(subjects),
+        subjects=_error_subjects(cause, channel, hosts),
     )
+
+
+def _hosts_of_cause(errors: Sequence[LogEvent]) -> list[str]:
+    """Return the hosts that are named by the first error, or by others with the same meaning."""
+    meaning = errors[0].meaning
+    hosts = {
+        error.values["host"]
+        for error in errors
+        if error.meaning is meaning and "host" in error.values
+    }
+    return sorted(hosts)
+
+
+def _merged_values(errors: Sequence[LogEvent], hosts: Sequence[str]) -> dict[str, str]:
+    """Merge the fields of related log entries. Those of the first, which is the cause, win."""
+    cause = errors[0]
+    values: dict[str, str] = {}
+    for error in reversed(errors):
+        values.update(error.values)
+    values |= {"qmgr": cause.qmgr, "id": cause.message_id, "text": cause.message}
+    values["host"] = " or ".join(hosts[:3]) or values.get("host", "")
+    if cause.meaning.role == "unknown" and "reason" not in cause.values:
+        values.pop("reason", None)  # It belongs to another message.
+    return values
+
+
+def _with_codes_explained(fields: dict[str, str]) -> dict[str, str]:
+    """Replace a log entry's errno and reason code with their texts, and add the reason's remedy."""
+    values = dict(fields)
+    errno = int(values.pop("errno", 0))
+    reason = int(values.pop("reason", 0))
+    if errno:
+        values["errno"] = errno_text(errno)
+    if reason:
+        values["reason"] = str(reason_code(reason))
+    values["remedy"] = fill_template(reason_code(reason).fix, values)
+    return values
+
+
+def _error_subjects(
+    cause: LogEvent, channel: str, hosts: Sequence[str]
+) -> tuple[tuple[str, ...], ...]:
+    """Return the keys by which an error's finding is merged with others.
+
+    A "status" subject is this end of a channel, and a "channel" subject joins both of its ends.
+    """
+    subjects: list[tuple[str, ...]] = []
+    if cause.values.get("queue"):
+        subjects.append(("queue", cause.qmgr, cause.values["queue"]))
+    if channel:
+        subjects.append(("status", cause.qmgr, channel))
+    if channel and cause.meaning.kind != "stopped":
+        subjects.append(("channel", channel))
+    if cause.meaning.kind in _ADDRESS_ERRORS:
+        subjects += [("address", host) for host in hosts]
+    return tuple(subjects)

@@ -6,7 +6,7 @@ wrong or incomplete, such as failures that MQ recorded but clwl did not predict.
 Source: SEMANTICS P83.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from clwl_spark.analyses.diagnose.result import Diagnosis
@@ -45,39 +45,58 @@ def with_account(
     evidence_period, last_day = periods
     # A diagnosis follows the unrouted puts itself.
     kinds = FINDERS.keys() - {DoubtKind.NOT_ROUTED}
-    failures_in_files = {(failure.put.qmgr, failure.put.object_name) for failure in estate.failures}
-
     account = read_account(Inquiry(context.during(evidence_period)), kinds, counts=False)
-    # Two kinds of doubt change the findings. The others are listed if they concern the last day of
-    # puts.
-    findings = list(diagnosis.findings)
-    doubts = []
-    for doubt in account.doubts:
-        is_current = doubt.span.overlaps(last_day)
-        if doubt.kind == DoubtKind.ASSUMED_BINDING:
-            if history.is_all_routed and not estate.has_traffic:
-                findings = [*map(_with_unknown_binding, findings)]
-        elif doubt.kind == DoubtKind.RECORDED_FAILURES:
-            if (doubt.qmgr, doubt.subject) not in failures_in_files:
-                findings.append(_as_finding(doubt, is_current=is_current))
-        elif is_current:
-            doubts.append(doubt)
+    findings, doubts = _apply_doubts(diagnosis, account.doubts, last_day, history, estate)
 
-    # A cause is refuted if MQ's records contradict it, and no message of the last day still ends
-    # with it.
     if has_records(context.lake):
         inquiry = Inquiry(context.during(last_day))
-        refuted = set() if estate.has_traffic else refuted_causes(inquiry.counts, snapshot_id)
-        if refuted:
-            refuted -= {ending.stored_cause for ending, _ in inquiry.dispositions.problems}
+        refuted = set() if estate.has_traffic else _refuted_by_records(inquiry, snapshot_id)
         findings = [_unless_refuted(finding, refuted) for finding in findings]
-        recorded_findings = _recorded_endings(inquiry, history)
+        failed_in_files = _failed_in_files(estate)
         findings += [
             finding
-            for finding in recorded_findings
-            if (finding.qmgr, finding.object) not in failures_in_files
+            for finding in _recorded_endings(inquiry, history)
+            if (finding.qmgr, finding.object) not in failed_in_files
         ]
     return replace(diagnosis, findings=findings, doubts=doubts)
+
+
+def _apply_doubts(
+    diagnosis: Diagnosis,
+    doubts: Iterable[Doubt],
+    last_day: TimeSpan,
+    history: History,
+    estate: Estate,
+) -> tuple[list[Finding], list[Doubt]]:
+    """Return the findings as two kinds of doubt change them, and the last day's other doubts."""
+    findings = list(diagnosis.findings)
+    other_doubts = []
+    failed_in_files = _failed_in_files(estate)
+    has_only_routed_puts = history.is_all_routed and not estate.has_traffic
+    for doubt in doubts:
+        is_current = doubt.span.overlaps(last_day)
+        if doubt.kind == DoubtKind.ASSUMED_BINDING:
+            if has_only_routed_puts:
+                findings = [*map(_with_unknown_binding, findings)]
+        elif doubt.kind == DoubtKind.RECORDED_FAILURES:
+            if (doubt.qmgr, doubt.subject) not in failed_in_files:
+                findings.append(_as_finding(doubt, is_current=is_current))
+        elif is_current:
+            other_doubts.append(doubt)
+    return findings, other_doubts
+
+
+def _failed_in_files(estate: Estate) -> set[tuple[str, str]]:
+    """Return the queue manager and object of each put that failed in the user's own files."""
+    return {(failure.put.qmgr, failure.put.object_name) for failure in estate.failures}
+
+
+def _refuted_by_records(inquiry: Inquiry, snapshot_id: str) -> set[StoredCause]:
+    """Return the causes that MQ's records contradict, and with which no message still ends."""
+    refuted = refuted_causes(inquiry.counts, snapshot_id)
+    if refuted:
+        refuted -= {ending.stored_cause for ending, _ in inquiry.dispositions.problems}
+    return refuted
 
 
 def _unless_refuted(finding: Finding, refuted: set[StoredCause]) -> Finding:

@@ -118,26 +118,13 @@ class Diagnosis:
 
     def _from_findings(self) -> Assessment:
         """Return the verdict that the findings give, before the lake's doubts are considered."""
-        causes = self.causes
-        harms = [cause for cause in causes if cause.verdict == Verdict.HARM]
+        harms = [cause for cause in self.causes if cause.verdict == Verdict.HARM]
         if harms:
-            which = "the cause" if len(harms) == 1 else f"the largest of {len(harms):,} causes"
-            lost = "some messages do not arrive"
-            # An estimate concerns only puts that were made under another configuration.
-            if all(harm.is_estimate for harm in harms):
-                lost = "some puts of other times would not arrive under this configuration"
-            return Assessment(Verdict.HARM, f"{lost}, and {which} concerns {harms[0].name}.")
+            return Assessment(Verdict.HARM, _describe_harm(harms))
         doubt = self._reason_for_unknown()
         if doubt:
             return Assessment(Verdict.UNKNOWN, f"no harm is established, but {doubt}.")
-        text = "nothing in this evidence keeps messages from arriving"
-        unread = next((cause for cause in causes if cause.impact == Impact.UNREAD), None)
-        if unread:
-            text = f"messages arrive, but nothing reads {unread.object} on {unread.qmgr}"
-        elif causes:
-            needs = "findings need" if len(causes) > 1 else "finding needs"
-            text += f", but {len(causes):,} {needs} a look"
-        return Assessment(Verdict.OK, f"{text}.", self.assumption)
+        return Assessment(Verdict.OK, _describe_harmless(self.causes), self.assumption)
 
     def _reason_for_unknown(self) -> str:
         """Return why the input cannot confirm that messages arrive; '' if it can."""
@@ -179,6 +166,28 @@ class Diagnosis:
             "skipped": [problem._asdict() for problem in self.skipped.listed],
             "skipped_count": self.skipped.count,
         }
+
+
+def _describe_harm(harms: Sequence[Finding]) -> str:
+    """Return the reason for the verdict "harm". The largest of `harms` is the first."""
+    which = "the cause" if len(harms) == 1 else f"the largest of {len(harms):,} causes"
+    lost = "some messages do not arrive"
+    # An estimate concerns only puts that were made under another configuration.
+    if all(harm.is_estimate for harm in harms):
+        lost = "some puts of other times would not arrive under this configuration"
+    return f"{lost}, and {which} concerns {harms[0].name}."
+
+
+def _describe_harmless(causes: Sequence[Finding]) -> str:
+    """Return the reason for the verdict "ok", with anything that still needs a look."""
+    unread = next((cause for cause in causes if cause.impact == Impact.UNREAD), None)
+    if unread:
+        return f"messages arrive, but nothing reads {unread.object} on {unread.qmgr}."
+    text = "nothing in this evidence keeps messages from arriving"
+    if not causes:
+        return f"{text}."
+    needs = "findings need" if len(causes) > 1 else "finding needs"
+    return f"{text}, but {len(causes):,} {needs} a look."
 
 
 _STATUS_KINDS: Final = ("stopped", "retrying", "paused", "backlog", "dead-letters")

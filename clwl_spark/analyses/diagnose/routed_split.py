@@ -9,10 +9,10 @@ Source: SEMANTICS 5. A queue manager balances over channels, whatever the queue.
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import count
-from typing import Final
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 from pyspark.sql import Column, DataFrame
@@ -138,14 +138,14 @@ def with_traffic(paths: Paths, split: PutSplit, traffic: Traffic) -> tuple[PutSp
     put = split.put
     flow = paths.flow(put)
     choosing = [hop for hop in flow.hops if len(hop_weights(hop)) > 1]
-    lake = traffic.lake
-    if lake is not None and not flow.is_publication:
-        split = replace(split, shares=past_shares(lake, paths.network.snapshot_id, put))
+    if traffic.lake is not None and not flow.is_publication:
+        split = replace(split, shares=past_shares(traffic.lake, paths.network.snapshot_id, put))
     if flow.is_publication or not choosing:
         return split, []
-    simulation = _Simulation(paths, put, choosing, traffic)
+
     # Prefer the lake's stored results. The simulation runs only when its rows are first used.
-    stored, arrivals = _stored_arrivals(lake, split.shares, flow, choosing)
+    simulation = _Simulation(paths, put, choosing, traffic)
+    stored, arrivals = _stored_arrivals(traffic.lake, split.shares, flow, choosing)
     if stored is None:
         arrivals = _arrivals(simulation.rows)
     if not arrivals:
@@ -153,42 +153,67 @@ def with_traffic(paths: Paths, split: PutSplit, traffic: Traffic) -> tuple[PutSp
 
     # `ends` compares the shares at the end of the path: by the weights, as routed, and as recorded.
     ends = Split(put, as_shares(arrival_shares(flow)), arrivals)
-    messages = stored.messages if stored else _own_messages(simulation.rows)
-    split = replace(
-        split,
-        messages=messages,
-        routed={qmgr: arrived / messages for qmgr, arrived in arrivals.items()},
-        is_skewed=ends.is_skewed,
-        is_simulated=stored is None,
-    )
+    analysis = _SkewAnalysis(split, ends, simulation, stored)
+    analysis.add_routed_shares()
+    analysis.find_causes_of_skew()
+    analysis.compare_with_records()
+    return analysis.split, analysis.findings
 
-    # Look for two causes of skew at each hop: a host that is catching up on missed turns, and other
-    # queues that use the same channels.
-    findings = []
-    is_catching_up = False
-    for hop in choosing:
-        catching_up = stored.catching_up(hop) if stored else []
-        is_catching_up |= bool(catching_up)
-        findings += catching_up
-        is_suspect = stored is None or stored.with_reason(hop, ShareReason.SHARED_CHANNELS)
-        # Other queues are to blame only if they skew the split from an empty history too.
-        if is_suspect and _is_skewed_by_sharers(hop, simulation.rows):
-            split, finding = _with_shared_channels(split, hop, simulation)
-            findings.append(finding)
 
-    # Compare the routed shares with MQ's records. A doubt is a reason why they cannot be compared.
-    ends.recorded = _recorded_ends(traffic.records, put)
-    has_bound = stored.has_bound if stored else _has_bound(simulation.rows)
-    ends.doubt = _doubt(choosing, has_bound=has_bound)
-    if ends.recorded and stored:
-        # The stored shares follow the records, and so would always agree with them.
-        ends.routed = _arrivals(simulation.rows)
-        if is_catching_up:
-            ends.doubt = "a host was catching up, so run clwl conform to compare the choices"
-    split = _compared_with_records(split, ends)
-    if split.verdict == ShareVerdict.DIFFERS:
-        findings.append(_recorded_split_finding(ends))
-    return split, findings
+@dataclass(slots=True)
+class _SkewAnalysis:
+    """Completes a put's `split` in steps, and collects the findings that explain it.
+
+    `stored` is None if the lake does not show where the messages ended, so they are simulated.
+    """
+
+    split: PutSplit
+    ends: Split
+    simulation: _Simulation
+    stored: StoredSplit | None
+    findings: list[Finding] = field(default_factory=list)
+    is_catching_up: bool = False
+
+    def add_routed_shares(self) -> None:
+        """Add the share of the put's messages that arrives on each host."""
+        messages = self.stored.messages if self.stored else _own_messages(self.simulation.rows)
+        self.split = replace(
+            self.split,
+            messages=messages,
+            routed={qmgr: arrived / messages for qmgr, arrived in self.ends.routed.items()},
+            is_skewed=self.ends.is_skewed,
+            is_simulated=self.stored is None,
+        )
+
+    def find_causes_of_skew(self) -> None:
+        """Look at each hop for hosts that catch up on missed turns, and for shared channels."""
+        stored = self.stored
+        for hop in self.simulation.choosing:
+            catching_up = stored.catching_up(hop) if stored else []
+            self.is_catching_up |= bool(catching_up)
+            self.findings += catching_up
+
+            is_suspect = stored is None or stored.with_reason(hop, ShareReason.SHARED_CHANNELS)
+            # Other queues are to blame only if they skew the split from an empty history too.
+            if is_suspect and _is_skewed_by_sharers(hop, self.simulation.rows):
+                self.split, finding = _with_shared_channels(self.split, hop, self.simulation)
+                self.findings.append(finding)
+
+    def compare_with_records(self) -> None:
+        """Compare the routed shares with MQ's records. A doubt says why that is not possible."""
+        ends = self.ends
+        simulation = self.simulation
+        ends.recorded = _recorded_ends(simulation.traffic.records, simulation.put)
+        has_bound = self.stored.has_bound if self.stored else _has_bound(simulation.rows)
+        ends.doubt = _doubt(simulation.choosing, has_bound=has_bound)
+        if ends.recorded and self.stored:
+            # The stored shares follow the records, and so would always agree with them.
+            ends.routed = _arrivals(simulation.rows)
+            if self.is_catching_up:
+                ends.doubt = "a host was catching up, so run clwl conform to compare the choices"
+        self.split = _compared_with_records(self.split, ends)
+        if self.split.verdict == ShareVerdict.DIFFERS:
+            self.findings.append(_recorded_split_finding(ends))
 
 
 def _stored_arrivals(
@@ -355,60 +380,96 @@ def _sharers(hop: Hop, rows: Sequence[Row]) -> list[Row]:
     ]
 
 
+class _NewMember(NamedTuple):
+    """A queue manager that joins a new cluster.
+
+    Attributes:
+        receivers: its current CLUSRCVRs.
+        model: the definition on which its new CLUSRCVR is modelled.
+        channel: the name of its new CLUSRCVR.
+    """
+
+    qmgr: str
+    receivers: Sequence[Row]
+    model: Row
+    channel: str
+
+
 def _own_channel_commands(network: Network, hop: Hop) -> Iterator[str]:
     """Yield the MQSC that gives a queue a cluster and channels of its own, if that is possible.
 
     The queue stays in its clusters, so other senders still reach it. A higher CLWLPRTY makes this
     sender use the new channels.
     """
-    snapshot = network.snapshot
-    sender = hop.place.qmgr
-    routes = {row[c.DEST_QMGR]: row for row in hop.candidates if row[c.ELIMINATED_BY] is None}
+    routes = _routes_by_host(hop)
     priority = max(route[c.CHANNEL_PRTY] for route in routes.values()) + 1
-
     # This works only for a cluster queue, and only if a higher CLWLPRTY is still available.
     if hop.plan[c.KIND] != PlanKind.QUEUE or priority > _HIGHEST_PRIORITY:
         return
 
-    # The hosts and the sender each get a new CLUSRCVR, modelled on one that they have. For a host,
-    # that is the one on its current route.
     cluster = _unused_cluster_name(network)
-    receivers = {
-        qmgr: snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr]) for qmgr in [*routes, sender]
-    }
-    old_channels = {
-        qmgr: network.channel(qmgr, routes.get(qmgr, rows[0])[c.CHANNEL])
-        for qmgr, rows in receivers.items()
-    }
-    # The number keeps the names distinct when they are cut to the length that MQ allows.
-    new_channels = {
-        qmgr: f"{cluster}.{number}.{qmgr}"[:_MAX_CHANNEL_NAME]
-        for number, qmgr in enumerate(receivers, 1)
-    }
-    # The first two hosts become the new cluster's full repositories. Each member gets a CLUSSDR to
-    # one of them.
+    members = _new_members(network, cluster, routes, hop.place.qmgr)
+    # The first two hosts become the full repositories. Each member gets a CLUSSDR to one of them.
     repositories = [*routes][:2]
-    for qmgr, channel in new_channels.items():
-        partner = next(repository for repository in repositories if repository != qmgr)
+    for qmgr, member in members.items():
+        partner = _other_repository(repositories, qmgr)
         lines = []
         if qmgr in repositories:
-            lines += _repository_commands(receivers[qmgr], cluster)
-        like = {"LIKE": old_channels[qmgr].get(c.CHANNEL), "CLUSTER": cluster, "CLUSNL": ""}
-        address = {
-            column.upper(): old_channels[partner].get(column) or None
-            for column in (c.CONNAME, c.SSLCIPH)
-        }
-        # A CLUSRCVR can leave its CONNAME blank, but a CLUSSDR cannot.
-        address["CONNAME"] = address["CONNAME"] or f"replace-with-address-of-{partner}"
-        lines += [
-            commands.define("CHANNEL", channel, CHLTYPE="CLUSRCVR", **like, CLWLPRTY=priority),
-            commands.define(
-                "CHANNEL", new_channels[partner], CHLTYPE="CLUSSDR", CLUSTER=cluster, **address
-            ),
-        ]
+            lines += _repository_commands(member.receivers, cluster)
+        lines.append(_define_receiver(member, cluster, priority))
+        lines.append(_define_sender(members[partner], cluster))
         if qmgr in routes:
             lines += _sharing_commands(network, qmgr, routes[qmgr][c.DEST_OBJECT], cluster)
         yield from (f"{line} ON '{qmgr}'" for line in lines)
+
+
+def _routes_by_host(hop: Hop) -> dict[str, Row]:
+    """Return one candidate for each host that a hop's rules have not eliminated."""
+    return {row[c.DEST_QMGR]: row for row in hop.candidates if row[c.ELIMINATED_BY] is None}
+
+
+def _new_members(
+    network: Network, cluster: str, routes: Mapping[str, Row], sender: str
+) -> dict[str, _NewMember]:
+    """Plan a new CLUSRCVR for each host in `routes`, and then for the sender."""
+    members = {}
+    for number, qmgr in enumerate(dict.fromkeys([*routes, sender]), 1):
+        receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
+        # A host's model is the channel of its current route. The sender's is its first CLUSRCVR.
+        model = network.channel(qmgr, routes.get(qmgr, receivers[0])[c.CHANNEL])
+        # The number keeps the names distinct when they are cut to the length that MQ allows.
+        channel = f"{cluster}.{number}.{qmgr}"[:_MAX_CHANNEL_NAME]
+        members[qmgr] = _NewMember(qmgr, receivers, model, channel)
+    return members
+
+
+def _other_repository(repositories: Sequence[str], qmgr: str) -> str:
+    return next(repository for repository in repositories if repository != qmgr)
+
+
+def _define_receiver(member: _NewMember, cluster: str, priority: int) -> str:
+    return commands.define(
+        "CHANNEL",
+        member.channel,
+        CHLTYPE="CLUSRCVR",
+        LIKE=member.model.get(c.CHANNEL),
+        CLUSTER=cluster,
+        CLUSNL="",
+        CLWLPRTY=priority,
+    )
+
+
+def _define_sender(partner: _NewMember, cluster: str) -> str:
+    # A CLUSRCVR can leave its CONNAME blank, but a CLUSSDR cannot.
+    address = partner.model.get(c.CONNAME) or f"replace-with-address-of-{partner.qmgr}"
+    return commands.define(
+        "CHANNEL",
+        partner.channel,
+        CHLTYPE="CLUSSDR",
+        CLUSTER=cluster,
+        CONNAME=address,
+        SSLCIPH=partner.model.get(c.SSLCIPH) or None,
+    )
 
 
 def _unused_cluster_name(network: Network) -> str:
@@ -452,12 +513,7 @@ def _shared_channel_finding(hop: Hop, rows: Sequence[Row], after: Mapping[str, f
 
     # These are the choices that puts to other targets made on the same channels.
     sharers = _sharers(hop, rows)
-    others = [
-        *dict.fromkeys(Put(qmgr, row[c.OBJECT_NAME], row[c.OBJECT_QMGR]).target for row in sharers)
-    ]
-    listed = ", ".join(others[:_MAX_NAMED]) + (
-        f" and {len(others) - _MAX_NAMED:,} more" if len(others) > _MAX_NAMED else ""
-    )
+    listed = _list_targets(qmgr, sharers)
     channels = join_names({row[c.CHANNEL] for row in sharers})
     routed = dict.fromkeys(split.weights, 0.0) | as_shares(split.routed)
     fix = (
@@ -477,6 +533,15 @@ def _shared_channel_finding(hop: Hop, rows: Sequence[Row], after: Mapping[str, f
         fix,
         Impact.DIVERTED,
     )
+
+
+def _list_targets(qmgr: str, rows: Sequence[Row]) -> str:
+    """Name the first few distinct targets of some counted hops, and count the rest."""
+    puts = (Put(qmgr, row[c.OBJECT_NAME], row[c.OBJECT_QMGR]) for row in rows)
+    targets = list(dict.fromkeys(put.target for put in puts))
+    listed = ", ".join(targets[:_MAX_NAMED])
+    unlisted = len(targets) - _MAX_NAMED
+    return f"{listed} and {unlisted:,} more" if unlisted > 0 else listed
 
 
 def _recorded_split_finding(ends: Split) -> Finding:

@@ -89,22 +89,24 @@ class PutSplit:
         # The largest share is first.
         if shares[0] == 1:
             return f"{subject} all go to {self.destinations[0].qmgr}."
-        how = "evenly" if len({*shares}) == 1 else "unevenly"
         if self.is_skewed:
             return f"{subject} are not split as the weights imply."
-        return f"{subject} are split {how}{' by the weights' if self.recorded else ''}."
+        how = "evenly" if len(set(shares)) == 1 else "unevenly"
+        # Next to MQ's records, say that this is only the prediction.
+        basis = " by the weights" if self.recorded else ""
+        return f"{subject} are split {how}{basis}."
+
+    def _destination_json(self, destination: SplitDestination) -> dict[str, Any]:
+        """Return a destination with its other shares, each of which is None if it is not known."""
+        others = {"routed": self.routed, "recorded": self.recorded, "after_fix": self.after_fix}
+        document = destination._asdict()
+        for key, shares in others.items():
+            document[key] = shares.get(destination.qmgr, 0.0) if shares else None
+        return document
 
     def to_json(self) -> dict[str, Any]:
         """Return the put and each destination's share of its messages, for JSON output."""
-        others = {"routed": self.routed, "recorded": self.recorded, "after_fix": self.after_fix}
-        destinations = [
-            destination._asdict()
-            | {
-                key: shares.get(destination.qmgr, 0.0) if shares else None
-                for key, shares in others.items()
-            }
-            for destination in self.destinations
-        ]
+        destinations = [self._destination_json(destination) for destination in self.destinations]
         return {
             **self.put.to_json(),
             "text": self.text,

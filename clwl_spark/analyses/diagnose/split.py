@@ -7,11 +7,11 @@ moves messages, but loses none.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
-from itertools import count
-from typing import Final
+from itertools import chain, count
+from typing import Final, NamedTuple
 
 from clwl_spark.analyses.diagnose.sources import PutSplit, SplitDestination
 from clwl_spark.analyses.explain.wording import elimination_reasons
@@ -34,7 +34,7 @@ from clwl_spark.mq.vocabulary import (
     Via,
 )
 from clwl_spark.paths.caches import stale_columns
-from clwl_spark.paths.causes import excluded_instances
+from clwl_spark.paths.causes import Exclusion, excluded_instances
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence, evidence_in, put_names
 from clwl_spark.paths.flows import Flow
@@ -61,24 +61,8 @@ def predict_split(paths: Paths, flow: Flow, algorithm: Algorithm) -> PutSplit:
     for ending, share in flow.endings.items():
         if ending.has_arrived:
             shares[ending.qmgr, ending.queue] += share
+    left_out = _out_of_scope(paths, flow) | _not_chosen(paths.network, flow, algorithm)
 
-    # Collect the destinations that get nothing, each with the reason: first the subscriptions that
-    # are out of scope, and then the instances that are not chosen.
-    left_out = {
-        (
-            excluded.subscription.qmgr,
-            excluded.subscription.dest or excluded.subscription.sub_name,
-        ): excluded.why
-        for excluded in excluded_subscriptions(paths, flow)
-    }
-    for hop, _ in _deciding_hops(paths.network, flow):
-        used = {route[c.DEST_QMGR] for route in _routes_in_use(hop)}
-        whys = elimination_reasons(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
-        # A host's reason is the rule that removed its last route, so that one is written last.
-        for candidate, why in _in_rule_order(hop.candidates, whys, algorithm):
-            if candidate[c.DEST_QMGR] not in used:
-                place = (candidate[c.DEST_QMGR], candidate[c.DEST_OBJECT])
-                left_out[place] = why or "CLWLMRUC leaves it out"
     destinations = [SplitDestination(*place, share) for place, share in shares.items()]
     destinations += [
         SplitDestination(*place, 0.0, why) for place, why in left_out.items() if place not in shares
@@ -86,6 +70,29 @@ def predict_split(paths: Paths, flow: Flow, algorithm: Algorithm) -> PutSplit:
     destinations.sort(key=lambda destination: (-destination.share, destination))
     notes = binding_notes(paths, [flow])
     return PutSplit(flow.put, destinations, flow.is_publication, binding_notes=notes)
+
+
+def _out_of_scope(paths: Paths, flow: Flow) -> dict[tuple[str, str], str]:
+    """Return why subscriptions get no copy of a publication, by queue manager and destination."""
+    reasons = {}
+    for excluded in excluded_subscriptions(paths, flow):
+        subscription = excluded.subscription
+        reasons[subscription.qmgr, subscription.dest or subscription.sub_name] = excluded.why
+    return reasons
+
+
+def _not_chosen(network: Network, flow: Flow, algorithm: Algorithm) -> dict[tuple[str, str], str]:
+    """Return why a put's candidates get none of its messages, by queue manager and queue."""
+    reasons = {}
+    for hop, _ in _deciding_hops(network, flow):
+        used = {route[c.DEST_QMGR] for route in _routes_in_use(hop)}
+        whys = elimination_reasons(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
+        # A host's reason is the rule that removed its last route, so that one is written last.
+        for candidate, why in _in_rule_order(hop.candidates, whys, algorithm):
+            if candidate[c.DEST_QMGR] not in used:
+                place = (candidate[c.DEST_QMGR], candidate[c.DEST_OBJECT])
+                reasons[place] = why or "CLWLMRUC leaves it out"
+    return reasons
 
 
 def _in_rule_order(
@@ -106,8 +113,6 @@ def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iter
 
     `known` has the findings about the whole snapshot, which are not repeated.
     """
-    network = usage.network
-    flow = usage.flows[put]
     # Recorded puts have a length and a persistence, so they need not equal the one asked about.
     recorded = [
         other
@@ -115,23 +120,33 @@ def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iter
         if (put_names(other), other.bind) == (put_names(put), put.bind)
     ]
     flows = usage.affected((other, 1.0) for other in recorded or [put])
-
-    # The search for excluded instances skips the hosts that the put reaches or considers, and the
-    # queues that already have a finding.
-    reached = {hop.place.qmgr for hop in flow.hops}
-    reached |= {candidate[c.DEST_QMGR] for hop in flow.hops for candidate in hop.candidates}
-    unshared = {
+    reported = {
         (finding.qmgr, finding.object)
         for finding in known
         if finding.kind in ("unshared-instance", "stray-queue") and finding.concerns(put)
     }
+    flow = usage.flows[put]
+    findings = chain(_hop_findings(usage, flow, reported), _scope_findings(usage.paths, flow))
+    for finding in findings:
+        yield replace(finding, flows=flows)
+
+
+def _hop_findings(
+    usage: FlowUsage, flow: Flow, reported: set[tuple[str, str]]
+) -> Iterator[Finding]:
+    """Yield the settings that divert a put's messages, hop by hop.
+
+    `reported` has the queue manager and name of each excluded queue that already has a finding.
+    """
+    network = usage.network
+    reached = _qmgrs_considered(flow)
     for hop, planned in _deciding_hops(network, flow):
         findings = [
             *_local_preference_findings(network, hop, planned),
             *_channel_status_findings(hop),
             *_uneven_channel_findings(network, hop),
             *_clwlmruc_findings(network, hop),
-            *_excluded_instance_findings(network, flow, planned, reached, unshared),
+            *_excluded_instance_findings(network, flow, planned, reached, reported),
         ]
         # At these hops, the handle that binds is a receiving channel's, and not an application's.
         if hop in bound_hops(usage.paths, flow):
@@ -141,10 +156,16 @@ def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iter
         # If the hop is routed by an outdated value in a cluster cache, that is the real fault. The
         # finding about the setting itself is then left out.
         stale = {_RESTS_ON.get(column) for _, column in stale_columns(network, hop)}
-        yield from (
-            replace(finding, flows=flows) for finding in findings if finding.kind not in stale
-        )
-    yield from (replace(finding, flows=flows) for finding in _scope_findings(usage.paths, flow))
+        yield from (finding for finding in findings if finding.kind not in stale)
+
+
+def _qmgrs_considered(flow: Flow) -> set[str]:
+    """Return the queue managers that a put passes, or that are candidates at one of its hops."""
+    qmgrs = set()
+    for hop in flow.hops:
+        qmgrs.add(hop.place.qmgr)
+        qmgrs.update(candidate[c.DEST_QMGR] for candidate in hop.candidates)
+    return qmgrs
 
 
 def _scope_findings(paths: Paths, flow: Flow) -> Iterator[Finding]:
@@ -168,19 +189,48 @@ def with_simulated_fixes(paths: Paths, put: Put, findings: Sequence[Finding]) ->
     A fix that does not help by itself is tried together with the others. If that does not help
     either, the advice is withdrawn.
     """
-    # Collect the MQSC commands of each fix, by the index of its finding.
+    fixes = _fixes_by_index(paths.network, put, findings)
+    all_fixes = tuple(dict.fromkeys(chain.from_iterable(fixes.values())))
+    effect = _fix_simulator(paths, put)
+    checked = [*findings]
+    for index, fix in fixes.items():
+        advice = findings[index].fix
+        if len(fixes) <= _MAX_SIMULATED and effect(fix):
+            text = f"{advice} In a simulation of this, {effect(fix)}"
+        elif effect(all_fixes):
+            text = f"{advice} Together with the other fixes, {effect(all_fixes)}"
+        else:
+            text = (
+                "Changing only this did not help in a simulation. Use clwl explain to see what "
+                "else decides, and clwl what-if to try several changes."
+            )
+        checked[index] = replace(findings[index], fix=text)
+    return checked
+
+
+def _fixes_by_index(
+    network: Network, put: Put, findings: Sequence[Finding]
+) -> dict[int, tuple[str, ...]]:
+    """Return the MQSC commands of each finding that diverts a put, by the finding's index."""
     fixes = {}
-    for at, finding in enumerate(findings):
+    for index, finding in enumerate(findings):
         if finding.impact == Impact.DIVERTED and finding.concerns(put):
-            fix = tuple(extract_commands(paths.network, finding.fix))
+            fix = tuple(extract_commands(network, finding.fix))
             if fix:
-                fixes[at] = fix
+                fixes[index] = fix
+    return fixes
+
+
+def _fix_simulator(paths: Paths, put: Put) -> Callable[[tuple[str, ...]], str]:
+    """Return a cached function that describes how MQSC commands improve a put's split.
+
+    Its result is "" if they do not, or are invalid.
+    """
     before = paths.flow(put)
     known_notes = binding_notes(paths, [before])
 
     @cache
     def effect(fix: tuple[str, ...]) -> str:
-        """Describe how some commands improve the split; "" if they do not, or are invalid."""
         try:
             fixed = paths_after_commands(paths, fix)
             after = fixed.flow(put)
@@ -193,20 +243,7 @@ def with_simulated_fixes(paths: Paths, put: Put, findings: Sequence[Finding]) ->
         new_notes = [note for note in binding_notes(fixed, [after]) if note not in known_notes]
         return " ".join([f"{improvement}.", *new_notes])
 
-    checked = [*findings]
-    together = tuple(dict.fromkeys(command for fix in fixes.values() for command in fix))
-    for at, fix in fixes.items():
-        if len(fixes) <= _MAX_SIMULATED and effect(fix):
-            text = f"{findings[at].fix} In a simulation of this, {effect(fix)}"
-        elif effect(together):
-            text = f"{findings[at].fix} Together with the other fixes, {effect(together)}"
-        else:
-            text = (
-                "Changing only this did not help in a simulation. Use clwl explain to see what "
-                "else decides, and clwl what-if to try several changes."
-            )
-        checked[at] = replace(findings[at], fix=text)
-    return checked
+    return effect
 
 
 def _improvement(before: Flow, after: Flow) -> str:
@@ -302,37 +339,45 @@ def _channel_status_findings(hop: Hop) -> Iterator[Finding]:
 def _uneven_channel_findings(network: Network, hop: Hop) -> Iterator[Finding]:
     """Yield findings for hosts whose CLWLWGHT or extra CLUSRCVRs unbalance a put's messages."""
     routes = _routes_in_use(hop)
-    weights: Counter[str] = Counter()
+    weights_by_host: Counter[str] = Counter()
+    routes_by_host: Counter[str] = Counter()
     for route in routes:
-        weights[route[c.DEST_QMGR]] += route[c.CLWLWGHT]
-
-    # The split is even if every host has the same total weight.
-    if len({*weights.values()}) <= 1:
+        weights_by_host[route[c.DEST_QMGR]] += route[c.CLWLWGHT]
+        routes_by_host[route[c.DEST_QMGR]] += 1
+    is_even = len(set(weights_by_host.values())) <= 1
+    if is_even:
         return
-    heaviest = max(route[c.CLWLWGHT] for route in routes)
-    routes_by_host = Counter(route[c.DEST_QMGR] for route in routes)
-    are_equal = all(route[c.CLWLWGHT] == heaviest for route in routes)
+    for route in _routes_with_odd_weights(routes, len(routes_by_host)):
+        yield _weight_finding(network, hop, route, weights_by_host.total())
+    yield from _several_receivers_findings(network, routes, routes_by_host)
+
+
+def _routes_with_odd_weights(routes: Sequence[Row], host_count: int) -> Iterator[Row]:
+    """Yield the routes whose CLWLWGHT is not the default, unless all weights are equal."""
+    weights = {route[c.CLWLWGHT] for route in routes}
     for route in routes:
-        host = route[c.DEST_QMGR]
-        channel = route[c.CHANNEL]
         weight = route[c.CLWLWGHT]
         # The checks of the whole snapshot already report a lopsided weight.
-        is_reported = len(routes_by_host) == len(routes) and is_lopsided(weight, heaviest)
-        if are_equal or weight == DEFAULT_WEIGHT or is_reported:
-            continue
-        fact = f"CLUSRCVR {channel} on {host} has CLWLWGHT({weight})"
-        effect = f"it gets about {weight} in {weights.total()} messages from {hop.place.qmgr}"
-        if any(
-            (other[c.DEST_QMGR], other[c.ELIMINATED_BY]) == (host, _BY_NETPRTY)
-            for other in hop.candidates
-        ):
-            fact += ", and its higher NETPRTY excludes the host's other channels and their weights"
-        alter = commands.alter("CHANNEL", channel, CHLTYPE="CLUSRCVR", CLWLWGHT=DEFAULT_WEIGHT)
-        row = network.channel(host, channel)
-        fix = f"run {alter} on {host}"
-        finding = _diverted_finding("uneven-weights", row, channel, fact, effect, fix)
-        yield replace(finding, qmgr=host)
-    yield from _several_receivers_findings(network, routes, routes_by_host)
+        is_reported = host_count == len(routes) and is_lopsided(weight, max(weights))
+        if len(weights) > 1 and weight != DEFAULT_WEIGHT and not is_reported:
+            yield route
+
+
+def _weight_finding(network: Network, hop: Hop, route: Row, total_weight: int) -> Finding:
+    """Build the finding for a route whose CLWLWGHT makes a hop's split uneven."""
+    host = route[c.DEST_QMGR]
+    channel = route[c.CHANNEL]
+    weight = route[c.CLWLWGHT]
+    fact = f"CLUSRCVR {channel} on {host} has CLWLWGHT({weight})"
+    effect = f"it gets about {weight} in {total_weight} messages from {hop.place.qmgr}"
+    eliminations = {(other[c.DEST_QMGR], other[c.ELIMINATED_BY]) for other in hop.candidates}
+    if (host, _BY_NETPRTY) in eliminations:
+        fact += ", and its higher NETPRTY excludes the host's other channels and their weights"
+    alter = commands.alter("CHANNEL", channel, CHLTYPE="CLUSRCVR", CLWLWGHT=DEFAULT_WEIGHT)
+    row = network.channel(host, channel)
+    fix = f"run {alter} on {host}"
+    finding = _diverted_finding("uneven-weights", row, channel, fact, effect, fix)
+    return replace(finding, qmgr=host)
 
 
 def _several_receivers_findings(
@@ -385,40 +430,58 @@ def _excluded_instance_findings(
     qmgr = planned.qmgr
     seen = set(reached)
 
+    def needs_finding(host: str, name: str) -> bool:
+        is_new = host not in seen and (host, name) not in reported
+        return is_new and bool(snapshot.clusters(host) & snapshot.clusters(qmgr))
+
     # `path` has each name that the put resolves through, such as an alias and its target.
-    for name in dict.fromkeys(name for name, _ in planned.path if (qmgr, name) not in reported):
+    names = dict.fromkeys(name for name, _ in planned.path if (qmgr, name) not in reported)
+    for name in names:
         for exclusion in excluded_instances(planned, name):
-            hosts = [
-                host
-                for host in exclusion.hosts
-                if host not in seen
-                and (host, name) not in reported
-                and snapshot.clusters(host) & snapshot.clusters(qmgr)
-            ]
-            if not hosts:
-                continue
-            seen.update(hosts)
-            fix = as_sentence(exclusion.fix)
-            row = snapshot.queue(hosts[0], name) or {}
-            # `is_by_name` means that the put names one queue manager, which keeps the others out.
-            # If a QREMOTE supplies that name, the finding is about the QREMOTE.
-            owner = qmgr if exclusion.is_by_name else hosts[0]
-            remote = _naming_remote(network, flow, planned, name) if exclusion.is_by_name else {}
-            if remote:
-                row = remote
-                owner = remote[c.QMGR]
-                fix = _alias_fix(network, remote, qmgr)
-            yield Finding(
-                "named-queue-manager" if exclusion.is_by_name else "not-a-candidate",
-                owner,
-                name,
-                f"{name} on {join_names(hosts)} gets no messages from {qmgr}, "
-                f"because {exclusion.why}. This may be deliberate.",
-                fix,
-                Impact.DIVERTED,
-                evidence=evidence_in(row, definition_text(row)) if row else (),
-                may_be_deliberate=True,
-            )
+            hosts = [host for host in exclusion.hosts if needs_finding(host, name)]
+            if hosts:
+                seen.update(hosts)
+                yield _exclusion_finding(network, flow, planned, _Excluded(name, hosts, exclusion))
+
+
+class _Excluded(NamedTuple):
+    """The instances of a queue that one `exclusion` keeps from being candidates."""
+
+    name: str
+    hosts: Sequence[str]
+    exclusion: Exclusion
+
+
+def _exclusion_finding(
+    network: Network, flow: Flow, planned: PlannedPut, excluded: _Excluded
+) -> Finding:
+    """Build the finding for excluded instances, about the definition that is responsible."""
+    name, hosts, exclusion = excluded
+    kind = "not-a-candidate"
+    owner = hosts[0]
+    row = planned.index.queue(owner, name) or {}
+    fix = as_sentence(exclusion.fix)
+    if exclusion.is_by_name:
+        # The put names one queue manager, which keeps the others out. If a QREMOTE supplies that
+        # name, the finding is about the QREMOTE.
+        kind = "named-queue-manager"
+        owner = planned.qmgr
+        remote = _naming_remote(network, flow, planned, name)
+        if remote:
+            row = remote
+            owner = remote[c.QMGR]
+            fix = _alias_fix(network, remote, planned.qmgr)
+    return Finding(
+        kind,
+        owner,
+        name,
+        f"{name} on {join_names(hosts)} gets no messages from {planned.qmgr}, "
+        f"because {exclusion.why}. This may be deliberate.",
+        fix,
+        Impact.DIVERTED,
+        evidence=evidence_in(row, definition_text(row)) if row else (),
+        may_be_deliberate=True,
+    )
 
 
 def _naming_remote(network: Network, flow: Flow, planned: PlannedPut, name: str) -> Row:
@@ -445,14 +508,24 @@ def _alias_fix(network: Network, remote: Row, qmgr: str) -> str:
     # This QREMOTE hides the cluster queue of the same name, so deleting it is enough.
     if owner == qmgr and remote[c.QUEUE] == name:
         return f"Run {commands.command('DELETE', 'QREMOTE', name)} on {qmgr}."
-    names = (f"ANY.HOST{number or ''}" for number in count())
-    alias = next(candidate for candidate in names if not network.queue(qmgr, candidate))
-    # Without an XMITQ, the old name chose the transmission queue.
-    named = network.queue(owner, remote[c.RQMNAME])
-    xmitq = "" if owner == qmgr else remote[c.XMITQ] or named.get(c.XMITQ) or named.get(c.QUEUE)
+    alias = _unused_alias_name(network, qmgr)
+    xmitq = "" if owner == qmgr else _xmitq_of(network, remote)
     define = commands.define("QREMOTE", alias, RNAME="", RQMNAME="", DEFBIND="NOTFIXED")
     alter = commands.alter("QREMOTE", remote[c.QUEUE], RQMNAME=alias, XMITQ=xmitq)
     return f"Name a queue manager alias instead: run {define} on {qmgr}, then {alter} on {owner}."
+
+
+def _unused_alias_name(network: Network, qmgr: str) -> str:
+    """Return the first of ANY.HOST, ANY.HOST1 and so on that a queue manager does not define."""
+    names = (f"ANY.HOST{number or ''}" for number in count())
+    return next(name for name in names if not network.queue(qmgr, name))
+
+
+def _xmitq_of(network: Network, remote: Row) -> str | None:
+    """Return a QREMOTE's XMITQ, or else the transmission queue that its RQMNAME selects."""
+    named = network.queue(remote[c.QMGR], remote[c.RQMNAME])
+    xmitq: str | None = remote[c.XMITQ] or named.get(c.XMITQ) or named.get(c.QUEUE)
+    return xmitq
 
 
 def _bind_on_open_findings(network: Network, hop: Hop, planned: PlannedPut) -> Iterator[Finding]:

@@ -158,22 +158,28 @@ def _count_parts(
 
     `collect` brings the groups to the driver, and may merge the names of one class.
     """
-    length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
-    size = length_class(length).alias("size")
-    groups = messages.groupBy(_PART, *REQUEST, c.BIND, c.PERSISTENT, size)
-    rows = collect(groups.agg(F.max(length).alias(GREATEST), F.sum(WEIGHT).alias(COUNT)))
-    counts = []
-    for part, *request, bind, persistent, _, longest, count in as_tuples(rows):
-        put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
-        put = replace(put, persistence=Persistence.of(persistent if by_persistence else None))
-        counts.append((put, part, count))
+    groups = _read_groups(messages, collect, by_persistence=by_persistence)
     parts: dict[str, Counter[Put]] = defaultdict(Counter)
     # Engines return groups in any order, and a finding shows its first put as the example.
-    for put, part, count in sorted(counts):
+    for put, part, count in sorted(groups):
         # Rejected duplicates can cancel a whole group.
         if count > 0:
             parts[part][put] += count
     return parts
+
+
+def _read_groups(
+    messages: DataFrame, collect: Collect, *, by_persistence: bool
+) -> Iterator[tuple[Put, str, int]]:
+    """Group messages by put and size class, and yield each group's put, part and count."""
+    length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
+    size = length_class(length).alias("size")
+    groups = messages.groupBy(_PART, *REQUEST, c.BIND, c.PERSISTENT, size)
+    rows = collect(groups.agg(F.max(length).alias(GREATEST), F.sum(WEIGHT).alias(COUNT)))
+    for part, *request, bind, persistent, _, longest, count in as_tuples(rows):
+        put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
+        persistence = Persistence.of(persistent if by_persistence else None)
+        yield replace(put, persistence=persistence), part, count
 
 
 def is_under(source: TableSource, snapshot_id: str) -> Column:
@@ -221,14 +227,9 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
         puts = count_puts(lake, paths)
         return puts, History(other_times=puts)
 
-    snapshot_id = paths.network.snapshot_id
-    stored_counts = _from_counts(lake, paths)
-    is_own = is_under(lake, snapshot_id)
-    snapshot_ids = _with_earlier_steps(lake, snapshot_id)
-    # Stale outcomes can be counted together across the start of a snapshot that came later.
-    if stored_counts and stale_causes(replace(lake, span=ALL_TIME)):
-        stored_counts = None
-
+    stored_counts = _current_counts(lake, paths)
+    is_own = is_under(lake, paths.network.snapshot_id)
+    snapshot_ids = _with_earlier_steps(lake, paths.network.snapshot_id)
     # This selects the outcomes that were routed under these snapshots.
     is_routed = is_own & F.col(c.SNAPSHOT_ID).isin(snapshot_ids)
     if stored_counts:
@@ -240,25 +241,33 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
     parts = _count_parts(messages, collect)
     history = History(parts["other times"], parts["routed"], defaultdict(list))
     if parts["routed"]:
-        routed_counts = (
-            read_counts(lake).under(*snapshot_ids)
-            if stored_counts
-            else Counts.of_detail(lake, is_routed)
-        )
-        # `paths` describes only one snapshot, so it is not used for messages of several.
-        paths_of = None if len(snapshot_ids) > 1 else lambda _: paths
-        endings = _problems_by_ending(
-            sum_dispositions(routed_counts, paths.rule_set, paths_of, collect)
-        )
-        history = replace(
-            history,
-            endings=endings,
-            applications=applications_by_cause(routed_counts, *snapshot_ids)
-            if endings
-            else Applications(),
-            is_all_routed=not parts["not routed"],
-        )
+        if stored_counts:
+            routed = read_counts(lake).under(*snapshot_ids)
+        else:
+            routed = Counts.of_detail(lake, is_routed)
+        history = _with_problems(history, routed, paths, snapshot_ids, collect)
+        history = replace(history, is_all_routed=not parts["not routed"])
     return sum(parts.values(), Counter()), history
+
+
+def _current_counts(lake: Lake, paths: Paths) -> DataFrame | None:
+    """Return the result of `_from_counts`, or None if the lake's outcomes are stale."""
+    counts = _from_counts(lake, paths)
+    # Stale outcomes can be counted together across the start of a snapshot that came later.
+    if counts and stale_causes(replace(lake, span=ALL_TIME)):
+        return None
+    return counts
+
+
+def _with_problems(
+    history: History, routed: Counts, paths: Paths, snapshot_ids: Sequence[str], collect: Collect
+) -> History:
+    """Add how the messages that were routed under some snapshots failed, and who put them."""
+    # `paths` describes only one snapshot, so it is not used for messages of several.
+    paths_of = None if len(snapshot_ids) > 1 else lambda _: paths
+    endings = _problems_by_ending(sum_dispositions(routed, paths.rule_set, paths_of, collect))
+    applications = applications_by_cause(routed, *snapshot_ids) if endings else Applications()
+    return replace(history, endings=endings, applications=applications)
 
 
 def _part(is_own: Column, is_routed: Column) -> Column:
@@ -317,23 +326,26 @@ def tables_of_files(spark: SparkSession, files: Sequence["LoadFile"]) -> MemoryT
 
 def failed_puts(files: Sequence["LoadFile"]) -> Iterator[Failure]:
     """Yield the puts that MQ's traces and events record as failed."""
-    keys = [c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE, c.REASON]
     for file in files:
-        if OBSERVED_ROUTES.name not in file.rows:
-            continue
-        reason = pc.field(c.REASON)
-        # _WARNINGS has 0 and the reason codes with which a put still succeeds.
-        has_failed = reason.is_valid() & ~reason.isin(_WARNINGS)
-        rows: pa.Table = file.rows[OBSERVED_ROUTES.name].filter(has_failed)
-        for row in rows.group_by(keys).aggregate([([], "count_all")]).to_pylist():
-            put = Put(
-                row[c.QMGR] or "",
-                row[c.OBJECT_NAME] or "",
-                row[c.OBJECT_QMGR] or "",
-                object_type=row[c.OBJECT_TYPE] or ObjectType.QUEUE.value,
-            )
-            evidence = Evidence(file.name, 0, f"puts to {put.target} with reason {row[c.REASON]}")
-            yield Failure(put, row[c.REASON], row["count_all"], evidence)
+        if OBSERVED_ROUTES.name in file.rows:
+            yield from _failures_in(file.rows[OBSERVED_ROUTES.name], file.name)
+
+
+def _failures_in(records: pa.Table, file_name: str) -> Iterator[Failure]:
+    """Yield a failure for each put and reason code in one file's `observed_routes`."""
+    reason = pc.field(c.REASON)
+    # _WARNINGS has 0 and the reason codes with which a put still succeeds.
+    failed = records.filter(reason.is_valid() & ~reason.isin(_WARNINGS))
+    keys = [c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE, c.REASON]
+    for row in failed.group_by(keys).aggregate([([], "count_all")]).to_pylist():
+        put = Put(
+            row[c.QMGR] or "",
+            row[c.OBJECT_NAME] or "",
+            row[c.OBJECT_QMGR] or "",
+            object_type=row[c.OBJECT_TYPE] or ObjectType.QUEUE.value,
+        )
+        evidence = Evidence(file_name, 0, f"puts to {put.target} with reason {row[c.REASON]}")
+        yield Failure(put, row[c.REASON], row["count_all"], evidence)
 
 
 def event_findings(files: Sequence["LoadFile"]) -> Iterator[Finding]:
