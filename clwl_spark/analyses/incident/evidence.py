@@ -31,6 +31,7 @@ from clwl_spark.mq.vocabulary import (
     PlanKind,
     Via,
 )
+from clwl_spark.paths.channels import Link
 from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.model import Hop, Put
 from clwl_spark.paths.put_plans import PutPlan, topic_string
@@ -159,31 +160,38 @@ def puts_by_bind_option(
 
     Each resulting put has the length of its longest message.
     """
+    bind_uses = _read_bind_uses(lake, {request.object_name for request in requests}, span)
+    by_default = [_BindUse(Bind.AS_Q_DEF.value, longest=0, messages=1)]
+    counts: dict[Put, float] = defaultdict(float)
+    for request, messages in requests.items():
+        uses = bind_uses.get((request.qmgr, request.object_name, request.object_qmgr), by_default)
+        total = sum(use.messages for use in uses)
+        for use in uses:
+            put = Put.of(Request("", *request), use.bind, use.longest or 0)
+            counts[put] += messages * use.messages / total
+    return dict(sorted(counts.items()))
+
+
+def _read_bind_uses(
+    lake: Lake, object_names: Collection[str], span: IncidentPeriod
+) -> dict[tuple[str, str, str], list[_BindUse]]:
+    """Count the messages of each bind option, by sender, object name and object queue manager."""
     bind = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))
     # With ON_GROUP, a message that is in no group is not bound.
     is_free = (bind == Bind.ON_GROUP.value) & F.col(c.GROUP_ID).isNull()
     rows = (
         lake.read_or_empty(MESSAGES.name)
         .where(F.unix_micros(c.PUT_TIME).between(span.start, span.last))
-        .where(F.col(c.OBJECT_NAME).isin(sorted({request.object_name for request in requests})))
+        .where(F.col(c.OBJECT_NAME).isin(sorted(object_names)))
         .where(bind.isin([option.value for option in Bind]))
         .withColumn(c.BIND, F.when(is_free, Bind.NOT_FIXED.value).otherwise(bind))
         .groupBy(c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.BIND)
         .agg(F.max(c.MSG_LENGTH), F.count(F.lit(1)))
     )
-    options = defaultdict(list)
+    uses = defaultdict(list)
     for qmgr, name, object_qmgr, *cells in rows.collect():
-        options[qmgr, name, object_qmgr or ""].append(_BindUse(*cells))
-
-    by_default = [_BindUse(Bind.AS_Q_DEF.value, longest=0, messages=1)]
-    counts: dict[Put, float] = defaultdict(float)
-    for request, messages in requests.items():
-        uses = options.get((request.qmgr, request.object_name, request.object_qmgr), by_default)
-        total = sum(use.messages for use in uses)
-        for use in uses:
-            put = Put.of(Request("", *request), use.bind, use.longest or 0)
-            counts[put] += messages * use.messages / total
-    return dict(sorted(counts.items()))
+        uses[qmgr, name, object_qmgr or ""].append(_BindUse(*cells))
+    return uses
 
 
 def in_period(lake: Lake, requests: Collection[RequestKey], span: IncidentPeriod) -> Column:
@@ -294,10 +302,9 @@ def down_channels(
         .where(F.col(c.QMGR).isin(qmgrs))
         .select(c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG)
     )
-    by_sender: dict[tuple[str, str], list[tuple[str, int | None]]] = {}
-    for row in rows.collect():
-        key = (row[c.QMGR], row[c.CHANNEL])
-        by_sender.setdefault(key, []).append((row[c.STATUS] or DEFAULT_STATUS, row[c.BACKLOG]))
+    by_sender: dict[tuple[str, str], list[ChannelState]] = defaultdict(list)
+    for qmgr, channel, status, backlog in rows.collect():
+        by_sender[qmgr, channel].append(ChannelState(status or DEFAULT_STATUS, backlog or 0))
     combined = {
         key: _combine_statuses(statuses) for key, statuses in by_sender.items() if key in selected
     }
@@ -308,15 +315,11 @@ def down_channels(
     }
 
 
-def _combine_statuses(channels: Sequence[tuple[str, int | None]]) -> ChannelState:
-    """Return the best status and the total backlog of channels that share a name.
-
-    Each item is a status and a backlog. The lowest tier is the best.
-    """
-    best = min(
-        (status for status, _ in channels), key=lambda status: (STATUS_TIERS[status], status)
-    )
-    return ChannelState(best, sum(backlog or 0 for _, backlog in channels))
+def _combine_statuses(channels: Sequence[ChannelState]) -> ChannelState:
+    """Return the best status and the total backlog of channels that share a name."""
+    # The lowest tier is the best.
+    best = min(channels, key=lambda channel: (STATUS_TIERS[channel.status], channel.status))
+    return ChannelState(best.status, sum(channel.backlog for channel in channels))
 
 
 def waiting_by_channel(
@@ -330,11 +333,7 @@ def waiting_by_channel(
 
     Source: SEMANTICS 8 ("Who waits").
     """
-    # For each channel, find which messages its status shows as unsent. Those with no such sign are
-    # left out.
-    events = [ChannelEvent(*sender, status, until) for sender, (status, _) in down.items()]
-    who_waits = zip(down, waiting_filters(lake, events, edition), strict=True)
-    waits = {sender: waiting for sender, waiting in who_waits if waiting.is_known}
+    waits = _known_waits(lake, down, until, edition)
     # A backlog is read from the lake's stored waits, or else inferred from the outcomes.
     stored = _stored_backlogs(lake, down, puts, until) if has_held(lake) else []
     # The lake's waits do not apply if they are out of date, or in edition 1. The backlogs of these
@@ -343,29 +342,29 @@ def waiting_by_channel(
         stored = [backlog for backlog in stored if (backlog.qmgr, backlog.channel) not in waits]
     unstored = {sender: waiting for sender, waiting in waits.items() if not waiting.is_stored}
     inferred = _inferred_backlogs(lake, down, unstored, puts, until)
-    return sorted(
-        [*stored, *inferred],
-        key=lambda backlog: (-backlog.messages, backlog.qmgr, backlog.channel, backlog.xmitq or ""),
-    )
+    return sorted([*stored, *inferred], key=_largest_backlog_first)
+
+
+def _known_waits(
+    lake: Lake, down: Mapping[tuple[str, str], ChannelState], until: int, edition: Edition
+) -> dict[tuple[str, str], WaitingFilter]:
+    """Return a filter for each channel's unsent messages, if its status shows that it has any."""
+    events = [ChannelEvent(*sender, state.status, until) for sender, state in down.items()]
+    filters = zip(down, waiting_filters(lake, events, edition), strict=True)
+    return {sender: waiting for sender, waiting in filters if waiting.is_known}
+
+
+def _largest_backlog_first(backlog: WaitingMessages) -> tuple[int, str, str, str]:
+    return -backlog.messages, backlog.qmgr, backlog.channel, backlog.xmitq or ""
 
 
 def _stored_backlogs(
     lake: Lake, down: Mapping[tuple[str, str], ChannelState], puts: PutFilter, until: int
 ) -> list[WaitingMessages]:
     """Count the lake's waits, for the channels in `down` and those that hold the object's puts."""
-    # A stored path can have the name of a class, such as AMQ.*, so use each message's real names.
-    rows = waiting_at(lake, until).withColumns(
-        {name: F.col(f"real_{name}") for name in FIRST_NAMES}
-    )
-    groups = rows.groupBy(AT_QMGR, WAIT_CHANNEL, c.XMITQ).agg(
-        F.max_by(CHANNEL_STATE, c.PUT_TIME),
-        F.count(F.lit(1)),
-        F.count_if(_is_put_to_object(puts)),
-        # Only a route over a cluster channel has a CHANNEL.
-        F.count(c.CHANNEL),
-    )
     backlogs = []
-    for qmgr, channel, xmitq, stored_status, messages, of_object, clustered in groups.collect():
+    for row in _count_stored_waits(lake, puts, until).collect():
+        qmgr, channel, xmitq, stored_status, messages, of_object, clustered = row
         state = down.get((qmgr, channel))
         if of_object or state:
             status = state.status if state else stored_status or DEFAULT_STATUS
@@ -373,6 +372,23 @@ def _stored_backlogs(
                 WaitingMessages(qmgr, channel, xmitq, status, messages, of_object, bool(clustered))
             )
     return backlogs
+
+
+def _count_stored_waits(lake: Lake, puts: PutFilter, until: int) -> DataFrame:
+    """Group the messages that wait at `until` by queue manager, channel and transmission queue.
+
+    Each group has the channel's latest status, and three counts: all its messages, those put to
+    the object, and those on a cluster route.
+    """
+    # A stored path can have the name of a class, such as AMQ.*, so use each message's real names.
+    real_names = {name: F.col(f"real_{name}") for name in FIRST_NAMES}
+    rows = waiting_at(lake, until).withColumns(real_names)
+    return rows.groupBy(AT_QMGR, WAIT_CHANNEL, c.XMITQ).agg(
+        F.max_by(CHANNEL_STATE, c.PUT_TIME),
+        F.count(F.lit(1)),
+        F.count_if(_is_put_to_object(puts)),
+        F.count(c.CHANNEL),  # Only a route over a cluster channel has a CHANNEL.
+    )
 
 
 def _inferred_backlogs(
@@ -449,35 +465,51 @@ def objects_on_paths(
     Subscriptions are matched only if `changes` includes one. `other_routes` are the (queue
     manager, channel) pairs that were candidates in between.
     """
-    steps = [
-        step
-        for change in flows.changes
-        for flow in (change.before, change.after)
-        for step in flow.steps
-    ]
-    hops = [step.hop for step in steps]
-    links = [
-        transfer.crossing.link for step in steps for transfer in step.transfers if transfer.crossing
-    ]
-    routes = {(way.dest_qmgr, way.channel) for put in puts for way in put.ways}
-    routes |= {(link.dest, link.channel) for link in links}
-    routes.update(other_routes)
-    strings = (topic_string(hop.plan) for hop in hops)
-    published = {string for string in strings if string is not None}
-
+    hops, links = _hops_and_links(flows)
+    routes = {*other_routes, *_routes_taken(puts, links)}
     subscriptions: frozenset[tuple[str, str]] = frozenset()
     if any(change[TABLE] == SUBSCRIPTIONS.name for change in changes):
-        subscriptions = _matching_subscriptions(topology, published)
-    queues = {object_name, *(link.xmitq for link in links)}
-    queues.update(*map(_resolved_names, hops))
+        subscriptions = _matching_subscriptions(topology, _published_strings(hops))
     return PathObjects(
         qmgrs=frozenset({hop.place.qmgr for hop in hops} | {qmgr for qmgr, _ in routes}),
         channels=frozenset(channel for _, channel in routes),
-        queues=frozenset(queues),
-        topics=frozenset(
-            hop.plan[c.RESOLVED_OBJECT] for hop in hops if hop.plan[c.KIND] == PlanKind.TOPIC.value
-        ),
+        queues=frozenset({object_name, *_queue_names(hops, links)}),
+        topics=_topic_objects(hops),
         subscriptions=subscriptions,
+    )
+
+
+def _hops_and_links(flows: FlowComparison) -> tuple[list[Hop], list[Link]]:
+    """Return the hops of the puts before and after an incident, and the channels between them."""
+    hops = []
+    links = []
+    for change in flows.changes:
+        for step in (*change.before.steps, *change.after.steps):
+            hops.append(step.hop)
+            links += [transfer.crossing.link for transfer in step.transfers if transfer.crossing]
+    return hops, links
+
+
+def _routes_taken(puts: Sequence[IncidentPut], links: Sequence[Link]) -> set[tuple[str, str]]:
+    """Return the (destination, channel) of the puts' first hops, and of the links they cross."""
+    first_hops = {(way.dest_qmgr, way.channel) for put in puts for way in put.ways}
+    return first_hops | {(link.dest, link.channel) for link in links}
+
+
+def _queue_names(hops: Sequence[Hop], links: Sequence[Link]) -> set[str]:
+    """Return the names that the hops resolve through, and the links' transmission queues."""
+    xmitqs = {link.xmitq for link in links}
+    return xmitqs.union(*map(_resolved_names, hops))
+
+
+def _published_strings(hops: Sequence[Hop]) -> set[str]:
+    strings = (topic_string(hop.plan) for hop in hops)
+    return {string for string in strings if string is not None}
+
+
+def _topic_objects(hops: Sequence[Hop]) -> frozenset[str]:
+    return frozenset(
+        hop.plan[c.RESOLVED_OBJECT] for hop in hops if hop.plan[c.KIND] == PlanKind.TOPIC.value
     )
 
 

@@ -57,17 +57,10 @@ def change_history(
     if not between:
         return ChangeHistory()
     *earlier, last = between
-
-    # A snapshot that `continues` the one before it is a step.
-    touching = _steps_touching(
-        lake, [ref.snapshot_id for ref in earlier if ref.continues], channels
-    )
-    relevant = [ref for ref in earlier if not ref.continues or ref.snapshot_id in touching]
-    # The number of comparisons is limited. The last snapshot is always compared, and the changes of
-    # a skipped one appear under the next one that is.
-    by_preference = sorted(relevant, key=lambda ref: ref.snapshot_id not in preferred)
-    selected = set(by_preference[: _MAX_COMPARISONS - 1])
-    compared = [*(ref for ref in relevant if ref in selected), last]
+    relevant = _without_unrelated_steps(lake, earlier, channels)
+    # The last snapshot is always compared. A skipped one's changes appear under the next that is.
+    selected = _at_most(relevant, _MAX_COMPARISONS - 1, preferred)
+    compared = [*selected, last]
 
     changes: list[Change] = []
     routine = 0
@@ -79,6 +72,24 @@ def change_history(
         when = format_timestamp(from_epoch_micros(new.valid_from))
         changes += [{**row, c.SNAPSHOT_ID: new.snapshot_id, CHANGED_AT: when} for row in kept]
     return ChangeHistory(changes, routine, len(relevant) - len(selected))
+
+
+def _without_unrelated_steps(
+    lake: Lake, refs: Sequence[SnapshotRef], channels: Collection[str]
+) -> list[SnapshotRef]:
+    """Drop the steps that change the status of none of these channels."""
+    steps = [ref.snapshot_id for ref in refs if ref.continues]
+    touching = _steps_touching(lake, steps, channels)
+    return [ref for ref in refs if not ref.continues or ref.snapshot_id in touching]
+
+
+def _at_most(
+    refs: Sequence[SnapshotRef], limit: int, preferred: Collection[str]
+) -> list[SnapshotRef]:
+    """Keep up to `limit` snapshots in their order, choosing the `preferred` ones first."""
+    by_preference = sorted(refs, key=lambda ref: ref.snapshot_id not in preferred)
+    selected = set(by_preference[:limit])
+    return [ref for ref in refs if ref in selected]
 
 
 def _steps_touching(lake: Lake, steps: Sequence[str], channels: Collection[str]) -> set[str]:

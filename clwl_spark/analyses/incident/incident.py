@@ -25,6 +25,7 @@ from clwl_spark.analyses.fixes import (
     worst_assessment,
 )
 from clwl_spark.analyses.incident.evidence import (
+    Change,
     IncidentPeriod,
     PutFilter,
     RequestKey,
@@ -43,7 +44,7 @@ from clwl_spark.analyses.incident.evidence import (
     waiting_by_channel,
     with_aliases,
 )
-from clwl_spark.analyses.incident.history import change_history
+from clwl_spark.analyses.incident.history import ChangeHistory, change_history
 from clwl_spark.analyses.incident.model import (
     BoundMessages,
     Incident,
@@ -58,6 +59,7 @@ from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED, RESUMED
 from clwl_spark.mq.vocabulary import DAILY_HOPS, ObjectType, PlanKind, Via
 from clwl_spark.paths.compare import FlowComparison, compare_flows, impacts_by_ending
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import MAX_HOPS, Ending, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, PutPlan
@@ -126,15 +128,7 @@ def assess_incident(
     if predicted.verdict == Verdict.UNKNOWN:
         return predicted
     flows = [change.after for change in comparison.changes]
-    senders = {flow.put.qmgr for flow in flows}
-    # Without the status of these queue managers, a stopped channel would go unnoticed.
-    no_status = {qmgr for flow in flows for qmgr in flow.assumed}
-    no_status |= {
-        qmgr
-        for qmgr in senders
-        if not network.has_status(qmgr)
-        and not network.snapshot.lookup(QUEUE_STATUS, c.QMGR, [qmgr])
-    }
+    no_status = _qmgrs_without_status(network, flows)
     if no_status:
         return Assessment(
             Verdict.UNKNOWN,
@@ -144,6 +138,19 @@ def assess_incident(
 
     # If the period has messages, their endings decide. Otherwise the predicted paths do.
     return of_messages if routed.totals else worst_assessment(flows)
+
+
+def _qmgrs_without_status(network: Network, flows: Sequence[Flow]) -> set[str]:
+    """Return the queue managers on these paths at which a stopped channel would go unnoticed."""
+    assumed = {qmgr for flow in flows for qmgr in flow.assumed}
+    senders = {flow.put.qmgr for flow in flows}
+
+    def has_any_status(qmgr: str) -> bool:
+        return bool(
+            network.has_status(qmgr) or network.snapshot.lookup(QUEUE_STATUS, c.QMGR, [qmgr])
+        )
+
+    return assumed | {qmgr for qmgr in senders if not has_any_status(qmgr)}
 
 
 def _other_harm(
@@ -176,7 +183,7 @@ def path_fixes(comparison: FlowComparison, puts: Sequence[IncidentPut]) -> list[
 
     Faults that the advice for restoring a lost route already covers are left out.
     """
-    remedies = [way.remedy for put in puts for way in put.ways if way.is_lost]
+    remedies = [way.remedy for _, way in _lost_ways(puts)]
 
     def is_covered(ending: Ending) -> bool:
         """Return whether a remedy names the queue manager and the object that are at fault."""
@@ -200,37 +207,45 @@ def simulate_advice(
     commands.
     """
     network = paths.network
-    lost = [
-        (put, way)
-        for put in puts
-        for way in put.ways
-        if way.is_lost and _remedy_commands(network, way)
-    ]
+    restorable = [(put, way) for put, way in _lost_ways(puts) if _remedy_commands(network, way)]
     advised = {command for fix in fixes for command in extract_commands(network, fix)}
-    advised.update(*(_remedy_commands(network, way) for _, way in lost))
-    commands = sorted(advised)
-    if not commands:
+    for _, way in restorable:
+        advised.update(_remedy_commands(network, way))
+    mqsc = sorted(advised)
+    if not mqsc:
         return None, []
-    try:
-        after = paths_after_commands(paths, commands)
-    except ClwlError as error:
-        return FixCheck.failed(commands, error), []
-    flows = after.flows(change.put for change in comparison.changes)
 
-    # Warn about each lost route that the commands do not bring back.
+    try:
+        fixed = paths_after_commands(paths, mqsc)
+    except ClwlError as error:
+        return FixCheck.failed(mqsc, error), []
+    flows = fixed.flows(change.put for change in comparison.changes)
+    warnings = _still_lost_warnings(fixed, network.snapshot_id, restorable)
+    return FixCheck(mqsc, worst_assessment(flows.values())), warnings
+
+
+def _lost_ways(puts: Sequence[IncidentPut]) -> list[tuple[IncidentPut, IncidentWay]]:
+    """Return each route that was lost in an incident, with its put."""
+    return [(put, way) for put in puts for way in put.ways if way.is_lost]
+
+
+def _still_lost_warnings(
+    fixed: Paths, snapshot_id: str, lost: Sequence[tuple[IncidentPut, IncidentWay]]
+) -> list[str]:
+    """Warn about each lost route that is still eliminated once the advised commands have run."""
     warnings = []
-    for put, route in lost:
+    for put, way in lost:
         names = (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via)
-        (plan,) = after.plans_of([Request(network.snapshot_id, *names)]).values()
+        (plan,) = fixed.plans_of([Request(snapshot_id, *names)]).values()
         routes = {
             (row[c.DEST_QMGR], "" if row[c.IS_LOCAL] else row[c.CHANNEL]) for row in plan.routes
         }
-        if (route.dest_qmgr, route.channel) not in routes:
+        if (way.dest_qmgr, way.channel) not in routes:
             warnings.append(
                 f"the suggested MQSC is not enough to restore the route from {put.qmgr} to "
-                f"{route.dest_qmgr}: another rule eliminates it too. See what changed on it"
+                f"{way.dest_qmgr}: another rule eliminates it too. See what changed on it"
             )
-    return FixCheck(commands, worst_assessment(flows.values())), [*dict.fromkeys(warnings)]
+    return list(dict.fromkeys(warnings))
 
 
 def _remedy_commands(network: Network, route: IncidentWay) -> list[str]:
@@ -287,24 +302,26 @@ def missing_candidate_reason(
     `plan` is how the put resolves in the snapshot without the route, and `other` in the one with
     it. `is_now` is True if `plan` is from the later one.
     """
-    resolved = (c.RESOLVED_OBJECT, c.RESOLVED_QMGR)
-    # Each case has two wordings: `now` for a route that is gone, and `then` for one that is new.
-    now = _NO_LONGER_VISIBLE
-    then = _NOT_YET_VISIBLE
+    if_gone, if_new = _missing_candidate_phrases(plan, other, qmgr)
+    return if_gone if is_now else if_new
+
+
+def _missing_candidate_phrases(
+    plan: Mapping[str, Any], other: Mapping[str, Any], qmgr: str
+) -> tuple[str, str]:
+    """Say why `plan` lacks a route of `other`: as for a route that is gone, and for a new one."""
     if plan[c.REASON] != 0:
-        return now if is_now else then
+        return _NO_LONGER_VISIBLE, _NOT_YET_VISIBLE
     if plan[c.KIND] == PlanKind.LOCAL:
-        now = f"messages now stay on {qmgr}"
-        then = f"messages used to stay on {qmgr}"
-    elif plan[c.KIND] == PlanKind.XMITQ:
-        on = f"transmission queue {plan[c.XMITQ]}"
-        now = f"messages now go directly to {on}"
-        then = f"messages used to go directly to {on}"
-    elif [plan[column] for column in resolved] != [other[column] for column in resolved]:
-        to = " at ".join(filter(None, (plan[column] for column in resolved)))
-        now = f"the name now resolves to {to}"
-        then = f"the name used to resolve to {to}"
-    return now if is_now else then
+        return f"messages now stay on {qmgr}", f"messages used to stay on {qmgr}"
+    if plan[c.KIND] == PlanKind.XMITQ:
+        xmitq = f"transmission queue {plan[c.XMITQ]}"
+        return f"messages now go directly to {xmitq}", f"messages used to go directly to {xmitq}"
+    resolved = (plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR])
+    if resolved != (other[c.RESOLVED_OBJECT], other[c.RESOLVED_QMGR]):
+        target = " at ".join(filter(None, resolved))
+        return f"the name now resolves to {target}", f"the name used to resolve to {target}"
+    return _NO_LONGER_VISIBLE, _NOT_YET_VISIBLE
 
 
 def recovery_steps(
@@ -321,38 +338,59 @@ def recovery_steps(
 
     `until` is the end of the incident, in microseconds.
     """
-    lost = [route for put in puts for route in put.ways if route.is_lost]
-    steps = list(dict.fromkeys(route.remedy for route in lost if route.remedy))
-    more = steps[_MAX_REMEDIES:]
-    if more:
-        steps[_MAX_REMEDIES:] = [f"and {len(more):,} more: --json lists the fix for each route"]
-    if any(not route.remedy for route in lost):
+    steps = [
+        *_restore_steps(puts),
+        *_reader_steps(puts),
+        *_reallocation_steps(waiting, until, lake_arguments=[option, root]),
+        *map(_reopen_step, bound[:_MAX_LISTED]),
+    ]
+    return list(dict.fromkeys(steps))
+
+
+def _restore_steps(puts: Sequence[IncidentPut]) -> list[str]:
+    """List the remedies of the lost routes, and advise a review if one of them has none."""
+    remedies = [way.remedy for _, way in _lost_ways(puts)]
+    distinct = list(dict.fromkeys(filter(None, remedies)))
+    steps = distinct[:_MAX_REMEDIES]
+    unlisted = len(distinct) - len(steps)
+    if unlisted:
+        steps.append(f"and {unlisted:,} more: --json lists the fix for each route")
+    if not all(remedies):
         steps.append(
             "review the changes: a route was lost to a changed definition, not to a channel status"
         )
-    unread = instances_text(
-        ReaderState.NO_READER, (reader for put in puts for reader in put.readers)
-    )
+    return steps
+
+
+def _reader_steps(puts: Sequence[IncidentPut]) -> Iterator[str]:
+    """Yield a step if the puts go to queues that no application reads."""
+    readers = (reader for put in puts for reader in put.readers)
+    unread = instances_text(ReaderState.NO_READER, readers)
     if unread:
-        steps.append(
+        yield (
             f"start a reader for {unread}, or divert new messages with a lower CLWLPRTY or with "
             "PUT(DISABLED)"
         )
-    at = format_timestamp(from_epoch_micros(until))
+
+
+def _reallocation_steps(
+    waiting: Sequence[WaitingMessages], until: int, lake_arguments: Sequence[str]
+) -> Iterator[str]:
+    """Yield a `clwl reallocate` command for each cluster channel that is down with a backlog."""
+    at = _timestamp_text(until)
     reallocatable = [backlog for backlog in waiting if backlog.is_down and backlog.is_cluster]
     for backlog in reallocatable[:_MAX_LISTED]:
-        arguments = [option, root, "--qmgr", backlog.qmgr, "--channel", backlog.channel]
+        arguments = [*lake_arguments, "--qmgr", backlog.qmgr, "--channel", backlog.channel]
         arguments += ["--status", backlog.status, "--at", at]
         command = shlex.join(["clwl", "reallocate", *arguments])
-        steps.append(
-            f"see where the {backlog.messages:,} messages for {backlog.channel} can go: {command}"
-        )
-    steps += [
+        yield f"see where the {backlog.messages:,} messages for {backlog.channel} can go: {command}"
+
+
+def _reopen_step(binding: BoundMessages) -> str:
+    return (
         f"close and reopen {binding.object_name} in the applications on {binding.qmgr}: "
         f"{binding.messages:,} messages were bound to {binding.dest_qmgr} via {binding.channel}"
-        for binding in bound[:_MAX_LISTED]
-    ]
-    return list(dict.fromkeys(steps))
+    )
 
 
 class _RouteKey(NamedTuple):
@@ -410,87 +448,30 @@ def investigate_incident(
         MissingSnapshotError: no valid snapshot is in force before the period.
         InputError: nothing was put to the object, and no queue manager is specified.
     """
-    catalog = snapshot_catalog(lake)
-    # Find the period, and the snapshots on both sides of it. A snapshot that begins exactly at
-    # --until is left out.
-    ends_with_snapshot = any(ref.valid_from == question.until for ref in catalog.refs)
-    span = IncidentPeriod(question.since, _period_end(lake, question), not ends_with_snapshot)
-    if span.until <= span.since:
-        raise UsageError("--until must be later than --since")
-    before, between = _snapshots_around(catalog, span)
-    after = between[-1].snapshot_id if between else before
-    object_name = question.puts.object_name
-    paths_of = paths_by_snapshot(lake, rules)
-    paths_before = paths_of(before)
-    paths_after = paths_of(after)
+    inquiry = _Investigation(lake, question, rules)
+    span = inquiry.span
+    paths = inquiry.paths_after
 
-    # Count the object's messages by put and route, during the period and for as long before it.
-    put_counts = _without_unrelated_aliases(
-        count_by_route(lake, question.puts, span), question.puts, paths_before, paths_after
-    )
-    by_request = _counts_by_request(put_counts, question.puts)
-    shares = shares_in_period(lake, by_request, span, question.puts.qmgr)
-    topology = read_checked_topology(lake, sorted({before, after}))
+    # Compare the puts' whole paths in the two snapshots, and then their routes at the first hop.
+    traffic = inquiry.traffic()
+    flows = inquiry.compare_paths(traffic)
+    puts = inquiry.compare_first_hops()
 
-    # A put without messages in the period is still followed.
-    messages_since = {
-        request: sum(count.messages for count in route_counts if count.is_after) or 1
-        for request, route_counts in by_request.items()
-    }
+    # Find the changes that can be at fault, and what became of the messages.
+    waiting = inquiry.waiting_messages(puts)
+    history, changes_on_paths = inquiry.changes(puts, flows)
+    bound = inquiry.bound_messages(puts)
+    routed = inquiry.dispositions()
 
-    # Compare the whole paths of those puts in the two snapshots, and then their routes at the first
-    # hop.
-    traffic = puts_by_bind_option(lake, messages_since, span)
-    flows = compare_flows(
-        paths_before.flows(traffic), paths_after.flows(traffic), traffic, all_matter=True
-    )
-    plans = {
-        request: _Plans(_plan_request(paths_before, request), _plan_request(paths_after, request))
-        for request in by_request
-    }
-    disabled_queue_types = put_disabled_queue_types(
-        topology, after, [pair.after for pair in plans.values()]
-    )
-    puts = []
-    for request, route_counts in by_request.items():
-        put = _compare_routes(request, plans[request], route_counts, disabled_queue_types, rules)
-        puts.append(_with_readers(put, plans[request].after, paths_after.network.snapshot))
-
-    # Find the lost routes, and the messages that wait for channels that are down.
-    lost = {
-        (put.qmgr, put.object_name, way.dest_qmgr, way.channel)
-        for put in puts
-        for way in put.ways
-        if way.is_lost
-    }
-    sender_channels = {(put.qmgr, way.channel) for put in puts for way in put.ways if way.channel}
-    down = down_channels(lake, after, sender_channels)
-    waiting = waiting_by_channel(lake, down, question.puts, span.last, rules.semantics.edition)
-
-    routes = candidate_routes(lake, shares)
-    # The objects are collected twice. The history needs their channels, and subscriptions are
-    # matched only if the history changes one.
-    channels = objects_on_paths(topology, object_name, puts, flows, (), routes).channels
-    history = change_history(
-        lake, before, between, channels, {row.snapshot_id for row in shares.rows}
-    )
-    on_paths = objects_on_paths(topology, object_name, puts, flows, history.changes, routes)
-    changes_on_paths = [change for change in history.changes if on_paths.concerns(change)]
-
-    # Find what became of the period's messages, and check the advice by simulating it.
-    bound = _bound_to_lost_routes(bound_off_route(lake, put_counts), lost)
-    routed = sum_dispositions(
-        Counts.of_detail(lake, in_period(lake, by_request, span)), rules, paths_of
-    )
     fixes = [*dict.fromkeys(path_fixes(flows, puts))][:_MAX_FIXES]
-    fix_check, still_lost = simulate_advice(paths_after, flows, puts, fixes)
+    fix_check, still_lost = simulate_advice(paths, flows, puts, fixes)
     return Incident(
-        object_name=object_name,
+        object_name=question.puts.object_name,
         since=_timestamp_text(span.since),
         until=_timestamp_text(span.until),
-        before=before,
-        after=after,
-        between=[ref.snapshot_id for ref in between],
+        before=inquiry.before,
+        after=inquiry.after,
+        between=[ref.snapshot_id for ref in inquiry.between],
         puts=puts,
         changes=changes_on_paths,
         other_changes=len(history.changes) - len(changes_on_paths) + history.routine,
@@ -498,17 +479,123 @@ def investigate_incident(
         waiting=waiting,
         advice=[*fixes, *recovery_steps(lake.root, puts, bound, waiting, span.last, lake.option)],
         warnings=[
-            *_reader_warnings(puts, paths_after.network.snapshot),
+            *_reader_warnings(puts, paths.network.snapshot),
             *still_lost,
             *_skipped_warnings(history.skipped),
         ],
-        assessment=assess_incident(paths_after.network, flows, routed, waiting),
+        assessment=assess_incident(paths.network, flows, routed, waiting),
         comparison=flows,
         dispositions=routed,
-        causes=find_causes(paths_after, traffic, waiting) if find_causes else (),
+        causes=find_causes(paths, traffic, waiting) if find_causes else (),
         fix_check=fix_check,
-        shares=shares,
+        shares=inquiry.shares,
     )
+
+
+class _Investigation:
+    """An incident's period, snapshots and message counts, and the questions asked of them.
+
+    Attributes:
+        before, after: the IDs of the snapshots in force before the period, and at its end.
+        between: the snapshots that took effect during the period.
+        counts: the object's messages by put and route, during the period and for as long before it.
+        by_request: the same counts, grouped by put.
+    """
+
+    def __init__(self, lake: Lake, question: IncidentQuestion, rules: RuleSet) -> None:
+        self.lake = lake
+        self.rules = rules
+        self.selected = question.puts
+
+        catalog = snapshot_catalog(lake)
+        self.span = _incident_period(lake, question, catalog)
+        self.before, self.between = _snapshots_around(catalog, self.span)
+        self.after = self.between[-1].snapshot_id if self.between else self.before
+        self.paths_of = paths_by_snapshot(lake, rules)
+        self.paths_before = self.paths_of(self.before)
+        self.paths_after = self.paths_of(self.after)
+
+        counts = count_by_route(lake, self.selected, self.span)
+        self.counts = _without_unrelated_aliases(
+            counts, self.selected, self.paths_before, self.paths_after
+        )
+        self.by_request = _counts_by_request(self.counts, self.selected)
+        self.shares = shares_in_period(lake, self.by_request, self.span, self.selected.qmgr)
+        self.topology = read_checked_topology(lake, sorted({self.before, self.after}))
+
+    def traffic(self) -> dict[Put, float]:
+        """Count the period's messages by put. One without any counts 1, so that it is followed."""
+        messages = {
+            request: sum(count.messages for count in counts if count.is_after) or 1
+            for request, counts in self.by_request.items()
+        }
+        return puts_by_bind_option(self.lake, messages, self.span)
+
+    def compare_paths(self, traffic: Mapping[Put, float]) -> FlowComparison:
+        """Compare the whole paths of the puts before the period with those at its end."""
+        before = self.paths_before.flows(traffic)
+        after = self.paths_after.flows(traffic)
+        return compare_flows(before, after, traffic, all_matter=True)
+
+    def compare_first_hops(self) -> list[IncidentPut]:
+        """Compare each put's routes from its own queue manager, and add who reads its queues."""
+        plans = {
+            request: _Plans(
+                _plan_request(self.paths_before, request), _plan_request(self.paths_after, request)
+            )
+            for request in self.by_request
+        }
+        plans_after = [pair.after for pair in plans.values()]
+        disabled_types = put_disabled_queue_types(self.topology, self.after, plans_after)
+        puts = []
+        for request, counts in self.by_request.items():
+            put = _compare_routes(request, plans[request], counts, disabled_types, self.rules)
+            puts.append(_with_readers(put, plans[request].after, self.paths_after.network.snapshot))
+        return puts
+
+    def waiting_messages(self, puts: Sequence[IncidentPut]) -> list[WaitingMessages]:
+        """Count the messages that wait for the puts' channels at the end of the period."""
+        senders = {(put.qmgr, way.channel) for put in puts for way in put.ways if way.channel}
+        down = down_channels(self.lake, self.after, senders)
+        edition = self.rules.semantics.edition
+        return waiting_by_channel(self.lake, down, self.selected, self.span.last, edition)
+
+    def changes(
+        self, puts: Sequence[IncidentPut], flows: FlowComparison
+    ) -> tuple[ChangeHistory, list[Change]]:
+        """Return all changes of the period, and those to objects on the puts' paths."""
+        name = self.selected.object_name
+        routes = candidate_routes(self.lake, self.shares)
+        # The objects are collected twice. The history needs their channels, and subscriptions are
+        # matched only if the history changes one.
+        channels = objects_on_paths(self.topology, name, puts, flows, (), routes).channels
+        preferred = {row.snapshot_id for row in self.shares.rows}
+        history = change_history(self.lake, self.before, self.between, channels, preferred)
+        on_paths = objects_on_paths(self.topology, name, puts, flows, history.changes, routes)
+        return history, [change for change in history.changes if on_paths.concerns(change)]
+
+    def bound_messages(self, puts: Sequence[IncidentPut]) -> list[BoundMessages]:
+        """Count the messages that a binding kept on one of the puts' lost routes."""
+        lost = {
+            (put.qmgr, put.object_name, way.dest_qmgr, way.channel) for put, way in _lost_ways(puts)
+        }
+        return _bound_to_lost_routes(bound_off_route(self.lake, self.counts), lost)
+
+    def dispositions(self) -> DispositionCounts:
+        """Count the period's messages by how they ended."""
+        counts = Counts.of_detail(self.lake, in_period(self.lake, self.by_request, self.span))
+        return sum_dispositions(counts, self.rules, self.paths_of)
+
+
+def _incident_period(
+    lake: Lake, question: IncidentQuestion, catalog: SnapshotCatalog
+) -> IncidentPeriod:
+    """Return the period to examine. A snapshot that begins exactly at --until is left out."""
+    ends_with_snapshot = any(ref.valid_from == question.until for ref in catalog.refs)
+    until = _period_end(lake, question)
+    if until <= question.since:
+        raise UsageError("--until must be later than --since")
+    return IncidentPeriod(question.since, until, includes_until=not ends_with_snapshot)
 
 
 def _skipped_warnings(skipped: int) -> list[str]:
@@ -639,6 +726,38 @@ def _plan_request(paths: Paths, key: RequestKey) -> PutPlan:
     return paths.plans_of([request])[request]
 
 
+class _RoutesAtTime(NamedTuple):
+    """A put's routes before an incident, or at its end.
+
+    Attributes:
+        shares: the long-run share of each route that the put can take.
+        verdicts: the rule that eliminates each of its other candidates, in words.
+        why_no_candidate: the reason for a route that is not even a candidate.
+    """
+
+    shares: Mapping[_RouteKey, float]
+    verdicts: Mapping[_RouteKey, str]
+    why_no_candidate: str
+
+    def why_unused(self, route: _RouteKey) -> str:
+        """Return why the put does not take a route; "" if it does, or the route is a failure."""
+        if route in self.shares or not route.dest_qmgr:
+            return ""
+        # Only a rule explains a missing route without a channel.
+        return self.verdicts.get(route, self.why_no_candidate if route.channel else "")
+
+
+def _routes_at_time(
+    side: PutPlan, other: PutPlan, qmgr: str, rules: RuleSet, *, is_now: bool
+) -> _RoutesAtTime:
+    """Describe the routes of the plan `side`, which is later than `other` if `is_now`."""
+    return _RoutesAtTime(
+        _expected_shares(side, qmgr),
+        _elimination_texts(side, qmgr, rules),
+        missing_candidate_reason(side.plan, other.plan, qmgr, is_now=is_now),
+    )
+
+
 def _compare_routes(
     request: RequestKey,
     plans: _Plans,
@@ -652,49 +771,32 @@ def _compare_routes(
     enables it.
     """
     qmgr = request.qmgr
-    shares_before = _expected_shares(plans.before, qmgr)
-    shares_after = _expected_shares(plans.after, qmgr)
-
-    # A verdict says why a route is not used. It names the rule that eliminates the candidate. If
-    # there is no candidate, it is one of these two general reasons.
-    why_new = missing_candidate_reason(plans.before.plan, plans.after.plan, qmgr, is_now=False)
-    why_gone = missing_candidate_reason(plans.after.plan, plans.before.plan, qmgr, is_now=True)
-    verdicts_before = _elimination_texts(plans.before, qmgr, rules)
-    verdicts_after = _elimination_texts(plans.after, qmgr, rules)
+    before = _routes_at_time(plans.before, plans.after, qmgr, rules, is_now=False)
+    after = _routes_at_time(plans.after, plans.before, qmgr, rules, is_now=True)
+    messages_before, messages_after = _messages_by_route(put_counts)
     eliminated = _eliminated_candidates(plans.after)
 
-    # Count the messages by route, and by whether they were put during the incident or before it.
-    messages_by_route: Counter[tuple[_RouteKey, bool]] = Counter()
-    for count in put_counts:
-        messages_by_route[_RouteKey(count.dest_qmgr, count.channel), count.is_after] += (
-            count.messages
-        )
+    def remedy(route: _RouteKey) -> str:
+        if route in after.shares:
+            return ""
+        candidate = eliminated.get(route)
+        enable = enable_command(plans.after, candidate, types)
+        return advice_to_restore_route(candidate, route, qmgr, enable)
 
-    ways = []
-    for route in {*shares_before, *shares_after, *(route for route, _ in messages_by_route)}:
-        # Only a rule explains a missing route without a channel. A failed put gets no verdict.
-        was, now = (why_new, why_gone) if route.channel else ("", "")
-        was_missing = route.dest_qmgr and route not in shares_before
-        is_missing = route.dest_qmgr and route not in shares_after
-        remedy = ""
-        if route not in shares_after:
-            row = eliminated.get(route)
-            remedy = advice_to_restore_route(
-                row, route, qmgr, enable_command(plans.after, row, types)
-            )
-        way = IncidentWay(
+    ways = [
+        IncidentWay(
             route.dest_qmgr,
             route.channel,
-            expected_before=shares_before.get(route, 0.0),
-            expected_after=shares_after.get(route, 0.0),
-            messages_before=messages_by_route[route, False],
-            messages_after=messages_by_route[route, True],
-            verdict_before=verdicts_before.get(route, was) if was_missing else "",
-            verdict_after=verdicts_after.get(route, now) if is_missing else "",
-            remedy=remedy,
+            expected_before=before.shares.get(route, 0.0),
+            expected_after=after.shares.get(route, 0.0),
+            messages_before=messages_before[route],
+            messages_after=messages_after[route],
+            verdict_before=before.why_unused(route),
+            verdict_after=after.why_unused(route),
+            remedy=remedy(route),
         )
-        ways.append(way)
-    ways.sort(key=_lost_routes_first)
+        for route in {*before.shares, *after.shares, *messages_before, *messages_after}
+    ]
     return IncidentPut(
         qmgr,
         request.object_type,
@@ -702,9 +804,21 @@ def _compare_routes(
         request.object_qmgr,
         reason_before=plans.before.plan[c.REASON],
         reason_after=plans.after.plan[c.REASON],
-        ways=ways,
+        ways=sorted(ways, key=_lost_routes_first),
         via=request.via,
     )
+
+
+def _messages_by_route(
+    put_counts: Sequence[RouteCount],
+) -> tuple[Counter[_RouteKey], Counter[_RouteKey]]:
+    """Count a put's messages by route: those before an incident, and those during it."""
+    before: Counter[_RouteKey] = Counter()
+    during: Counter[_RouteKey] = Counter()
+    for count in put_counts:
+        messages = during if count.is_after else before
+        messages[_RouteKey(count.dest_qmgr, count.channel)] += count.messages
+    return before, during
 
 
 def _lost_routes_first(route: IncidentWay) -> tuple[bool, float, float, str, str]:
