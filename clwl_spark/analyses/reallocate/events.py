@@ -13,6 +13,7 @@ import uuid
 from bisect import bisect_right
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import count
 from typing import Final
 
 from pyspark.sql import DataFrame, SparkSession
@@ -29,6 +30,7 @@ from clwl_spark.mq.vocabulary import (
     Edition,
 )
 from clwl_spark.pipeline.backlogs.channels import DEFAULT_BATCHSZ
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
@@ -190,6 +192,7 @@ def read_sender_statuses(
 
 
 _EVENT_KEY: Final = (c.SNAPSHOT_ID, c.QMGR, c.CHANNEL)
+_OPTIONAL_COLUMNS: Final = (SINCE, c.BACKLOG)
 _MAX_CHANNELS_LISTED: Final = 8
 
 
@@ -316,6 +319,21 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
 
     `table` is the name of one of the lake's tables, or the folder or URI of a Delta table.
     """
+    rows = _read_event_table(lake, table).collect()
+    required = [column for column in CHANNEL_EVENTS.names if column not in _OPTIONAL_COLUMNS]
+    if any(row[column] is None for row in rows for column in required):
+        raise UnknownEventError(
+            f"the --events table '{table}' has null values in the required columns qmgr, channel, "
+            "status or at: fill them in or delete those rows"
+        )
+    events = [ChannelEvent(*row) for row in rows]
+    for event in events:
+        _check_event_row(event, table)
+    return events
+
+
+def _read_event_table(lake: Lake, table: str) -> DataFrame:
+    """Open a table of events by its name or location, with its times in microseconds."""
     if has_credentials(table):
         reason = (
             "--events has credentials in its URI: remove them and set them in environment variables"
@@ -325,31 +343,19 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
     folder, slash, name = table.rstrip("/").rpartition("/")
     source = Lake(lake.spark, folder or slash) if slash else lake
     timestamps = {column: F.unix_micros(column) for column in (AT, SINCE)}
-    rows = (
-        source.read(name, like=replace(CHANNEL_EVENTS, name=name)).withColumns(timestamps).collect()
-    )
-    optional = (SINCE, c.BACKLOG)
-    if any(
-        row[column] is None
-        for row in rows
-        for column in CHANNEL_EVENTS.names
-        if column not in optional
-    ):
-        raise UnknownEventError(
-            f"the --events table '{table}' has null values in the required columns qmgr, channel, "
-            "status or at: fill them in or delete those rows"
-        )
-    events = [ChannelEvent(*row) for row in rows]
-    for event in events:
-        try:
-            check_waiting_options(event.at, event.since, event.backlog, optional)
-        except UsageError as error:
-            at = format_timestamp(from_epoch_micros(event.at))
-            raise UsageError(
-                f"the --events table '{table}' has an invalid row for {event.qmgr} at {at}: "
-                f"{error}. Correct that row"
-            ) from error
-    return events
+    return source.read(name, like=replace(CHANNEL_EVENTS, name=name)).withColumns(timestamps)
+
+
+def _check_event_row(event: ChannelEvent, table: str) -> None:
+    """Raise UsageError, naming the table and the row, if `since` or `backlog` is invalid."""
+    try:
+        check_waiting_options(event.at, event.since, event.backlog, _OPTIONAL_COLUMNS)
+    except UsageError as error:
+        at = format_timestamp(from_epoch_micros(event.at))
+        raise UsageError(
+            f"the --events table '{table}' has an invalid row for {event.qmgr} at {at}: "
+            f"{error}. Correct that row"
+        ) from error
 
 
 def check_waiting_options(
@@ -397,34 +403,41 @@ def resolve_events(
         EarlierEventError: an event is older than the last one of its queue manager.
     """
     ordered = sorted(requested, key=_event_sort_key)
-    for event in ordered:
-        if event.status not in STATUS_TIERS:
-            valid = ", ".join(STATUS_TIERS)
-            raise UsageError(f"invalid channel status '{event.status}': use one of {valid}")
+    _check_statuses(ordered)
     catalog = snapshot_catalog(lake)
     done = done_events(lake)
     _check_time_order(ordered, done)
     snapshots = [_snapshot_in_force(event, catalog) for event in ordered]
-    # The dictionary removes duplicates and keeps the order.
-    senders = {
-        (snapshot_id, *event.sender): None
-        for snapshot_id, event in zip(snapshots, ordered, strict=True)
-    }
-    check_channels_exist(lake, list(senders))
+    channels = [
+        (snapshot_id, *event.sender) for snapshot_id, event in zip(snapshots, ordered, strict=True)
+    ]
+    check_channels_exist(lake, list(dict.fromkeys(channels)))
+
     waits = _unchecked_filters(lake, ordered, catalog.refs, edition)
-    last_event = done.agg(F.max(EVENT_NUMBER)).first()
-    number = (last_event[0] if last_event else None) or 0
-    statuses = read_sender_statuses(
-        lake, [event.sender for event in ordered], sorted(set(snapshots))
-    )
+    numbers = count(_last_event_number(done) + 1)
+    senders = [event.sender for event in ordered]
+    statuses = read_sender_statuses(lake, senders, sorted(set(snapshots)))
     events = []
     for event, snapshot_id, waiting in zip(ordered, snapshots, waits, strict=True):
-        # Only an event that has an effect gets a number and an ID.
-        number += waiting.is_known
-        identity = (uuid.uuid4().hex, number) if waiting.is_known else ("", 0)
+        # Only an event that has an effect gets an ID and a number.
+        identity = (uuid.uuid4().hex, next(numbers)) if waiting.is_known else ("", 0)
         status = statuses.get((snapshot_id, event.sender), SenderStatus())
         events.append(LakeEvent(*identity, event, snapshot_id, waiting, status.in_doubt))
     return events
+
+
+def _check_statuses(events: Sequence[ChannelEvent]) -> None:
+    """Raise UsageError if an event's status is not one of MQ's channel statuses."""
+    for event in events:
+        if event.status not in STATUS_TIERS:
+            valid = ", ".join(STATUS_TIERS)
+            raise UsageError(f"invalid channel status '{event.status}': use one of {valid}")
+
+
+def _last_event_number(done: DataFrame) -> int:
+    """Return the highest number of the stored events, or 0 if there are none."""
+    (number,) = done.agg(F.max(EVENT_NUMBER)).first() or (None,)
+    return number or 0
 
 
 def _event_sort_key(event: ChannelEvent) -> tuple[object, ...]:
@@ -460,53 +473,75 @@ def _unchecked_filters(
     from_options = [filter_from_options(event.since, event.backlog) for event in events]
     if edition == Edition.FIRST:
         return [waiting or ALL_WAIT for waiting in from_options]
-    # The events without an option need the statuses in all snapshots up to the last of them.
-    by_snapshot = [
-        event for event, waiting in zip(events, from_options, strict=True) if waiting is None
-    ]
-    begins = [ref.valid_from for ref in refs]
-    end = bisect_right(begins, max((event.at for event in by_snapshot), default=0))
-    snapshot_ids = [ref.snapshot_id for ref in refs[:end]]
-    statuses = read_sender_statuses(lake, [event.sender for event in by_snapshot], snapshot_ids)
-    # The stored waits are used only if they cover all routed messages and all snapshots.
-    is_followed = by_snapshot and follows_waits(lake)
-    periods = wait_periods(lake, {event.qmgr for event in by_snapshot}) if is_followed else []
+    with_options = list(zip(events, from_options, strict=True))
+    without_option = [event for event, waiting in with_options if waiting is None]
+    backlogs = _LakeBacklogs(lake, without_option, refs)
+    return [waiting or backlogs.filter_for(event) for event, waiting in with_options]
 
-    def from_lake(event: ChannelEvent) -> WaitingFilter:
+
+class _LakeBacklogs:
+    """The channel statuses and stored waits that show which messages wait at some events."""
+
+    def __init__(
+        self, lake: Lake, events: Sequence[ChannelEvent], refs: Sequence[SnapshotRef]
+    ) -> None:
+        self._refs = refs
+        self._begins = [ref.valid_from for ref in refs]
+        last_at = max((event.at for event in events), default=0)
+        snapshot_ids = [ref.snapshot_id for ref in self._snapshots_until(last_at)]
+        senders = [event.sender for event in events]
+        self._statuses = read_sender_statuses(lake, senders, snapshot_ids)
+
+        # The stored waits are used only if they cover all routed messages and all snapshots.
+        self._has_current_waits = bool(events) and follows_waits(lake)
+        qmgrs = {event.qmgr for event in events}
+        self._periods = wait_periods(lake, qmgrs) if self._has_current_waits else []
+
+    def _snapshots_until(self, at: int) -> Sequence[SnapshotRef]:
+        """Return the snapshots up to the one that is in force at a time."""
+        return self._refs[: bisect_right(self._begins, at)]
+
+    def filter_for(self, event: ChannelEvent) -> WaitingFilter:
         """Return the filter for an event without --since or --backlog.
 
         The lake's stored waits decide if they show messages waiting at that time, or if they are up
         to date and the channel is down. Otherwise the channel's status decides.
         """
-        earlier = refs[: bisect_right(begins, event.at)]
-        in_force = earlier[-1]
-        waits = filter_from_status(event.sender, earlier, statuses)
-
-        own_periods = [
-            period for period in periods if (period[AT_QMGR], period[c.CHANNEL]) == event.sender
+        snapshots = self._snapshots_until(event.at)
+        in_force = snapshots[-1]
+        waits = filter_from_status(event.sender, snapshots, self._statuses)
+        status = self._statuses.get((in_force.snapshot_id, event.sender), SenderStatus())
+        periods = [
+            period
+            for period in self._periods
+            if (period[AT_QMGR], period[c.CHANNEL]) == event.sender
         ]
-        # These are the starts of the stored waits that are in progress at the event.
-        starts = [
-            period[REACHED_AT]
-            for period in own_periods
-            if period[REACHED_AT] <= event.at <= period[HELD_UNTIL]
-        ]
-        tier = statuses.get((in_force.snapshot_id, event.sender), SenderStatus()).tier
-        if not (starts or (is_followed and tier >= TIER_OF_WAITING)):
+        starts = _starts_of_waits_at(periods, event.at)
+        is_down = status.tier >= TIER_OF_WAITING
+        stored_waits_decide = bool(starts) or (self._has_current_waits and is_down)
+        if not stored_waits_decide:
             return waits
 
-        # Count the messages that were already reallocated between that status and the event.
-        since = waits.put_from or in_force.valid_from
-        moved = sum(
-            period[WEIGHT]
-            for period in own_periods
-            if period[WAIT_END] == WaitEnd.MOVED and since <= period[HELD_UNTIL] < event.at
-        )
+        moved = _count_moved(periods, waits.put_from or in_force.valid_from, event.at)
         if not waits.is_known:
             waits = WaitingFilter(WaitingBy.TIER, put_from=min(starts))
         return replace(waits, is_stored=True, moved=moved)
 
-    return [waits or from_lake(event) for event, waits in zip(events, from_options, strict=True)]
+
+def _starts_of_waits_at(periods: Sequence[Row], at: int) -> list[int]:
+    """Return when each of the stored waits that are in progress at a time began."""
+    return [
+        period[REACHED_AT] for period in periods if period[REACHED_AT] <= at <= period[HELD_UNTIL]
+    ]
+
+
+def _count_moved(periods: Sequence[Row], since: int, before: int) -> int:
+    """Count the messages whose stored waits ended in a reallocation between two times."""
+    return sum(
+        period[WEIGHT]
+        for period in periods
+        if period[WAIT_END] == WaitEnd.MOVED and since <= period[HELD_UNTIL] < before
+    )
 
 
 def done_events(lake: Lake) -> DataFrame:

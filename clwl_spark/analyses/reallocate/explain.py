@@ -8,7 +8,7 @@ Source: SEMANTICS 8, P27 to P32; Dick's article (why messages stay; CLWLRANK and
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import UTC
+from datetime import UTC, datetime
 from functools import partial
 from operator import itemgetter
 from typing import Any, Final
@@ -283,39 +283,39 @@ def explain_message(
     Returns a JSON document per message or publication copy, with its location, a `summary`, and an
     explanation per channel stop in `events`. Raises UnknownMessageError if nothing matches.
     """
-    lake.expect(OUTCOMES.name)
-    outcomes = routed_legs(lake, F.col(c.MESSAGE_ID) == F.lit(message_id))
-    if qmgr is not None:
-        # The queue manager may be where the hop happens, or where the message was first put
-        # (ORIGIN).
-        outcomes = outcomes.where((F.col(c.QMGR) == qmgr) | (F.col(ORIGIN) == qmgr))
-    order = (
-        HOP,
-        c.QMGR,
-        c.PUT_SEQ,
-        c.PUT_TIME,
-        REACHED_AT,
-        c.DEST_QMGR,
-        MESSAGE_KEY,
-        DUPLICATE,
-    )
-    matches = with_message_keys(lake, outcomes).orderBy(*order).collect()
-    if not matches:
+    legs = _read_legs(lake, message_id, qmgr)
+    if not legs:
         where = f" on {qmgr}" if qmgr else ""
         raise UnknownMessageError(
             f"no message {message_id.hex().upper()}{where} has been routed in {lake.root}: check "
             f"the message ID, or run `clwl route --hops {DAILY_HOPS}` first"
         )
-    rows = _read_reallocations(lake, message_id)
-    # A route other than the first is listed only if the message waited on it (HELD_UNTIL is set),
-    # or if a simulated stop found the message there.
+    reallocations = _read_reallocations(lake, message_id)
     documents = []
-    for leg in matches:
-        is_first_route = leg[HOP] == 1 and not leg[REACHED_AT]
-        if is_first_route or leg[HELD_UNTIL] or any(_belongs_to_outcome(row, leg) for row in rows):
-            document = _explain_outcome(lake, leg, rows, rule_set)
-            documents.append(_with_stored_wait(document, leg, matches))
+    for leg in legs:
+        if _is_listed(leg, reallocations):
+            document = _explain_outcome(lake, leg, reallocations, rule_set)
+            documents.append(_with_stored_wait(document, leg, legs))
     return documents
+
+
+def _read_legs(lake: Lake, message_id: bytes, qmgr: str | None) -> list[Row]:
+    """Read the routes of the messages with a MsgId in order, optionally for one queue manager."""
+    lake.expect(OUTCOMES.name)
+    legs = routed_legs(lake, F.col(c.MESSAGE_ID) == F.lit(message_id))
+    if qmgr is not None:
+        # The queue manager may be where the hop happens, or where the message was first put.
+        legs = legs.where((F.col(c.QMGR) == qmgr) | (F.col(ORIGIN) == qmgr))
+    order = (HOP, c.QMGR, c.PUT_SEQ, c.PUT_TIME, REACHED_AT, c.DEST_QMGR, MESSAGE_KEY, DUPLICATE)
+    return with_message_keys(lake, legs).orderBy(*order).collect()
+
+
+def _is_listed(leg: Row, reallocations: Sequence[Row]) -> bool:
+    """Return whether a route is a message's first, or one on which it waited or met a stop."""
+    is_first_route = leg[HOP] == 1 and not leg[REACHED_AT]
+    has_waited = bool(leg[HELD_UNTIL])
+    met_a_stop = any(_belongs_to_outcome(row, leg) for row in reallocations)
+    return is_first_route or has_waited or met_a_stop
 
 
 def _with_stored_wait(document: Document, leg: Row, legs: Sequence[Row]) -> Document:
@@ -377,19 +377,10 @@ def _explain_outcome(lake: Lake, outcome: Row, rows: Sequence[Row], rules: RuleS
     `rows` are the stored rows of `reallocations` for its MsgId, in order.
     """
     history = [row for row in rows if _belongs_to_outcome(row, outcome)]
-    # A message that was not eligible had no candidates.
-    evaluated = [row for row in history if row[OUTCOME] in _EVALUATED_OUTCOMES]
-    candidates = _candidates_by_situation(lake, outcome, evaluated, rules)
-    events = [
-        _event_document(row, outcome, candidates.get(_situation_key(row), [])) for row in history
-    ]
-    channel = outcome[c.CHANNEL]
-    xmitq = outcome[c.XMITQ]
-    for row in history:
-        if row[OUTCOME] == Reallocation.MOVED.value:
-            channel = row[TO_CHANNEL]
-            xmitq = row[TO_XMITQ]
-    document = {
+    events = _event_documents(lake, outcome, history, rules)
+    channel, xmitq = _current_route(outcome, history)
+    sent = None if channel is None else _why_sent(lake, outcome, channel, history, rules)
+    return {
         c.QMGR: outcome[c.QMGR],
         c.PUT_SEQ: outcome[c.PUT_SEQ],
         c.MESSAGE_ID: bytes(outcome[c.MESSAGE_ID]).hex().upper(),
@@ -398,13 +389,29 @@ def _explain_outcome(lake: Lake, outcome: Row, rows: Sequence[Row], rules: RuleS
         "first_channel": outcome[c.CHANNEL],
         c.CHANNEL: channel,
         c.XMITQ: xmitq,
-    }
-    sent = None if channel is None else _why_sent(lake, outcome, channel, history, rules)
-    return {
-        **document,
         "summary": sent or _describe_location(outcome, channel, xmitq, history),
         "events": events,
     }
+
+
+def _event_documents(
+    lake: Lake, outcome: Row, history: Sequence[Row], rules: RuleSet
+) -> list[Document]:
+    """Explain each of a message's rows of `reallocations`, with the candidates at that stop."""
+    # A message that was not eligible had no candidates.
+    evaluated = [row for row in history if row[OUTCOME] in _EVALUATED_OUTCOMES]
+    candidates = _candidates_by_situation(lake, outcome, evaluated, rules)
+    return [
+        _event_document(row, outcome, candidates.get(_situation_key(row), [])) for row in history
+    ]
+
+
+def _current_route(outcome: Row, history: Sequence[Row]) -> tuple[str | None, str | None]:
+    """Return a message's channel and transmission queue after its last move, if it had any."""
+    for row in reversed(history):
+        if row[OUTCOME] == Reallocation.MOVED.value:
+            return row[TO_CHANNEL], row[TO_XMITQ]
+    return outcome[c.CHANNEL], outcome[c.XMITQ]
 
 
 def _belongs_to_outcome(row: Row, outcome: Row) -> bool:
@@ -427,26 +434,41 @@ def _why_sent(
     # The first edition of the rules ignores channel status, so every message may be waiting.
     if not refs or rules.semantics.edition == Edition.FIRST:
         return None
-    stayed = bool(history) and history[-1][OUTCOME] != Reallocation.MOVED.value
+    latest = refs[-1]
     # The last simulated stop left the message waiting, and no later snapshot shows that it left.
-    if stayed and refs[-1].valid_from <= to_epoch_micros(history[-1][AT].astimezone(UTC)):
+    if _stayed_at_last_stop(history) and latest.valid_from <= _micros(history[-1][AT]):
         return None
-    changes = [outcome[c.PUT_TIME], *(row[AT] for row in history)]
-    last_change = max(to_epoch_micros(time.astimezone(UTC)) for time in changes)
+
     # Ask which messages would be waiting if the channel stopped after everything that is known.
-    probe_at = max(last_change, refs[-1].valid_from)
-    event = ChannelEvent(outcome[c.QMGR], channel, _PROBE_STATUS, probe_at)
-    (waits,) = waiting_filters(lake, [event], rules.semantics.edition)
-    # The filter is known if the status shows a backlog or a channel that is down. Otherwise the
-    # channel is up, and has sent everything.
-    if waits.is_known:
-        is_unsent = _is_in_backlog(lake, outcome, event.sender, waits)
-        return None if is_unsent else _already_sent_text(channel, waits, refs[-1].snapshot_id)
+    changes = [outcome[c.PUT_TIME], *(row[AT] for row in history)]
+    probe_at = max(latest.valid_from, *map(_micros, changes))
+    probe = ChannelEvent(outcome[c.QMGR], channel, _PROBE_STATUS, probe_at)
+    (waits,) = waiting_filters(lake, [probe], rules.semantics.edition)
+    if not waits.is_known:  # The status shows neither a backlog nor a channel that is down.
+        return _channel_is_up_text(probe, latest.snapshot_id, history)
+    if _is_in_backlog(lake, outcome, probe.sender, waits):
+        return None
+    return _already_sent_text(channel, waits, latest.snapshot_id)
+
+
+def _micros(time: datetime) -> int:
+    """Convert a timestamp that Spark has collected in local time to microseconds."""
+    return to_epoch_micros(time.astimezone(UTC))
+
+
+def _stayed_at_last_stop(history: Sequence[Row]) -> bool:
+    return bool(history) and history[-1][OUTCOME] != Reallocation.MOVED.value
+
+
+def _channel_is_up_text(probe: ChannelEvent, snapshot_id: str, history: Sequence[Row]) -> str:
+    """Explain that a message has been sent, because its channel is up."""
     if history:
-        was = "waited for" if stayed else "was moved to"
-        return f"The message {was} {channel}. That channel is up, so the message has been sent."
-    up = no_backlog_note(event, refs[-1].snapshot_id, "this message has been sent")
-    return f"The message was sent over {channel}. {up} (see `clwl reallocate`)."
+        was = "waited for" if _stayed_at_last_stop(history) else "was moved to"
+        return (
+            f"The message {was} {probe.channel}. That channel is up, so the message has been sent."
+        )
+    note = no_backlog_note(probe, snapshot_id, "this message has been sent")
+    return f"The message was sent over {probe.channel}. {note} (see `clwl reallocate`)."
 
 
 def _is_in_backlog(lake: Lake, outcome: Row, sender: Sender, waits: WaitingFilter) -> bool:
@@ -505,16 +527,19 @@ def _candidates_by_situation(
     request = Request("", *(outcome[column] for column in REQUEST_COLUMNS))
     puts = {(request, _situation_key(row)) for row in reallocations}
     planned = plan_privately(partial(plan_stops, puts, rules), lake, rules)
-    by_situation = {
-        situation: list(routes.plan.candidates) for (_, situation), routes in planned.items()
+    return {
+        situation: _with_reasons(routes.plan.candidates, outcome, rules)
+        for (_, situation), routes in planned.items()
     }
-    order = itemgetter(*ROUTE_ORDER, c.CHANNEL_CLUSTER)
-    for candidates in by_situation.values():
-        candidates.sort(key=order)
-        reasons = elimination_reasons(candidates, outcome[c.QMGR], outcome[c.VIA], rules.algorithm)
-        for candidate, why in zip(candidates, reasons, strict=True):
-            candidate["why"] = why
-    return by_situation
+
+
+def _with_reasons(candidates: Sequence[Document], outcome: Row, rules: RuleSet) -> list[Document]:
+    """Return a message's candidates in route order, and add to each `why` it was eliminated."""
+    ordered = sorted(candidates, key=itemgetter(*ROUTE_ORDER, c.CHANNEL_CLUSTER))
+    reasons = elimination_reasons(ordered, outcome[c.QMGR], outcome[c.VIA], rules.algorithm)
+    for candidate, why in zip(ordered, reasons, strict=True):
+        candidate["why"] = why
+    return ordered
 
 
 def _event_document(row: Row, outcome: Row, candidates: list[Document]) -> Document:

@@ -10,8 +10,9 @@ Source: SEMANTICS P29; C1, P20 and P21 for the resets.
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import Final
 
 from pyspark.sql import DataFrame
@@ -45,6 +46,9 @@ from clwl_spark.tables.waiting import CHOICES_MADE, EVENT_ID, EVENT_NUMBER, FACT
 from clwl_spark.tables.waiting import LAST as LAST_CHOICE
 
 _RemoteChannel = tuple[str, str]
+_Transition = tuple[str, str, str]
+"""A queue manager, a snapshot, and the snapshot before that one."""
+_TRANSITION_SCHEMA: Final = f"{VIEWER} string, snapshot_id string, previous_id string"
 _SEQUENCE_NUMBER: Final = 0
 _SEQUENCE_FACTOR: Final = 1
 
@@ -86,11 +90,12 @@ class PriorHistory:
 
 @dataclass(frozen=True, slots=True)
 class _EventStep:
-    """An earlier or new event, reduced to the fields that determine history resets."""
+    """A stored or new event, reduced to what affects the history. A new one has no choices yet."""
 
     event_id: str
     qmgr: str
     snapshot_id: str
+    choices_made: int = 0
 
 
 def prior_histories(
@@ -104,22 +109,36 @@ def prior_histories(
     order = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
     by_qmgr = _histories_after_routing(lake, qmgrs, order)
     earlier = _only_qmgrs(done_events(lake), qmgrs).orderBy(EVENT_NUMBER).collect()
-    steps = [_EventStep(row[EVENT_ID], row[c.QMGR], row[c.SNAPSHOT_ID]) for row in earlier]
+    stored = [
+        _EventStep(row[EVENT_ID], row[c.QMGR], row[c.SNAPSHOT_ID], row[CHOICES_MADE])
+        for row in earlier
+    ]
     new = [_EventStep(event.event_id, event.what.qmgr, event.snapshot_id) for event in events]
-    resetting = _pending_resets(lake, by_qmgr, [*steps, *new], order, materialize)
-    chosen = _choices_by_event(lake, [step.event_id for step in steps])
-    # Repeat the stored events: first any reset that was due, then the event's choices.
-    for step, row in zip(steps, earlier, strict=True):
+    resetting = _pending_resets(lake, by_qmgr, [*stored, *new], order, materialize)
+    _repeat_stored_events(lake, by_qmgr, stored, order, resetting)
+
+    # The new events' choices are not known yet, so only note which of them start with a reset.
+    for step in new:
+        history = by_qmgr[step.qmgr]
+        if _advance_to_snapshot(history, step, order, resetting):
+            history.resetting.append(step.event_id)
+    return by_qmgr
+
+
+def _repeat_stored_events(
+    lake: Lake,
+    by_qmgr: dict[str, PriorHistory],
+    stored: Sequence[_EventStep],
+    order: Sequence[str],
+    resetting: set[tuple[str, str]],
+) -> None:
+    """Advance the histories by each stored event: first any reset that is due, then its choices."""
+    chosen = _choices_by_event(lake, [step.event_id for step in stored])
+    for step in stored:
         history = by_qmgr[step.qmgr]
         if _advance_to_snapshot(history, step, order, resetting):
             history.reset()
-        history.add_choices(chosen[step.event_id], row[CHOICES_MADE])
-    # The choices of the new events are not known yet, so only note which of them start with a
-    # reset.
-    for step in new:
-        if _advance_to_snapshot(by_qmgr[step.qmgr], step, order, resetting):
-            by_qmgr[step.qmgr].resetting.append(step.event_id)
-    return by_qmgr
+        history.add_choices(chosen[step.event_id], step.choices_made)
 
 
 def _histories_after_routing(
@@ -131,37 +150,43 @@ def _histories_after_routing(
     """
     # The first snapshot has no predecessor, so it resets nothing.
     by_qmgr = {qmgr: PriorHistory(applied_snapshots=set(order[:1])) for qmgr in qmgrs}
-    rows = _only_qmgrs(lake.read(BALANCE_HISTORY.name), qmgrs).collect()
-    for row in rows:
+    for row in _only_qmgrs(lake.read(BALANCE_HISTORY.name), qmgrs).collect():
         history = by_qmgr[row[c.QMGR]]
         number = row[c.DEST_SEQ_NUMBER]
-        factor = row[c.DEST_SEQ_FACTOR]
-        history.balance[row[c.DEST_QMGR], row[c.CHANNEL]] = [number, factor]
+        history.balance[row[c.DEST_QMGR], row[c.CHANNEL]] = [number, row[c.DEST_SEQ_FACTOR]]
         history.counter = max(history.counter, number)
-    # The snapshots in a queue manager's outcomes show which resets routing has already applied.
-    used = (
-        _only_qmgrs(lake.read(OUTCOMES.name), qmgrs)
-        .select(c.QMGR, c.SNAPSHOT_ID)
-        .distinct()
-        .collect()
-    )
-    run_snapshots = [set(known.names) for known in known_snapshots(lake)]
+
+    applied = chain(_applied_by_own_puts(lake, qmgrs, order), _applied_by_forwarding(lake, qmgrs))
+    for qmgr, snapshot_ids in applied:
+        by_qmgr[qmgr].applied_snapshots.update(snapshot_ids)
+    return by_qmgr
+
+
+def _applied_by_own_puts(
+    lake: Lake, qmgrs: Sequence[str], order: Sequence[str]
+) -> Iterator[tuple[str, set[str]]]:
+    """Yield queue managers with the snapshots whose resets their outcomes show to be applied."""
+    outcomes = _only_qmgrs(lake.read(OUTCOMES.name), qmgrs)
     used_by_qmgr: dict[str, set[str]] = defaultdict(set)
-    for qmgr, snapshot_id in used:
+    for qmgr, snapshot_id in outcomes.select(c.QMGR, c.SNAPSHOT_ID).distinct().collect():
         used_by_qmgr[qmgr].add(snapshot_id)
-    for qmgr, snapshot_ids in used_by_qmgr.items():
-        for snapshot_id in _latest_per_run(snapshot_ids, order, run_snapshots):
-            by_qmgr[qmgr].applied_snapshots |= _applied_by_routing(
-                snapshot_id, order, run_snapshots
-            )
-    # Forwarded puts apply resets too, and have no outcomes. The routing state of a queue manager
-    # that has received any lists the applied snapshots in `brought`.
+
+    run_snapshots = [set(known.names) for known in known_snapshots(lake)]
+    for qmgr, used in used_by_qmgr.items():
+        for snapshot_id in _latest_per_run(used, order, run_snapshots):
+            yield qmgr, _applied_by_routing(snapshot_id, order, run_snapshots)
+
+
+def _applied_by_forwarding(lake: Lake, qmgrs: Sequence[str]) -> Iterator[tuple[str, set[str]]]:
+    """Yield each queue manager that has forwarded puts, with the snapshots that it has applied.
+
+    Forwarded puts apply resets too, but have no outcomes, so the routing state is read instead.
+    """
     payloads = states_in(lake.in_memory(ROUTER_MEMORY.name, c.QMGR, qmgrs))
     for qmgr, payload in payloads.items():
         state = parse_state(payload, qmgr)
         if state.forwarded.arrivals:
-            by_qmgr[qmgr].applied_snapshots.update(state.brought)
-    return by_qmgr
+            yield qmgr, set(state.brought)
 
 
 def _latest_per_run(
@@ -220,38 +245,51 @@ def _pending_resets(
 
     Only snapshots up to the channel stops in `steps` count, and only if not applied yet.
     """
+    needed = _unapplied_transitions(by_qmgr, steps, order)
+    if not needed:
+        return set()
+    # Use the stored answers where there are any, and compare the snapshots only for the rest.
+    verdicts = _stored_verdicts(lake, sorted(needed))
+    missing = sorted(needed - verdicts.keys())
+    if missing:
+        verdicts |= _computed_verdicts(lake, missing, materialize)
+    return {(qmgr, snapshot) for (qmgr, snapshot, _), is_reset in verdicts.items() if is_reset}
+
+
+def _unapplied_transitions(
+    by_qmgr: dict[str, PriorHistory], steps: Sequence[_EventStep], order: Sequence[str]
+) -> set[_Transition]:
+    """Return the changes of snapshot up to each event that its queue manager has not applied."""
     previous = dict(consecutive_pairs(order))
-    needed = set()
+    transitions = set()
     for step in steps:
         position = order.index(step.snapshot_id) if step.snapshot_id in order else 0
         for snapshot in order[1 : position + 1]:
             if snapshot not in by_qmgr[step.qmgr].applied_snapshots:
-                needed.add((step.qmgr, snapshot, previous[snapshot]))
-    if not needed:
-        return set()
+                transitions.add((step.qmgr, snapshot, previous[snapshot]))
+    return transitions
 
-    types = f"{VIEWER} string, snapshot_id string, previous_id string"
-    pairs = frame_from_rows(lake.spark, sorted(needed), types)
-    # Use the stored answers where there are any, and compare the snapshots only for the rest.
+
+def _stored_verdicts(lake: Lake, transitions: Sequence[_Transition]) -> dict[_Transition, bool]:
+    """Read whether each transition resets the history, for those in `snapshot_resets`."""
+    wanted = frame_from_rows(lake.spark, transitions, _TRANSITION_SCHEMA)
     keys = [c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID]
     stored = lake.read_or_empty(SNAPSHOT_RESETS.name).join(
-        F.broadcast(pairs.withColumnRenamed(VIEWER, c.QMGR)), keys, "left_semi"
+        F.broadcast(wanted.withColumnRenamed(VIEWER, c.QMGR)), keys, "left_semi"
     )
-    verdicts = _reset_verdicts(stored.select(*keys, c.IS_RESET))
+    return _reset_verdicts(stored.select(*keys, c.IS_RESET))
 
-    missing = sorted(needed - verdicts.keys())
-    if missing:
-        snapshot_pairs = {(later, earlier) for _, later, earlier in missing}
-        snapshot_ids = {snapshot_id for pair in snapshot_pairs for snapshot_id in pair}
-        topology = read_topology(lake, sorted(snapshot_ids), materialize)
-        differences = SnapshotDifferences(
-            pair_rows(lake.spark, snapshot_pairs), topology, materialize
-        )
-        computed = find_resets(
-            frame_from_rows(lake.spark, missing, types), differences, materialize
-        )
-        verdicts |= _reset_verdicts(computed)
-    return {(qmgr, snapshot) for (qmgr, snapshot, _), is_reset in verdicts.items() if is_reset}
+
+def _computed_verdicts(
+    lake: Lake, transitions: Sequence[_Transition], materialize: Materialize
+) -> dict[_Transition, bool]:
+    """Compare the two snapshots of each transition, to find whether it resets the history."""
+    pairs = {(later, earlier) for _, later, earlier in transitions}
+    snapshot_ids = set(chain.from_iterable(pairs))
+    topology = read_topology(lake, sorted(snapshot_ids), materialize)
+    differences = SnapshotDifferences(pair_rows(lake.spark, pairs), topology, materialize)
+    wanted = frame_from_rows(lake.spark, transitions, _TRANSITION_SCHEMA)
+    return _reset_verdicts(find_resets(wanted, differences, materialize))
 
 
 def _reset_verdicts(rows: DataFrame) -> dict[tuple[str, str, str], bool]:

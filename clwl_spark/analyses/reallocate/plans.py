@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import Request
@@ -33,7 +34,7 @@ from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.snapshots.views import VIEWER
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
-from clwl_spark.spark.materialize import checkpoint, materializer_for
+from clwl_spark.spark.materialize import Materialize, checkpoint, materializer_for
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import HOP
@@ -93,44 +94,17 @@ def plan_stops(
     """
     if not puts:
         return {}
-    spark = source.spark
-    keep = materializer_for(len(puts))
-
-    # A stop is a variant of the put's ordinary plan, in which one channel has another status.
-    plan_ids = {}
-    base_rows = set()
-    stop_rows = []
-    for request, situation in dict.fromkeys(puts):
-        base = request._replace(snapshot_id=situation.snapshot_id)
-        base_id = spark_hash(base)
-        plan_id = spark_hash((*request, *situation))
-        plan_ids[request, situation] = plan_id
-        base_rows.add((base_id, *base))
-        stop_rows.append((base_id, plan_id, situation.channel, False, situation.status))
-
-    # List the candidates of the ordinary puts, copy them for each stop with the channel's new
-    # status, and only then apply the rules.
+    plan_ids = {(request, stop): spark_hash((*request, *stop)) for request, stop in puts}
     snapshot_ids = sorted({situation.snapshot_id for _, situation in puts})
+    keep = materializer_for(len(puts))
     planner = Planner(read_checked_topology(source, snapshot_ids, checkpoint), rules, keep)
-    bases = frame_from_rows(spark, base_rows, REQUESTS)
-    draft = planner.draft(bases, {request.object_type for request, _ in puts})
-    stop_schema = f"{VARIANTS}, {c.CHANNEL} string, {c.IS_LOCAL} boolean, {NEW_STATUS} string"
-    stops = frame_from_rows(spark, stop_rows, stop_schema)
-    variants = F.broadcast(stops.select(BASE_ID, c.PLAN_ID))
-    candidates = keep(patch_candidates(draft.candidates, variants, stops.drop(BASE_ID)))
-    planned = planner.finish(
-        replace(draft, plans=copy_for_variants(draft.plans, variants), candidates=candidates)
-    )
+    plan_rows, candidates = _plan_variants(planner, plan_ids, source.spark, keep)
 
     # Convert the plans to the rotations that workload balancing chooses from.
-    plan_rows = keep(planned.plans)
-    tables = {
-        ROUTE_PLANS.name: to_arrow(plan_rows),
-        ROUTE_CANDIDATES.name: to_arrow(planned.candidates),
-    }
-    plans = load_plans(MemoryTables(spark, tables), plan_ids.values())
+    tables = {ROUTE_PLANS.name: to_arrow(plan_rows), ROUTE_CANDIDATES.name: to_arrow(candidates)}
+    plans = load_plans(MemoryTables(source.spark, tables), plan_ids.values())
     facts = build_facts_from_frames(
-        plan_rows, planned.candidates, planner.topology, by_factor=rules.semantics.by_factor
+        plan_rows, candidates, planner.topology, by_factor=rules.semantics.by_factor
     )
     table = RouteTable(to_arrow(facts), snapshot_ids)
     direct = _direct_plans(plans, rules, source)
@@ -141,8 +115,60 @@ def plan_stops(
     }
 
 
+def _plan_variants(
+    planner: Planner,
+    plan_ids: Mapping[tuple[Request, Situation], int],
+    spark: SparkSession,
+    keep: Materialize,
+) -> tuple[DataFrame, DataFrame]:
+    """Return the plans and candidates of puts during stops, under the given plan IDs.
+
+    A stop is a variant of the put's ordinary plan. The ordinary candidates are listed once, and are
+    copied for each stop with the channel's new status. Only then are the rules applied.
+    """
+    bases, stops = _bases_and_stops(plan_ids, spark)
+    draft = planner.draft(bases, {request.object_type for request, _ in plan_ids})
+    variants = F.broadcast(stops.select(BASE_ID, c.PLAN_ID))
+    candidates = keep(patch_candidates(draft.candidates, variants, stops.drop(BASE_ID)))
+    plans = copy_for_variants(draft.plans, variants)
+    planned = planner.finish(replace(draft, plans=plans, candidates=candidates))
+    return keep(planned.plans), planned.candidates
+
+
+def _bases_and_stops(
+    plan_ids: Mapping[tuple[Request, Situation], int], spark: SparkSession
+) -> tuple[DataFrame, DataFrame]:
+    """Return the distinct ordinary requests, and a row for each stop that varies one of them."""
+    base_rows = set()
+    stop_rows = []
+    for (request, situation), plan_id in plan_ids.items():
+        base = request._replace(snapshot_id=situation.snapshot_id)
+        base_id = spark_hash(base)
+        base_rows.add((base_id, *base))
+        stop_rows.append((base_id, plan_id, situation.channel, False, situation.status))
+    schema = f"{VARIANTS}, {c.CHANNEL} string, {c.IS_LOCAL} boolean, {NEW_STATUS} string"
+    return frame_from_rows(spark, base_rows, REQUESTS), frame_from_rows(spark, stop_rows, schema)
+
+
 def _direct_plans(plans: Mapping[int, PutPlan], rules: RuleSet, source: TableSource) -> set[int]:
     """Return the plans that publish to a CLROUTE(DIRECT) topic, even without subscribers (P31)."""
+    publications = _publication_requests(plans)
+    if not publications:
+        return set()
+
+    rows = [(plan_id, *request) for plan_id, request in publications.items()]
+    requests = frame_from_rows(source.spark, rows, REQUESTS).withColumnRenamed(c.QMGR, VIEWER)
+    snapshot_ids = sorted({request.snapshot_id for request in publications.values()})
+    topology = read_checked_topology(source, snapshot_ids, checkpoint)
+    edition = rules.semantics.edition
+    keep = materializer_for(len(rows))
+    return {
+        plan_id for (plan_id,) in direct_publications(requests, topology, edition, keep).collect()
+    }
+
+
+def _publication_requests(plans: Mapping[int, PutPlan]) -> dict[int, Request]:
+    """Return a request to the topic string of each plan that publishes, by plan ID."""
     publications = {}
     for plan_id, put in plans.items():
         plan = put.plan
@@ -157,18 +183,7 @@ def _direct_plans(plans: Mapping[int, PutPlan], rules: RuleSet, source: TableSou
                 plan[c.VIA],
                 plan[c.SCOPE],
             )
-    if not publications:
-        return set()
-
-    rows = [(plan_id, *request) for plan_id, request in publications.items()]
-    requests = frame_from_rows(source.spark, rows, REQUESTS).withColumnRenamed(c.QMGR, VIEWER)
-    snapshot_ids = sorted({request.snapshot_id for request in publications.values()})
-    topology = read_checked_topology(source, snapshot_ids, checkpoint)
-    edition = rules.semantics.edition
-    keep = materializer_for(len(rows))
-    return {
-        plan_id for (plan_id,) in direct_publications(requests, topology, edition, keep).collect()
-    }
+    return publications
 
 
 def favouring_rule(plan: PutPlan, channel: str, algorithm: Algorithm) -> int:

@@ -42,7 +42,7 @@ from clwl_spark.analyses.reallocate.waiting import (
     sort_nulls_first,
 )
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.pipeline.backlogs.routes import plan_privately
+from clwl_spark.pipeline.backlogs.routes import PlannedRoutes, plan_privately
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.spark.materialize import checkpoint, persisted, releasing
@@ -74,6 +74,8 @@ from clwl_spark.tables.waiting import (
 )
 
 _Stops = Sequence[tuple[LakeEvent, Mapping[int, Rerouting]]]
+_Place = tuple[str, Situation]
+"""A queue manager and a stop on it. Events with the same place have the same routes."""
 
 
 def reallocation_blocks(lake: Lake, events: Sequence[LakeEvent], rules: RuleSet) -> DataFrame:
@@ -103,17 +105,8 @@ def _plan_reroutings(
     The routes are keyed by request_key. They cover the puts of the stop's queue manager that may be
     eligible for reallocation.
     """
-    # INELIGIBLE is a code for why a message cannot move. PLANNED has the codes that need routes.
-    eligible = messages.where(F.col(INELIGIBLE).isin(*PLANNED))
-    rows = eligible.select(REQUEST_KEY, *REQUEST_COLUMNS).distinct().collect()
-    # The snapshot ID is blank because each stop supplies its own.
-    request_keys = {Request("", *request): key for key, *request in rows}
-
-    places = [
-        (event.what.qmgr, Situation(event.snapshot_id, event.what.channel, event.what.status))
-        for event in events
-    ]
-    reroutings: dict[tuple[str, Situation], dict[int, Rerouting]] = {place: {} for place in places}
+    request_keys = _requests_needing_routes(messages)
+    reroutings: dict[_Place, dict[int, Rerouting]] = {_place_of(event): {} for event in events}
     wanted = [
         (request, stop)
         for qmgr, stop in reroutings
@@ -121,14 +114,31 @@ def _plan_reroutings(
         if request.qmgr == qmgr
     ]
     planned = plan_privately(partial(plan_stops, wanted, rules), lake, rules)
-
     for (request, stop), routes in planned.items():
-        # Only a DIRECT publication has several copies, and `plan_stops` leaves those out.
-        rotation, outcomes = routes.copies[0]
-        rule = favouring_rule(routes.plan, stop.channel, rules.algorithm)
-        results = [rerouted_result(outcome, stop.channel, rule) for outcome in outcomes]
-        reroutings[request.qmgr, stop][request_keys[request]] = Rerouting(rotation, results)
-    return [(event, reroutings[place]) for event, place in zip(events, places, strict=True)]
+        by_request_key = reroutings[request.qmgr, stop]
+        by_request_key[request_keys[request]] = _rerouting(routes, stop.channel, rules)
+    return [(event, reroutings[_place_of(event)]) for event in events]
+
+
+def _requests_needing_routes(messages: DataFrame) -> dict[Request, int]:
+    """Return the request_key of each put whose messages may be eligible for reallocation."""
+    # INELIGIBLE is a code for why a message cannot move. PLANNED has the codes that need routes.
+    eligible = messages.where(F.col(INELIGIBLE).isin(*PLANNED))
+    rows = eligible.select(REQUEST_KEY, *REQUEST_COLUMNS).distinct().collect()
+    # The snapshot ID is blank because each stop supplies its own.
+    return {Request("", *request): key for key, *request in rows}
+
+
+def _place_of(event: LakeEvent) -> _Place:
+    return event.what.qmgr, Situation(event.snapshot_id, event.what.channel, event.what.status)
+
+
+def _rerouting(routes: PlannedRoutes, stopped: str, rules: RuleSet) -> Rerouting:
+    """Return a put's rotation while the channel `stopped` is down, and each route's result."""
+    # Only a DIRECT publication has several copies, and `plan_stops` leaves those out.
+    rotation, outcomes = routes.copies[0]
+    rule = favouring_rule(routes.plan, stopped, rules.algorithm)
+    return Rerouting(rotation, [rerouted_result(outcome, stopped, rule) for outcome in outcomes])
 
 
 def _apply_stops(

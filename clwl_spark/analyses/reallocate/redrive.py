@@ -8,7 +8,7 @@ A rotation is the set of routes among which workload balancing alternates for on
 Source: SEMANTICS 8, P22, P27, P29 to P32.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
@@ -68,7 +68,8 @@ _RESULT: Final = REALLOCATIONS.arrow(
 _ROWS: Final = REALLOCATIONS.arrow(REALLOCATIONS.names)
 _NAMED_QMGR: Final = INELIGIBLE_REASONS.index(IneligibleReason.NAMED_QMGR)
 _IN_DOUBT: Final = INELIGIBLE_REASONS.index(IneligibleReason.IN_DOUBT)
-PLANNED: Final = (0, INELIGIBLE_REASONS.index(IneligibleReason.SYSTEM_MESSAGE))
+_ELIGIBLE: Final = 0
+PLANNED: Final = (_ELIGIBLE, INELIGIBLE_REASONS.index(IneligibleReason.SYSTEM_MESSAGE))
 """The values of `ineligible` that the event's snapshot can still change."""
 
 
@@ -88,9 +89,8 @@ def rerouted_result(outcome: Row, stopped: str, rule: int) -> Row:
         return {OUTCOME: Reallocation.FAILED.value, c.REASON: outcome[c.REASON]}
     if outcome[c.CHANNEL] == stopped:
         return {OUTCOME: Reallocation.STILL_FAVOURED.value, DECIDING_RULE: rule}
-    return {OUTCOME: Reallocation.MOVED.value} | {
-        column: outcome[source] for column, source in _DESTINATION.items()
-    }
+    destination = {column: outcome[source] for column, source in _DESTINATION.items()}
+    return {OUTCOME: Reallocation.MOVED.value, **destination}
 
 
 class Reallocator:
@@ -120,41 +120,29 @@ class Reallocator:
             self._history.reset()
         waiting = self._waiting(event)
         messages = self._messages.take(waiting)
-        # The possible results are the reasons to stay, and then each route of each put.
-        stays = {OUTCOME: Reallocation.NOT_ELIGIBLE.value}
-        results = [stays | {INELIGIBLE_REASON: reason} for reason in INELIGIBLE_REASONS]
-        results += [result for rerouting in puts.values() for result in rerouting.results]
-        result_table = pa.Table.from_pylist(results, _RESULT)
+        results = _possible_results(puts)
 
-        request_keys = pd.Index(list(puts), dtype=np.int64)
-        put_index = request_keys.get_indexer(messages[REQUEST_KEY].to_numpy())
-        # Each message gets an index into `results`. It starts as the message's reason to stay,
-        # where 0 means eligible. A put without planned routes is a DIRECT publication, which stays.
-        result_index = messages[INELIGIBLE].to_numpy().astype(np.int64)
-        result_index[np.isin(result_index, PLANNED) & (put_index < 0)] = _NAMED_QMGR
-        # The oldest messages are in the channel's in-doubt batch.
-        unconfirmed = result_index[: event.in_doubt or 0]  # A view, so this changes `result_index`.
-        unconfirmed[unconfirmed == 0] = _IN_DOUBT
-
-        is_eligible = result_index == 0
-        chosen, choices = self._choose(put_index[is_eligible].astype(np.int32), list(puts.values()))
+        # Each message gets an index into `results`: its reason to stay, or else its new route.
+        put_index = _put_indexes(messages, puts)
+        result_index = _reasons_to_stay(messages, put_index, event.in_doubt or 0)
+        is_eligible = result_index == _ELIGIBLE
+        eligible_puts = put_index[is_eligible].astype(np.int32)
+        chosen, choices = self._choose(eligible_puts, list(puts.values()))
         result_index[is_eligible] = len(INELIGIBLE_REASONS) + chosen
 
-        # Build the rows. FROM_XMITQ is read before `_move` updates it, and the TO columns
-        # afterwards.
-        parts = (messages, result_table.take(result_index))
-        columns = {column: part[column] for part in parts for column in part.column_names}
-        columns[FROM_XMITQ] = self._xmitq[waiting]
+        result_table = pa.Table.from_pylist(results, _RESULT)
+        old_xmitqs = self._xmitq[waiting]  # This is a copy, so `_move` does not change it.
         self._move(waiting, result_table, result_index, event.what.at)
-        columns |= {TO_CHANNEL: self._channel[waiting], TO_XMITQ: self._xmitq[waiting]}
-        constants = {
-            EVENT_ID: event.event_id,
-            EVENT_NUMBER: event.number,
-            AT: event.what.at,
-            FROM_CHANNEL: event.what.channel,
+        columns = {
+            **_columns_of(messages),
+            **_columns_of(result_table.take(result_index)),
+            **_event_columns(event, len(waiting)),
+            FROM_XMITQ: old_xmitqs,
+            TO_CHANNEL: self._channel[waiting],
+            TO_XMITQ: self._xmitq[waiting],
         }
-        columns |= {column: pa.repeat(value, len(waiting)) for column, value in constants.items()}
-        return pa.table(columns, _ROWS), _count(results, result_index) | {"choices": choices}
+        totals = _count(results, result_index) | {"choices": choices}
+        return pa.table(columns, _ROWS), totals
 
     def _waiting(self, event: LakeEvent) -> NDArray[np.int64]:
         """Return the indexes of the messages that wait for a channel when it stops, in order.
@@ -174,7 +162,10 @@ class Reallocator:
         if waits.put_from is not None:
             is_waiting &= self._put_time >= waits.put_from
         indexes = np.flatnonzero(is_waiting)
-        return indexes if waits.last is None else indexes[max(len(indexes) - waits.last, 0) :]
+        if waits.last is None:
+            return indexes
+        already_sent = max(len(indexes) - waits.last, 0)
+        return indexes[already_sent:]
 
     def _choose(
         self, put: NDArray[np.int32], puts: Sequence[Rerouting]
@@ -187,31 +178,15 @@ class Reallocator:
         history = self._history
         rotations = [rerouting.rotation for rerouting in puts]
         chosen = Balancer(rotations, history.counter, history.balance).choose(put)
-        starts = np.cumsum([0, *(len(rerouting.results) for rerouting in puts)])
+        # The balancer numbers routes within each put, so add the number of the put's first result.
+        result_counts = [len(rerouting.results) for rerouting in puts]
+        starts = np.cumsum([0, *result_counts])
         chosen += starts[put]
 
-        routes = {
-            index: route
-            for rotation, start in zip(rotations, starts.tolist(), strict=False)
-            for index, route in enumerate(rotation.routes, start)
-        }
         # Only the choice of a route in a rotation advances the balancing counters.
+        routes = _weighted_channels(rotations, starts.tolist())
         counted = chosen[np.isin(chosen, list(routes))]
-        # In reverse order, a route's first occurrence is its last choice.
-        used, from_ends, counts = np.unique(counted[::-1], return_index=True, return_counts=True)
-        totals: dict[tuple[str, str], Counter[str]] = {}
-        for index, from_end, count in zip(
-            used.tolist(), from_ends.tolist(), counts.tolist(), strict=True
-        ):
-            channel_key, weight, _ = routes[index]
-            total = totals.setdefault(channel_key, Counter())
-            total.update({CHOSEN: count, FACTOR: count * (LARGEST_STEP // weight)})
-            total[LAST_CHOICE] = max(total[LAST_CHOICE], len(counted) - from_end)
-
-        rows: list[Row] = [
-            {c.DEST_QMGR: qmgr, c.CHANNEL: channel, **total}
-            for (qmgr, channel), total in totals.items()
-        ]
+        rows = _totals_by_channel(counted, routes)
         history.add_choices(rows, len(counted))
         return chosen, rows
 
@@ -226,17 +201,111 @@ class Reallocator:
 
         `waiting` has the messages' indexes, and `result_index` has each one's row in `results`.
         """
+        # Each test is made once per result, and then looked up for each message.
         outcomes = results[OUTCOME].to_numpy()
-        is_moved = (outcomes == Reallocation.MOVED.value)[result_index]
+        result_moves = outcomes == Reallocation.MOVED.value
+        result_puts_again = np.isin(outcomes, REROUTED)
+        is_moved = result_moves[result_index]
+        is_put_again = result_puts_again[result_index]
+
         moved = waiting[is_moved]
-        self._channel[moved] = results[TO_CHANNEL].to_numpy()[result_index[is_moved]]
-        self._xmitq[moved] = results[TO_XMITQ].to_numpy()[result_index[is_moved]]
+        moved_results = result_index[is_moved]
+        self._channel[moved] = results[TO_CHANNEL].to_numpy()[moved_results]
+        self._xmitq[moved] = results[TO_XMITQ].to_numpy()[moved_results]
         # The lake's stored wait was for the old channel. A moved message now waits without an end.
         self._held_until[moved] = LAST
 
         # MQ puts a message again even if it chooses the same channel, which changes its put time.
-        is_put_again = np.isin(outcomes, REROUTED)[result_index]
         self._put_time[waiting[is_put_again]] = at
+
+
+def _possible_results(puts: Mapping[int, Rerouting]) -> list[Row]:
+    """List what can happen to a message: each reason to stay, and then each route of each put."""
+    results: list[Row] = [
+        {OUTCOME: Reallocation.NOT_ELIGIBLE.value, INELIGIBLE_REASON: reason}
+        for reason in INELIGIBLE_REASONS
+    ]
+    for rerouting in puts.values():
+        results += rerouting.results
+    return results
+
+
+def _put_indexes(messages: pa.Table, puts: Mapping[int, Rerouting]) -> NDArray[np.intp]:
+    """Return the position of each message's put in `puts`, or -1 if it is not there."""
+    request_keys = pd.Index(list(puts), dtype=np.int64)
+    indexes: NDArray[np.intp] = request_keys.get_indexer(messages[REQUEST_KEY].to_numpy())
+    return indexes
+
+
+def _reasons_to_stay(
+    messages: pa.Table, put_index: NDArray[np.intp], in_doubt: int
+) -> NDArray[np.int64]:
+    """Return each message's index in INELIGIBLE_REASONS, which is _ELIGIBLE if it can move.
+
+    The oldest `in_doubt` messages are in the channel's unconfirmed batch.
+    """
+    reasons: NDArray[np.int64] = messages[INELIGIBLE].to_numpy().astype(np.int64)
+    # Only a DIRECT publication has no planned routes. Each copy is for one queue manager.
+    is_direct = np.isin(reasons, PLANNED) & (put_index < 0)
+    reasons[is_direct] = _NAMED_QMGR
+    unconfirmed = reasons[:in_doubt]  # A view, so the next line changes `reasons`.
+    unconfirmed[unconfirmed == _ELIGIBLE] = _IN_DOUBT
+    return reasons
+
+
+class _WeightedChannel(NamedTuple):
+    """A route's (destination queue manager, channel), and its CLWLWGHT."""
+
+    key: tuple[str, str]
+    weight: int
+
+
+def _weighted_channels(
+    rotations: Sequence[Rotation], starts: Sequence[int]
+) -> dict[int, _WeightedChannel]:
+    """Return the routes of all rotations by number. `starts` has each rotation's first number."""
+    routes = {}
+    for rotation, start in zip(rotations, starts, strict=False):
+        for number, (key, weight, _) in enumerate(rotation.routes, start):
+            routes[number] = _WeightedChannel(key, weight)
+    return routes
+
+
+def _totals_by_channel(
+    chosen: NDArray[np.int64], routes: Mapping[int, _WeightedChannel]
+) -> list[Row]:
+    """Sum a sequence of chosen route numbers into a row of `reallocation_choices` per channel."""
+    # In reverse order, a route's first occurrence is its last choice.
+    used, from_end, counts = np.unique(chosen[::-1], return_index=True, return_counts=True)
+    last_choices = len(chosen) - from_end
+
+    totals: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
+    uses = zip(used.tolist(), counts.tolist(), last_choices.tolist(), strict=True)
+    for number, count, last_choice in uses:
+        route = routes[number]
+        total = totals[route.key]
+        total[CHOSEN] += count
+        total[FACTOR] += count * (LARGEST_STEP // route.weight)
+        total[LAST_CHOICE] = max(total[LAST_CHOICE], last_choice)
+    return [
+        {c.DEST_QMGR: qmgr, c.CHANNEL: channel, **total}
+        for (qmgr, channel), total in totals.items()
+    ]
+
+
+def _columns_of(table: pa.Table) -> dict[str, Any]:
+    return dict(zip(table.column_names, table.columns, strict=True))
+
+
+def _event_columns(event: LakeEvent, rows: int) -> dict[str, Any]:
+    """Return the columns of `reallocations` that are the same for all of an event's messages."""
+    constants = {
+        EVENT_ID: event.event_id,
+        EVENT_NUMBER: event.number,
+        AT: event.what.at,
+        FROM_CHANNEL: event.what.channel,
+    }
+    return {column: pa.repeat(value, rows) for column, value in constants.items()}
 
 
 def _count(results: Sequence[Row], result_index: NDArray[np.int64]) -> dict[str, Any]:
@@ -247,9 +316,11 @@ def _count(results: Sequence[Row], result_index: NDArray[np.int64]) -> dict[str,
     counts = Counter({WAITING: len(result_index)})
     reasons = Counter[str]()
     rules = Counter[str]()
-    for row, count in zip(results, np.bincount(result_index).tolist(), strict=False):
-        counts[row[OUTCOME].lower()] += count
-        for name, counter in ((INELIGIBLE_REASON, reasons), (DECIDING_RULE, rules)):
-            if count and name in row:
-                counter[str(row[name])] += count
+    messages_per_result = np.bincount(result_index).tolist()
+    for result, count in zip(results, messages_per_result, strict=False):
+        counts[result[OUTCOME].lower()] += count
+        if count and INELIGIBLE_REASON in result:
+            reasons[str(result[INELIGIBLE_REASON])] += count
+        if count and DECIDING_RULE in result:
+            rules[str(result[DECIDING_RULE])] += count
     return {"counts": counts, "reasons": reasons, "rules": rules}

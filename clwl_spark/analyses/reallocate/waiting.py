@@ -249,6 +249,16 @@ def messages_to_reallocate(lake: Lake, channels: DataFrame, rules: RuleSet) -> D
         )
     )
     rows = checkpoint(rows, on_disk=True)
+    codes = _ineligible_by_kind(lake, rows, rules)
+    return (
+        F.broadcast(codes)
+        .join(rows, _KIND)
+        .drop(_KIND, c.SNAPSHOT_ID, c.BIND, c.LOGICAL_ORDER, HOP)
+    )
+
+
+def _ineligible_by_kind(lake: Lake, rows: DataFrame, rules: RuleSet) -> DataFrame:
+    """Return the `ineligible` code of each kind of message in `rows`."""
     # Messages of one kind are equally eligible, so one example decides for all of them.
     kinds = rows.groupBy(_KIND).agg(
         *(F.min_by(column, c.PLAN_ID).alias(column) for column in _EXAMPLE)
@@ -259,12 +269,7 @@ def messages_to_reallocate(lake: Lake, channels: DataFrame, rules: RuleSet) -> D
         (example[_KIND], INELIGIBLE_REASONS.index(reason or ""))
         for example, reason in zip(examples, reasons, strict=True)
     )
-    codes = frame_from_rows(lake.spark, cells, f"{_KIND} bigint, {INELIGIBLE} int")
-    return (
-        F.broadcast(codes)
-        .join(rows, _KIND)
-        .drop(_KIND, c.SNAPSHOT_ID, c.BIND, c.LOGICAL_ORDER, HOP)
-    )
+    return frame_from_rows(lake.spark, cells, f"{_KIND} bigint, {INELIGIBLE} int")
 
 
 def _plan_kinds(lake: Lake) -> DataFrame:

@@ -117,10 +117,9 @@ def switch_cause(
     # Both queues still match. A lower precedence value wins.
     before = current.clchname_before or current.clchname
     previous_precedence = transmit.clchname_precedence((queue, before))
-    would_stay = previous_precedence < transmit.clchname_precedence(
-        (next_queue, clchnames[next_queue])
-    )
-    # With its previous CLCHNAME, the current queue would still have won.
+    next_precedence = transmit.clchname_precedence((next_queue, clchnames[next_queue]))
+    # This is true if the current queue would still win with its previous CLCHNAME.
+    would_stay = previous_precedence < next_precedence
     return SwitchCause.PRESENT_FITS_LESS if would_stay else SwitchCause.ANOTHER_FITS_BETTER
 
 
@@ -202,28 +201,38 @@ def _current_xmitqs(
 ) -> dict[_ChannelKey, CurrentXmitq]:
     """Return each channel's current transmission queue, by (channel, remote queue manager)."""
     snapshot_id, qmgr = view_key.collect()[0]
-    used = sorted({queue for queue in queues.current.values() if queue})
-    local_queues = local_rows(view_key, topology.queues, (c.QUEUE, c.CLUSTER))
-    defined = local_queues.where(F.col(c.QUEUE).isin(used)).select(c.QUEUE)
-    existing = {row[c.QUEUE] for row in defined.collect()}
+    in_use = {channel: queue for channel, queue in queues.current.items() if queue}
     backlogs = _backlogs(lake, snapshot_id, qmgr)
-    names = dict(queues.definitions)
+    clchnames = dict(queues.definitions)
     before = _clchnames_before(lake, snapshot_id, qmgr)
+    deleted = _deleted_xmitqs(view_key, topology, set(in_use.values()), had_clchnames=bool(before))
+    return {
+        channel: CurrentXmitq(
+            queue=queue,
+            is_gone=queue in deleted,
+            clchname_before=before.get(queue),
+            clchname=clchnames.get(queue, ""),
+            backlog=backlogs.get(channel),
+        )
+        for channel, queue in in_use.items()
+    }
+
+
+def _deleted_xmitqs(
+    view_key: DataFrame, topology: TopologyFrames, used: set[str], *, had_clchnames: bool
+) -> set[str]:
+    """Return the `used` transmission queues that a queue manager's definitions, if known, lack.
+
+    `had_clchnames` means that it had queues with a CLCHNAME in the previous snapshot.
+    """
+    local_queues = local_rows(view_key, topology.queues, (c.QUEUE, c.CLUSTER))
+    defined = local_queues.where(F.col(c.QUEUE).isin(sorted(used))).select(c.QUEUE)
+    undefined = used - {row[c.QUEUE] for row in defined.collect()}
     # If its last queue was deleted, its channels still show that its definitions were ingested.
     has_definitions = not local_queues.isEmpty() or (
-        bool(before) and _defines_cluster_receiver(view_key, topology)
+        had_clchnames and _defines_cluster_receiver(view_key, topology)
     )
-    return {
-        pair: CurrentXmitq(
-            queue=queue,
-            is_gone=has_definitions and not _is_default_xmitq(queue) and queue not in existing,
-            clchname_before=before.get(queue),
-            clchname=names.get(queue, ""),
-            backlog=backlogs.get(pair),
-        )
-        for pair, queue in queues.current.items()
-        if queue
-    }
+    return {queue for queue in undefined if has_definitions and not _is_default_xmitq(queue)}
 
 
 def _defines_cluster_receiver(view_key: DataFrame, topology: TopologyFrames) -> bool:
@@ -408,11 +417,7 @@ def read_associations(lake: TableSource, qmgr: str, snapshot_id: str) -> list[As
         )
     view_key = _observer_frame(lake, qmgr, snapshot_id)
     queues = _read_xmitq_config(view_key, topology)
-    visible = channels_in_view(describe_viewers(view_key, topology), topology)
-    remote = visible.where(in_clusters(c.CLUSTER) & (F.col(c.QMGR) != qmgr))
-    pairs = sorted(
-        {(row[c.CHANNEL], row[c.QMGR]) for row in remote.select(c.CHANNEL, c.QMGR).collect()}
-    )
+    pairs = _cluster_senders(qmgr, view_key, topology)
     current = _current_xmitqs(lake, view_key, topology, queues)
     others = _read_message_channels(lake, qmgr, snapshot_id)
     associations = []
@@ -423,6 +428,14 @@ def read_associations(lake: TableSource, qmgr: str, snapshot_id: str) -> list[As
         )
         associations.append(replace(association, beside=beside))
     return associations
+
+
+def _cluster_senders(qmgr: str, view_key: DataFrame, topology: TopologyFrames) -> list[_ChannelKey]:
+    """List a queue manager's CLUSSDRs: one for each other member's CLUSRCVR that it sees."""
+    visible = channels_in_view(describe_viewers(view_key, topology), topology)
+    remote = visible.where(in_clusters(c.CLUSTER) & (F.col(c.QMGR) != qmgr))
+    rows = remote.select(c.CHANNEL, c.QMGR).collect()
+    return sorted({(row[c.CHANNEL], row[c.QMGR]) for row in rows})
 
 
 def _make_association(

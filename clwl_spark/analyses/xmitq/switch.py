@@ -167,6 +167,13 @@ class _Placements:
     rolled_back: int
 
 
+def _interruption_arrays(request: SwitchRequest) -> Interruptions:
+    """Convert the channel's stops and restarts to the kernel's arrays."""
+    stops = [stop for stop, _ in request.interruptions]
+    starts = [NEVER if start is None else start for _, start in request.interruptions]
+    return Interruptions(np.array(stops, dtype=np.int64), np.array(starts, dtype=np.int64))
+
+
 def _switch(messages: pa.Table, request: SwitchRequest, switch_id: str) -> tuple[pa.Table, Row]:
     """Simulate a switch, and return its rows of `switched_messages` and its totals."""
     arrived = messages[ARRIVED_AT].to_numpy()
@@ -175,9 +182,7 @@ def _switch(messages: pa.Table, request: SwitchRequest, switch_id: str) -> tuple
     if request.stopped_at is not None:
         reached_at = reallocation_times(arrived, request.stopped_at, request.rebalanced_per_second)
         taken_at = np.where(messages[_IS_REALLOCATED].to_numpy(), reached_at, NEVER)
-    pairs = [(stop, NEVER if start is None else start) for stop, start in request.interruptions]
-    table = np.array(pairs, dtype=np.int64).reshape(len(pairs), 2)
-    stopped = Interruptions(table[:, 0].copy(), table[:, 1].copy())
+    stopped = _interruption_arrays(request)
     placed = _Placements(arrived, *switch_in_steps(arrived, taken_at, request.pace, stopped))
     rows = _placement_rows(messages, placed, request.association)
     constants = {
