@@ -5,9 +5,10 @@ Source: SEMANTICS 4 to 6.
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.analyses.route_counts import first_hops
+from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, LARGEST_STEP, Bind, PlanKind, Reason
 from clwl_spark.paths.engine import Paths
@@ -22,6 +23,7 @@ from clwl_spark.tables import columns as c
 Objects = frozenset[tuple[str, str]]
 """The (owner, name) of the objects on which an attribute is set."""
 DEFBIND: Final = "DEFBIND"
+_QUEUE_USEQ: Final = "CLWLUSEQ of queues"
 _QMGRS = "queue_managers"
 _CHANNELS = "cluster_channels"
 _QUEUES = "queues"
@@ -40,7 +42,7 @@ _ATTRIBUTES: Final = {
     "CLWLRANK of channels": _Attribute(_CHANNELS, c.CLWLRANK, (3,)),
     "CLWLRANK of queues": _Attribute(_QUEUES, c.CLWLRANK, (3, 4)),
     "PUT(DISABLED)": _Attribute(_QUEUES, c.PUT_ENABLED, (PUT_ENABLED,)),
-    "CLWLUSEQ of queues": _Attribute(_QUEUES, c.CLWLUSEQ),
+    _QUEUE_USEQ: _Attribute(_QUEUES, c.CLWLUSEQ),
     "CLWLUSEQ of queue managers": _Attribute(_QMGRS, c.CLWLUSEQ),
     "SUSPEND QMGR": _Attribute(_CHANNELS, c.SUSPENDED, (7,)),
     "NETPRTY": _Attribute(_CHANNELS, c.NETPRTY, (12,)),
@@ -70,33 +72,42 @@ class SetAttributes:
         Most attributes count if one of their rules eliminated a candidate and some candidate has
         the attribute set. The rest, such as CLWLWGHT, each have a test of their own.
         """
+        own_tests = {
+            "PUT(DISABLED)": put.plan[c.REASON] == Reason.PUT_INHIBITED,
+            _QUEUE_USEQ: self._local_queue_sets_clwluseq(put),
+            "CLWLUSEQ of queue managers": self._local_queue_inherits_clwluseq(put),
+            "CLWLMRUC": exceeds_clwlmruc(put),
+            "CLWLWGHT": any(map(_differ_in_weight, _used_routes(put))),
+        }
+        return self._deciding_by_rule(put) | {name for name, holds in own_tests.items() if holds}
+
+    def _deciding_by_rule(self, put: PutPlan) -> set[str]:
+        """Return the attributes that a candidate has, and whose rules eliminated a candidate."""
         applied = {candidate[c.ELIMINATED_BY] for candidate in put.candidates}
-        by_rule = {
+        return {
             name
             for name, attribute in _ATTRIBUTES.items()
             if applied.intersection(attribute.rules)
             and any(self._is_set_on(name, candidate) for candidate in put.candidates)
         }
-        queue_useq = "CLWLUSEQ of queues"
-        local = [candidate for candidate in put.candidates if candidate[c.IS_LOCAL]]
-        # A local instance competes with remote ones only if CLWLUSEQ(ANY) is set somewhere.
+
+    def _local_queue_sets_clwluseq(self, put: PutPlan) -> bool:
+        return any(
+            candidate[c.IS_LOCAL] and self._is_set_on(_QUEUE_USEQ, candidate)
+            for candidate in put.candidates
+        )
+
+    def _local_queue_inherits_clwluseq(self, put: PutPlan) -> bool:
+        """Return whether a local instance has CLWLUSEQ(ANY) from its queue manager.
+
+        That is so if it competes with remote instances, but does not set the attribute itself.
+        """
         competing = {
             (candidate[c.DEST_QMGR], candidate[c.DEST_OBJECT])
-            for candidate in local
-            if not candidate[c.USES_LOCAL]
+            for candidate in put.candidates
+            if candidate[c.IS_LOCAL] and not candidate[c.USES_LOCAL]
         }
-        # A competing instance that does not set CLWLUSEQ itself has it from its queue manager.
-        is_set_on_qmgr = (
-            put.plan[c.KIND] == PlanKind.QUEUE and not competing <= self.objects[queue_useq]
-        )
-        others = {
-            "PUT(DISABLED)": put.plan[c.REASON] == Reason.PUT_INHIBITED,
-            queue_useq: any(self._is_set_on(queue_useq, candidate) for candidate in local),
-            "CLWLUSEQ of queue managers": is_set_on_qmgr,
-            "CLWLMRUC": exceeds_clwlmruc(put),
-            "CLWLWGHT": any(map(_differ_in_weight, _used_routes(put))),
-        }
-        return by_rule | {name for name, decides in others.items() if decides}
+        return put.plan[c.KIND] == PlanKind.QUEUE and not competing <= self.objects[_QUEUE_USEQ]
 
     def _is_set_on(self, name: str, candidate: Row) -> bool:
         """Return whether a candidate has an attribute. An alias is matched by its owner."""
@@ -154,38 +165,51 @@ def exceeds_clwlmruc(put: PutPlan) -> bool:
     return False
 
 
+class _NextHop(NamedTuple):
+    """What a put asks of the next queue manager: as it is, and if it were bound on open."""
+
+    put: Put
+    own: Request
+    bound: Request
+
+
 def decided_by_defbind(paths: Paths, hops: Collection[Hop]) -> set[Put]:
     """Return the puts that would be routed differently with MQ's default, DEFBIND(OPEN).
 
     They have several routes, or the next queue manager treats them differently if the transmission
     header names it, as a gateway's alias does.
     """
-    snapshot_id = paths.network.snapshot_id
-    default = TOPOLOGY_DEFAULTS[_QUEUES][c.DEFBIND]
     decided = set()
-    next_requests = []
-    for hop in hops:
-        put = hop.place
-        # DEFBIND matters only if the put leaves its binding to the queue, and the queue's is not
-        # OPEN.
-        if put.bind != Bind.AS_Q_DEF or hop.plan[c.BIND_DEFAULT] in (None, default):
-            continue
-        plan = paths.plans[put.request(snapshot_id)]
-        if any(len(routes) > 1 for routes in _used_routes(plan)):
-            decided.add(put)
-            continue
-        # There is only one route. Compare what the next queue manager does with the message as it
-        # is, and with the message bound on open.
-        bound_put = replace(put, bind=Bind.ON_OPEN.value)
-        bound_hop = build_hop(bound_put, hop.plan, hop.routes, paths.network)
-        for own, bound in zip(hop.branches, bound_hop.branches, strict=True):
-            if own.to and bound.to:
-                next_requests.append(
-                    (put, own.to.request(snapshot_id), bound.to.request(snapshot_id))
-                )
+    next_hops: list[_NextHop] = []
+    for hop in filter(_takes_other_defbind, hops):
+        plan = paths.plans[hop.place.request(paths.network.snapshot_id)]
+        has_several_routes = any(len(routes) > 1 for routes in _used_routes(plan))
+        if has_several_routes:
+            decided.add(hop.place)
+        else:
+            next_hops += _next_hops(paths, hop)
+    return decided | _differing_at_next_hop(paths, next_hops)
 
-    plans = paths.plans_of([request for _, *both in next_requests for request in both])
-    for put, own_request, bound_request in next_requests:
-        if first_hops(plans[own_request]) != first_hops(plans[bound_request]):
-            decided.add(put)
-    return decided
+
+def _takes_other_defbind(hop: Hop) -> bool:
+    """Return whether a put leaves its binding to the queue, whose DEFBIND is not the default."""
+    default = TOPOLOGY_DEFAULTS[_QUEUES][c.DEFBIND]
+    return hop.place.bind == Bind.AS_Q_DEF and hop.plan[c.BIND_DEFAULT] not in (None, default)
+
+
+def _next_hops(paths: Paths, hop: Hop) -> Iterator[_NextHop]:
+    """Yield the requests that a hop leads to, each with the one that binding on open would give."""
+    snapshot_id = paths.network.snapshot_id
+    bound_put = replace(hop.place, bind=Bind.ON_OPEN.value)
+    bound_hop = build_hop(bound_put, hop.plan, hop.routes, paths.network)
+    for own, bound in zip(hop.branches, bound_hop.branches, strict=True):
+        if own.to and bound.to:
+            yield _NextHop(hop.place, own.to.request(snapshot_id), bound.to.request(snapshot_id))
+
+
+def _differing_at_next_hop(paths: Paths, next_hops: list[_NextHop]) -> set[Put]:
+    """Return the puts that the next queue manager routes differently if they are bound on open."""
+    plans = paths.plans_of([request for hop in next_hops for request in (hop.own, hop.bound)])
+    return {
+        hop.put for hop in next_hops if first_hops(plans[hop.own]) != first_hops(plans[hop.bound])
+    }

@@ -6,6 +6,7 @@ Source: SEMANTICS 5, R3.
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from fractions import Fraction
+from itertools import combinations
 from typing import Final
 
 from clwl_spark.analyses.shares.mix import RequestStream, mixed_shares
@@ -31,21 +32,31 @@ def balanced_differently(
     MQ 9 takes turns if all weights are 50, while MQ 7 always balances by the factor. They differ
     where puts share some of their channels but not all.
     """
-    channels = {frozenset(route.key for route in stream.routes) for stream in streams}
-    if not any(one & other for one in channels for other in channels if one != other):
+    if not _share_only_some_channels(streams):
         return
     new = mixed_shares(streams, mruc, by_factor=False, choices=_SIMULATED_CHOICES)
     old = mixed_shares(streams, mruc, by_factor=True, choices=_SIMULATED_CHOICES)
     is_exact = new.is_exact and old.is_exact
     total = sum(stream.messages for stream in streams)
     for index, stream in enumerate(streams):
-        gains: dict[int | None, Fraction] = defaultdict(Fraction)
-        for number, route in enumerate(stream.routes):  # All local routes are one destination.
-            gains[None if route.is_local else number] += (
-                new.shares[index][number] - old.shares[index][number]
-            )
-        moved = float(sum(gain for gain in gains.values() if gain > 0))
+        moved = _moved_share(stream, old.shares[index], new.shares[index])
         # When counting stops, each route may be one choice ahead, which matters for a rare request.
         chance = len(stream.routes) * total / (_SIMULATED_CHOICES * stream.messages)
-        if moved > (_EXACT_TOLERANCE if is_exact else max(_COUNTED_TOLERANCE, chance)):
+        tolerance = _EXACT_TOLERANCE if is_exact else max(_COUNTED_TOLERANCE, chance)
+        if moved > tolerance:
             yield index, moved, is_exact
+
+
+def _share_only_some_channels(streams: Sequence[RequestStream]) -> bool:
+    """Return whether two puts have a channel in common, without having the same channels."""
+    channel_sets = {frozenset(route.key for route in stream.routes) for stream in streams}
+    return any(one & other for one, other in combinations(channel_sets, 2))
+
+
+def _moved_share(stream: RequestStream, old: Sequence[Fraction], new: Sequence[Fraction]) -> float:
+    """Return the share of a put's messages that changes route, given each route's two shares."""
+    gains: dict[int | None, Fraction] = defaultdict(Fraction)
+    for number, route in enumerate(stream.routes):
+        destination = None if route.is_local else number  # All local routes are one destination.
+        gains[destination] += new[number] - old[number]
+    return float(sum(gain for gain in gains.values() if gain > 0))

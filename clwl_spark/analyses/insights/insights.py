@@ -117,9 +117,26 @@ def find_insights(
         views: the rows for `Insights.views`.
     """
     attributes = SetAttributes(paths.network.snapshot)
+    decisions, endings = _follow_in_batches(paths, traffic, attributes)
+    insights = Insights(
+        deciding=_deciding_rules(decisions),
+        idle=_attribute_effects(decisions, attributes),
+        illusions=_largest_first(_illusion_rows(decisions), MESSAGES),
+        views=views,
+        releases=_largest_first(_release_rows(decisions), "moved"),
+        balancing=_largest_first(_balancing_moves(decisions, paths), "moved"),
+        failing=_largest_first(_failing_rows(decisions), MESSAGES),
+    )
+    return insights, DispositionCounts(endings, is_expected=True)
+
+
+def _follow_in_batches(
+    paths: Paths, traffic: Mapping[Put, float], attributes: SetAttributes
+) -> tuple[_Decisions, list[EndingCount]]:
+    """Return the decision at each hop, and the endings. Only one batch of plans is in memory."""
     decisions: _Decisions = {}
     endings: list[EndingCount] = []
-    # Puts to the same name share their later hops. Only one batch of plans is in memory.
+    # Puts to the same name share their later hops.
     puts = sorted(traffic, key=lambda put: (put.object_name, put))
     for start in range(0, len(puts), _PUTS_AT_ONCE):
         batch = {put: traffic[put] for put in puts[start : start + _PUTS_AT_ONCE]}
@@ -127,27 +144,21 @@ def find_insights(
         with queries_released(paths.network.snapshot.spark), releasing():
             _add_puts(decisions, batch_paths, batch, attributes)
             endings += expected_dispositions(batch_paths, batch).counts
-    illusions = _illusion_rows(decisions)
-    releases = (
-        _row(request, decision.messages) | {"moved": decision.moved * decision.messages}
-        for request, decision in decisions.items()
-        if decision.moved
-    )
-    failing = (
-        _row(request, decision.messages, (*PUT, c.VIA)) | {c.REASON: decision.reason}
-        for request, decision in decisions.items()
-        if decision.reason
-    )
-    insights = Insights(
-        deciding=_deciding_rules(decisions),
-        idle=_attribute_effects(decisions, attributes),
-        illusions=_largest_first(illusions, MESSAGES),
-        views=views,
-        releases=_largest_first(releases, "moved"),
-        balancing=_largest_first(_balancing_moves(decisions, paths), "moved"),
-        failing=_largest_first(failing, MESSAGES),
-    )
-    return insights, DispositionCounts(endings, is_expected=True)
+    return decisions, endings
+
+
+def _release_rows(decisions: _Decisions) -> Iterator[Row]:
+    """Yield a row for each put that the other release's rules route differently."""
+    for request, decision in decisions.items():
+        if decision.moved:
+            yield _row(request, decision.messages) | {"moved": decision.moved * decision.messages}
+
+
+def _failing_rows(decisions: _Decisions) -> Iterator[Row]:
+    """Yield a row for each put that fails, with its reason code."""
+    for request, decision in decisions.items():
+        if decision.reason:
+            yield _row(request, decision.messages, (*PUT, c.VIA)) | {c.REASON: decision.reason}
 
 
 def _illusion_rows(decisions: _Decisions) -> Iterator[Row]:
@@ -167,25 +178,39 @@ def _add_puts(
 ) -> None:
     """Follow some puts, and add their messages to the decision of each hop."""
     snapshot_id = paths.network.snapshot_id
-    # Count the messages of the first put, and of each later one that has something to decide.
-    counts = defaultdict[Put, float](float)
-    for put, flow in paths.flows(traffic).items():
-        for step, visits in visited_steps(flow):
-            if step.hop.place == put or not _is_delivery(step.hop):
-                counts[step.hop.place] += traffic[put] * visits
+    counts = _messages_by_hop(paths, traffic)
     # Earlier batches may already have a decision for some of the requests.
     requests = (put.request(snapshot_id) for put in counts)
-    new_plans = paths.plans_of([request for request in requests if request not in decisions])
-    for request, plan in new_plans.items():
-        decisions[request] = _decision(plan, paths.rule_set.algorithm, attributes)
-    for request, moved in _moved_by_other_release(paths, new_plans):
-        decisions[request].moved = moved
+    new_requests = [request for request in requests if request not in decisions]
+    decisions.update(_decide(paths, new_requests, attributes))
+
     for put in decided_by_defbind(paths, [paths.steps[put].hop for put in counts]):
         decisions[put.request(snapshot_id)].attributes.add(DEFBIND)
     for put, messages in counts.items():
         decision = decisions[put.request(snapshot_id)]
         decision.messages += messages
-        decision.as_q_def += messages * (put.bind == Bind.AS_Q_DEF)
+        if put.bind == Bind.AS_Q_DEF:
+            decision.as_q_def += messages
+
+
+def _messages_by_hop(paths: Paths, traffic: Mapping[Put, float]) -> dict[Put, float]:
+    """Count the messages of each first put, and of each later one that has something to decide."""
+    counts = defaultdict[Put, float](float)
+    for put, flow in paths.flows(traffic).items():
+        for step, visits in visited_steps(flow):
+            if step.hop.place == put or not _is_delivery(step.hop):
+                counts[step.hop.place] += traffic[put] * visits
+    return counts
+
+
+def _decide(paths: Paths, requests: Sequence[Request], attributes: SetAttributes) -> _Decisions:
+    """Plan some requests, and return their decisions, which have no messages yet."""
+    plans = paths.plans_of(requests)
+    algorithm = paths.rule_set.algorithm
+    decisions = {request: _decision(plan, algorithm, attributes) for request, plan in plans.items()}
+    for request, moved in _moved_by_other_release(paths, plans):
+        decisions[request].moved = moved
+    return decisions
 
 
 def _is_delivery(hop: Hop) -> bool:
@@ -198,23 +223,27 @@ def _is_delivery(hop: Hop) -> bool:
 
 def _decision(put: PutPlan, algorithm: Algorithm, attributes: SetAttributes) -> _Decision:
     """Reduce a put's plan to what the report needs, such as the last rule that had an effect."""
-    # The membership rules, 1 and 2, only remove what is no route at all.
-    applied = {candidate[c.ELIMINATED_BY] for candidate in put.candidates} - {0, *_MEMBERSHIP_RULES}
-    rule = next(
-        (number for number in reversed(rule_numbers_in_order(algorithm)) if number in applied), 0
-    )
     routes = as_routes(route for route in put.routes if not route[c.PUT_REASON])
     # `choices` exceeds 1 only for a publication with several copies.
     is_balanced = put.plan["choices"] == 1 and not all(route.is_local for route in routes)
-    # CLWLMRUC depends on the history, so a plan's candidates do not show its effect.
-    last_rule = RECENTLY_USED if put.candidates and exceeds_clwlmruc(put) else rule
     return _Decision(
         reason=put.plan[c.REASON],
-        rule=last_rule if put.candidates else None,
+        rule=_last_rule(put, algorithm) if put.candidates else None,
         attributes=attributes.deciding(put),
         illusion=_false_availability(put),
         routes=_interned(*routes) if is_balanced else (),
     )
+
+
+def _last_rule(put: PutPlan, algorithm: Algorithm) -> int:
+    """Return the last rule that eliminates one of a put's routes, or 0 if none does."""
+    # CLWLMRUC depends on the history, so a plan's candidates do not show its effect.
+    if exceeds_clwlmruc(put):
+        return RECENTLY_USED
+    # The membership rules, 1 and 2, only remove what is no route at all.
+    applied = {candidate[c.ELIMINATED_BY] for candidate in put.candidates} - {0, *_MEMBERSHIP_RULES}
+    last_first = reversed(rule_numbers_in_order(algorithm))
+    return next((rule for rule in last_first if rule in applied), 0)
 
 
 @lru_cache(maxsize=1024)
@@ -245,7 +274,8 @@ def _false_availability(put: PutPlan) -> Row | None:
     if hosts <= 1:
         return None
     used = len({hop.dest_qmgr for hop in first_hops(put) if not hop.reason})
-    if used == 1 == hosts_after(*_RANK_RULES, PUT_ENABLED):
+    has_no_standby = used == 1 and hosts_after(*_RANK_RULES, PUT_ENABLED) == 1
+    if has_no_standby:
         why = "PUT(DISABLED) on the other hosts"
         if hosts_after(*_RANK_RULES) < hosts:
             why = "CLWLRANK: the other hosts get nothing, even if this one is down"
@@ -312,25 +342,30 @@ def _balancing_moves(decisions: _Decisions, paths: Paths) -> Iterator[Row]:
     """Yield the puts of the busiest queue managers that MQ 7 and MQ 9 balance differently."""
     if paths.rule_set.semantics.edition < Edition.SECOND:  # It has only one way to balance.
         return
+    for qmgr, requests in _balanced_by_busiest_senders(decisions).items():
+        streams = [_as_stream(decisions[request]) for request in requests]
+        limit = paths.network.snapshot.qmgr(qmgr).get(c.CLWLMRUC) or DEFAULT_MRUC
+        for index, moved, is_exact in balanced_differently(streams, limit):
+            request = requests[index]
+            messages = decisions[request].messages
+            yield _row(request, messages) | {"moved": moved * messages, "is_exact": is_exact}
+
+
+def _balanced_by_busiest_senders(decisions: _Decisions) -> dict[str, list[Request]]:
+    """Return the requests that each of the busiest queue managers balances, in a fixed order."""
     totals: dict[str, float] = defaultdict(float)
     balanced: dict[str, list[Request]] = defaultdict(list)
     for request, decision in decisions.items():
         totals[request.qmgr] += decision.messages
         if decision.routes:
             balanced[request.qmgr].append(request)
+    busiest = sorted(totals, key=lambda qmgr: (-totals[qmgr], qmgr))[:BALANCING_SENDERS]
+    return {qmgr: sorted(balanced[qmgr], key=lambda request: request.in_order) for qmgr in busiest}
 
-    busiest_first = sorted(totals, key=lambda sender: (-totals[sender], sender))
-    for qmgr in busiest_first[:BALANCING_SENDERS]:
-        requests = sorted(balanced[qmgr], key=lambda request: request.in_order)
-        streams = [
-            RequestStream(decisions[request].routes, max(round(decisions[request].messages), 1))
-            for request in requests
-        ]
-        limit = paths.network.snapshot.qmgr(qmgr).get(c.CLWLMRUC) or DEFAULT_MRUC
-        for index, moved, is_exact in balanced_differently(streams, limit):
-            request = requests[index]
-            messages = decisions[request].messages
-            yield _row(request, messages) | {"moved": moved * messages, "is_exact": is_exact}
+
+def _as_stream(decision: _Decision) -> RequestStream:
+    """Return a put's routes with its messages, as a whole number of at least 1."""
+    return RequestStream(decision.routes, max(round(decision.messages), 1))
 
 
 def _row(request: Request, messages: float, names: Sequence[str] = _NAMES) -> Row:

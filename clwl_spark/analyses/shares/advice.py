@@ -13,6 +13,7 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
+from operator import itemgetter
 
 from pyspark.sql import functions as F
 
@@ -115,50 +116,73 @@ def advise_weights(put: PutVolume, ratio: Mapping[str, int], paths: Paths) -> Ad
         NotAdvisableError: the put has no choice, or the ratio does not list exactly its hosts.
     """
     snapshot_id = paths.network.snapshot_id
-    # Find the current shares of this put, and of the sender's other puts that can reach these
-    # hosts.
-    puts = list(
-        dict.fromkeys([put, *_puts_reaching(paths.network.topology, put.qmgr, list(ratio))])
-    )
+    request = put.request(snapshot_id)
+    # New weights also affect the sender's other puts that can reach these hosts.
+    reaching = _puts_reaching(paths.network.topology, put.qmgr, list(ratio))
+    puts = list(dict.fromkeys([put, *reaching]))
     before = _first_hop_shares(paths, puts)
-    weights_now = _current_weights(paths.plans[put.request(snapshot_id)], put)
-    hosts = _channels_by_host(put, ratio, weights_now)
-    # Choose one weight for each host, and use it on all of that host's channels.
+
+    current = _current_weights(paths.plans[request], put)
+    advised, error = _best_weights(put, ratio, current)
+    changed = paths if advised == current else with_weights(paths, advised)
+    after = _first_hop_shares(changed, puts)
+
+    others = _other_objects_moved(put, before, after)
+    shares = _share_rows(ratio, before[put], after[put])
+    # Count this put and the others that have a route to one of the hosts.
+    objects = sum(other == put or not ratio.keys().isdisjoint(before[other]) for other in before)
+    flow = changed.flow(Put.of(request))
+    weights = _weight_rows(current, advised)
+    return Advice(snapshot_id, put, ratio, weights, error, shares, others, objects, flow)
+
+
+def _best_weights(
+    put: PutVolume, ratio: Mapping[str, int], current: Mapping[Channel, int]
+) -> tuple[dict[Channel, int], Fraction]:
+    """Return the weights that come nearest to a ratio, and their `_ratio_error`.
+
+    Unless the current weights are as near, all channels of one host get the same weight.
+    """
+    hosts = _channels_by_host(put, ratio, current)
     channel_counts = [len(hosts[host]) for host in ratio]
     nearest = nearest_weights(list(ratio.values()), channel_counts)
-    error = _ratio_error(ratio, weights_now)
-    advised: dict[Channel, int] = dict(weights_now)
-    if error > nearest.error:
-        error = nearest.error
-        for host, weight in zip(ratio, nearest.weights, strict=True):
-            advised |= dict.fromkeys(hosts[host], weight)
-    changed = paths if advised == weights_now else with_weights(paths, advised)
-    after = _first_hop_shares(changed, puts)
-    put_shares, others = _compare_shares(put, before, after)
-    total = sum(ratio.values())
-    weight_rows = [
+    current_error = _ratio_error(ratio, current)
+    advised = dict(current)
+    if current_error <= nearest.error:
+        return advised, current_error
+    for host, weight in zip(ratio, nearest.weights, strict=True):
+        advised |= dict.fromkeys(hosts[host], weight)
+    return advised, nearest.error
+
+
+def _weight_rows(current: Mapping[Channel, int], advised: Mapping[Channel, int]) -> list[Row]:
+    """Build `Advice.weights`."""
+    return [
         {
             c.DEST_QMGR: host,
             c.CHANNEL: channel,
-            c.CLWLWGHT: weights_now[host, channel],
+            c.CLWLWGHT: current[host, channel],
             "advised": weight,
             "step": LARGEST_STEP // weight,
         }
         for (host, channel), weight in sorted(advised.items())
     ]
-    share_rows = [
+
+
+def _share_rows(
+    ratio: Mapping[str, int], before: Mapping[str, float], after: Mapping[str, float]
+) -> list[Row]:
+    """Build `Advice.shares`, from the put's shares by host with the old and the new weights."""
+    total = sum(ratio.values())
+    return [
         {
             c.DEST_QMGR: host,
             "wanted": part / total,
-            _BEFORE: put_shares[_BEFORE].get(host, 0.0),
-            _AFTER: put_shares[_AFTER].get(host, 0.0),
+            _BEFORE: before.get(host, 0.0),
+            _AFTER: after.get(host, 0.0),
         }
         for host, part in ratio.items()
     ]
-    # Count this put and the others that have a route to one of the hosts.
-    objects = sum(other == put or not ratio.keys().isdisjoint(before[other]) for other in before)
-    flow = changed.flow(Put.of(put.request(snapshot_id)))
-    return Advice(snapshot_id, put, ratio, weight_rows, error, share_rows, others, objects, flow)
 
 
 def with_weights(paths: Paths, weights: Mapping[Channel, int]) -> Paths:
@@ -182,6 +206,27 @@ def with_replayed_shares(advice: Advice, routes: Sequence[Row]) -> Advice:
     """
     put = advice.put
     channels = {row[c.CHANNEL] for row in advice.weights}
+    received, rivals = _count_replayed(put, channels, routes)
+    total = received.total()
+    if not total:
+        warning = (
+            f"these shares may not hold: {_describe_rivals(put, rivals)}. Load messages to "
+            f"{put.object_name} to test them"
+        )
+        return replace(advice, warnings=[warning] if rivals else [])
+
+    shares = [row | {REPLAYED: received[row[c.DEST_QMGR]] / total} for row in advice.shares]
+    worst = max(shares, key=_replay_gap)
+    # An unfinished round leaves a few messages unevenly divided.
+    holds = _replay_gap(worst) <= max(_TOLERANCE, len(channels) / total)
+    warnings = [] if holds else [_replay_warning(put, worst, rivals)]
+    return replace(advice, shares=shares, warnings=warnings, replayed=total)
+
+
+def _count_replayed(
+    put: PutVolume, channels: set[str], routes: Sequence[Row]
+) -> tuple[Counter[str], set[str]]:
+    """Count a put's replayed messages by host, and name the other objects on its channels."""
     received = Counter[str]()
     rivals = set()
     for route in routes:
@@ -192,31 +237,33 @@ def with_replayed_shares(advice: Advice, routes: Sequence[Row]) -> Advice:
             received[route[c.DEST_QMGR]] += round(route[MESSAGE_COUNT])
         elif route[c.CHANNEL] in channels:
             rivals.add(route[c.OBJECT_NAME])
+    return received, rivals
 
-    why = (
+
+def _replay_gap(host_row: Row) -> float:
+    """Return how far a host's replayed share is from the one that the advised weights imply."""
+    return float(abs(host_row[REPLAYED] - host_row[_AFTER]))
+
+
+def _describe_rivals(put: PutVolume, rivals: set[str]) -> str:
+    return (
         f"{put.qmgr}'s puts to {join_names(rivals)} use the same channels, which MQ balances as "
         "a whole"
     )
-    total = received.total()
-    if not total:
-        text = f"these shares may not hold: {why}. Load messages to {put.object_name} to test them"
-        return replace(advice, warnings=[text] if rivals else [])
 
-    shares = [row | {REPLAYED: received[row[c.DEST_QMGR]] / total} for row in advice.shares]
-    worst = max(shares, key=lambda row: abs(row[REPLAYED] - row[_AFTER]))
-    # An unfinished round leaves a few messages unevenly divided.
-    if abs(worst[REPLAYED] - worst[_AFTER]) <= max(_TOLERANCE, len(channels) / total):
-        return replace(advice, shares=shares, warnings=[], replayed=total)
 
+def _replay_warning(put: PutVolume, worst: Row, rivals: set[str]) -> str:
+    """Say which host is furthest from its advised share in a replay, and the likely reason."""
+    why = "Weights do not divide messages that are bound to one host"
     if rivals:
-        why += f". Give {put.object_name} a cluster with its own CLUSRCVR channels"
-    else:
-        why = "Weights do not divide messages that are bound to one host"
-    text = (
+        why = (
+            f"{_describe_rivals(put, rivals)}. Give {put.object_name} a cluster with its own "
+            "CLUSRCVR channels"
+        )
+    return (
         f"these shares do not hold for the loaded traffic: in a replay, {worst[c.DEST_QMGR]} gets "
         f"{worst[REPLAYED]:.1%} of {put.object_name}, not {worst[_AFTER]:.1%}. {why}"
     )
-    return replace(advice, shares=shares, warnings=[text], replayed=total)
 
 
 def parse_share_ratio(text: str) -> dict[str, int]:
@@ -260,25 +307,34 @@ def _current_weights(plan: PutPlan, put: PutVolume) -> dict[Channel, int]:
     Raises:
         NotAdvisableError: weights do not decide, or CLWLMRUC leaves out routes (SEMANTICS 5).
     """
-    rows = plan.routes
+    _check_within_clwlmruc(plan, put)
+    _check_has_choice(plan, put)
+    return {(route[c.DEST_QMGR], route[c.CHANNEL]): route[c.CLWLWGHT] for route in plan.routes}
+
+
+def _check_within_clwlmruc(plan: PutPlan, put: PutVolume) -> None:
+    """Raise NotAdvisableError if CLWLMRUC keeps a put from using all of its remote routes."""
     limit = plan.clwlmruc
-    remote = sum(not route[c.IS_LOCAL] for route in rows)
+    remote = sum(not route[c.IS_LOCAL] for route in plan.routes)
     if limit and remote > limit:
         raise NotAdvisableError(
             f"channel weights cannot give the wanted shares, because CLWLMRUC({limit}) on "
             f"{put.qmgr} limits {put.object_name} to {limit} of {remote} remote routes. Run "
             f"{alter('QMGR', CLWLMRUC=remote)} first"
         )
-    reasons = {plan.plan[c.REASON], *(route[c.PUT_REASON] or 0 for route in rows)} - {0}
+
+
+def _check_has_choice(plan: PutPlan, put: PutVolume) -> None:
+    """Raise NotAdvisableError if a put can fail, or does not choose among several routes."""
+    reasons = {plan.plan[c.REASON], *(route[c.PUT_REASON] or 0 for route in plan.routes)} - {0}
     # Each copy of a publication needs one route, so there is a choice only if there are more.
-    is_choice = len(rows) > plan.plan["choices"]
+    is_choice = len(plan.routes) > plan.plan["choices"]
     if reasons or not is_choice:
         why = f"fails with {min(reasons)}" if reasons else "does not have several routes"
         raise NotAdvisableError(
             f"a put to {put.object_name} on {put.qmgr} {why}, so weights have no effect. Run `clwl "
             "explain` to see why"
         )
-    return {(row[c.DEST_QMGR], row[c.CHANNEL]): row[c.CLWLWGHT] for row in rows}
 
 
 def _channels_by_host(
@@ -327,20 +383,18 @@ def _first_hop_shares(paths: Paths, puts: Sequence[PutVolume]) -> dict[PutVolume
     return by_put
 
 
-def _compare_shares(
+def _other_objects_moved(
     put: PutVolume,
     before: Mapping[PutVolume, dict[str, float]],
     after: Mapping[PutVolume, dict[str, float]],
-) -> tuple[dict[str, dict[str, float]], list[Row]]:
-    """Return a put's shares before and after new weights, and other objects whose shares move."""
+) -> list[Row]:
+    """Build `Advice.others`: the objects besides `put` whose shares change, the most first."""
     rows = []
     for other, was in before.items():
         now = after[other]
-        moved = sum(max(now.get(host, 0.0) - was.get(host, 0.0), 0.0) for host in now)
+        moved = sum(max(now[host] - was.get(host, 0.0), 0.0) for host in now)
         if other != put and moved > _SHARE_EPSILON:
             key = {column: getattr(other, column) for column in _OBJECT}
             rows.append({**key, "moved": moved, _BEFORE: was, _AFTER: now})
-    put_shares = {_BEFORE: before[put], _AFTER: after[put]}
-    return put_shares, sorted(
-        rows, key=lambda row: (-row["moved"], *(row[name] for name in _OBJECT))
-    )
+    names = itemgetter(*_OBJECT)
+    return sorted(rows, key=lambda row: (-row["moved"], names(row)))

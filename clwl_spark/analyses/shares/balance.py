@@ -4,8 +4,8 @@ Source: SEMANTICS 5. `mq.algorithm.shares` has the formula for one request, and 
 several.
 """
 
-from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, SHARE, PutVolume, as_routes
@@ -129,23 +129,26 @@ def _destination_shares(
     without any, by destination.
     """
     qmgrs = defaultdict[str, float](float, without_choice)
-    channels: Counter[tuple[str, str]] = Counter()
+    channels = defaultdict[tuple[str, str], float](float)
+    for route, messages in _messages_by_route(requests):
+        qmgrs[route[c.DEST_QMGR]] += messages
+        if not route[c.IS_LOCAL]:
+            channels[route[c.DEST_QMGR], route[c.CHANNEL]] += messages
+    total = sum(qmgrs.values()) or 1.0
+    qmgr_rows = [{c.DEST_QMGR: qmgr, SHARE: count / total} for qmgr, count in sorted(qmgrs.items())]
+    channel_rows = [
+        {c.DEST_QMGR: qmgr, c.CHANNEL: channel, SHARE: count / total}
+        for (qmgr, channel), count in sorted(channels.items())
+    ]
+    return qmgr_rows, channel_rows
+
+
+def _messages_by_route(requests: Sequence[Row]) -> Iterator[tuple[Row, float]]:
+    """Yield each route on which a put succeeds, with its part of that put's messages."""
     for request in requests:
         for route in request["routes"]:
-            if route.get(c.PUT_REASON):
-                continue
-            messages = request[MESSAGE_COUNT] * route[SHARE]
-            qmgrs[route[c.DEST_QMGR]] += messages
-            if not route[c.IS_LOCAL]:
-                channels[route[c.DEST_QMGR], route[c.CHANNEL]] += messages
-    total = sum(qmgrs.values()) or 1.0
-    return (
-        [{c.DEST_QMGR: qmgr, SHARE: count / total} for qmgr, count in sorted(qmgrs.items())],
-        [
-            {c.DEST_QMGR: qmgr, c.CHANNEL: channel, SHARE: count / total}
-            for (qmgr, channel), count in sorted(channels.items())
-        ],
-    )
+            if not route.get(c.PUT_REASON):
+                yield route, request[MESSAGE_COUNT] * route[SHARE]
 
 
 def equivalent_weights(weights: Mapping[str, int]) -> list[list[str]]:

@@ -299,38 +299,57 @@ def _compare_sender(splits: Sequence[Split]) -> list[_SmallRotation]:
     Returns the rotations that have too few choices for a verdict but alternate regularly, each with
     its `_rotation_score`, so that the caller can mark the suspect ones.
     """
-    # Start afresh, because a sender can be tested twice, and group the splits into rotations.
-    rotations: dict[Hashable, list[Split]] = defaultdict(list)
+    # Start afresh, because a sender can be tested twice.
     for split in splits:
         split.verdict = ShareVerdict.UNKNOWN
         split.totals = ""
-        if not split.doubt:
-            weights = frozenset((host, round(weight, 9)) for host, weight in split.weights.items())
-            rotations[split.channels, weights].append(split)
+    rotations = _group_into_rotations(splits)
+    roles = _host_roles(rotations)
+    threshold = _threshold(_count_tests(roles))
+    # These groups are formed now, because testing the rotations adds doubts.
+    sharing_channels = list(_testable_groups(splits))
+    turns = _total_recorded(splits)
 
-    # A host's role is its share in each rotation. Hosts with the same role can swap places.
-    roles: dict[str, list[tuple[int, float]]] = defaultdict(list)
-    for number, members in enumerate(rotations.values()):
-        for host, share in members[0].weights.items():
-            roles[host].append((number, share))
-    # Each host of each rotation that has a choice is one test. More tests need a higher threshold.
-    tests = sum(share < 1 for role in roles.values() for _, share in role)
-    threshold = _threshold(tests)
-
-    sharing = list(_testable_groups(splits))
-    turns = sum((split.recorded for split in splits), Counter[str]())
     small = []
-    for members in rotations.values():
+    for members in rotations:
         whole = _compare_rotation(members, roles, threshold)
         if whole.verdict == ShareVerdict.TOO_FEW and whole.is_regular and len(whole.weights) > 1:
             small.append(_SmallRotation(members, _rotation_score(whole, roles, turns)))
-    for members in sharing:
+    for members in sharing_channels:
         _compare_totals(members, roles, threshold)
-    return [
-        rotation
-        for rotation in small
-        if all(split.verdict != ShareVerdict.DIFFERS for split in rotation.members)
-    ]
+    return [rotation for rotation in small if not _any_differs(rotation.members)]
+
+
+def _group_into_rotations(splits: Sequence[Split]) -> list[list[Split]]:
+    """Group the splits that have no doubt by their routes and weights."""
+    rotations: dict[Hashable, list[Split]] = defaultdict(list)
+    for split in splits:
+        if not split.doubt:
+            weights = frozenset((host, round(weight, 9)) for host, weight in split.weights.items())
+            rotations[split.channels, weights].append(split)
+    return list(rotations.values())
+
+
+def _host_roles(rotations: Sequence[Sequence[Split]]) -> dict[str, list[tuple[int, float]]]:
+    """Return each host's (rotation number, share) pairs. Hosts with equal ones can swap places."""
+    roles = defaultdict(list)
+    for number, members in enumerate(rotations):
+        for host, share in members[0].weights.items():
+            roles[host].append((number, share))
+    return roles
+
+
+def _count_tests(roles: Mapping[str, list[tuple[int, float]]]) -> int:
+    """Count one test for each host of each rotation that has a choice."""
+    return sum(share < 1 for role in roles.values() for _, share in role)
+
+
+def _total_recorded(splits: Sequence[Split]) -> Counter[str]:
+    return sum((split.recorded for split in splits), Counter[str]())
+
+
+def _any_differs(splits: Sequence[Split]) -> bool:
+    return any(split.verdict == ShareVerdict.DIFFERS for split in splits)
 
 
 def _testable_groups(splits: Sequence[Split]) -> Iterator[list[Split]]:
@@ -340,26 +359,45 @@ def _testable_groups(splits: Sequence[Split]) -> Iterator[list[Split]]:
     its choices are free of doubt, and its splits do not all have the same routes. Splits with a
     doubt are left out of it.
     """
+    for _, members in _group_by_shared_channels(splits):
+        known = [split for split in members if split.recorded.total() and not split.doubt]
+        known_choices = sum(split.recorded.total() for split in known)
+        doubtful = sum(split.recorded.total() + split.unplaced for split in members if split.doubt)
+        has_different_routes = len({split.channels for split in known}) > 1
+        if doubtful <= _NOTABLE * known_choices and has_different_routes:
+            yield known
+
+
+def _group_by_shared_channels(splits: Sequence[Split]) -> list[_ChannelGroup]:
+    """Group the splits that share channels, directly or through others. Local ones are left out."""
     groups: list[_ChannelGroup] = []
     for split in splits:
-        if all(route.is_local for route in split.channels):
-            continue
-        channels = {route.key for route in split.channels}
-        merged = _ChannelGroup(set(channels), [split])
-        separate = []
-        for group in groups:
-            if group.channels & channels:
-                merged.channels.update(group.channels)
-                merged.members.extend(group.members)
-            else:
-                separate.append(group)
-        groups = [*separate, merged]
-    for _, members in groups:
-        known = [split for split in members if split.recorded.total() and not split.doubt]
-        unknown = sum(split.recorded.total() + split.unplaced for split in members if split.doubt)
-        is_known = unknown <= _NOTABLE * sum(split.recorded.total() for split in known)
-        if is_known and len({split.channels for split in known}) > 1:
-            yield known
+        if not all(route.is_local for route in split.channels):
+            groups = _with_split(groups, split)
+    return groups
+
+
+def _with_split(groups: Sequence[_ChannelGroup], split: Split) -> list[_ChannelGroup]:
+    """Add a split to some groups, merging all those with which it shares a channel."""
+    channels = {route.key for route in split.channels}
+    merged = _ChannelGroup(set(channels), [split])
+    separate = []
+    for group in groups:
+        if group.channels & channels:
+            merged.channels.update(group.channels)
+            merged.members.extend(group.members)
+        else:
+            separate.append(group)
+    return [*separate, merged]
+
+
+class _HostTotals(NamedTuple):
+    """The number of recorded choices of several splits, and each host's three shares of them."""
+
+    choices: int
+    recorded: Mapping[str, float]
+    routed: Mapping[str, float]
+    weighted: Mapping[str, float]
 
 
 def _compare_totals(
@@ -372,10 +410,26 @@ def _compare_totals(
     `roles` has each host's role, and `threshold` is the limit above which a difference is not
     chance.
     """
-    counts = sum((split.recorded for split in members), Counter[str]())
+    totals = _host_totals(members)
+    deviating = _deviating_hosts(members, totals, roles, threshold)
+    # If all totals fit, the order of puts may explain a single put's difference.
+    if not deviating:
+        _allow_for_order(members, threshold)
+
+    for split in members:
+        if _largest_gap(split, deviating) > _NOTABLE and len(split.weights) > 1:
+            split.verdict = ShareVerdict.DIFFERS
+            split.doubt = ""
+            split.totals = (
+                f". Over all queues on these channels of {split.put.qmgr}, MQ recorded "
+                f"{shares_text(totals.recorded)}, and routing gives {shares_text(totals.routed)}"
+            )
+
+
+def _host_totals(members: Sequence[Split]) -> _HostTotals:
+    """Average the shares of several splits, weighting each by its number of recorded choices."""
+    counts = _total_recorded(members)
     total = counts.total()
-    recorded = as_shares(counts)
-    # Average the routed and the weighted shares over the splits, by their numbers of records.
     routed: dict[str, float] = defaultdict(float)
     weighted: dict[str, float] = defaultdict(float)
     for split in members:
@@ -383,43 +437,43 @@ def _compare_totals(
             routed[host] += share * split.recorded.total() / total
         for host, share in split.weights.items():
             weighted[host] += share * split.recorded.total() / total
+            routed.setdefault(host, 0.0)
+    return _HostTotals(total, as_shares(counts), routed, weighted)
 
+
+def _deviating_hosts(
+    members: Sequence[Split], totals: _HostTotals, roles: Mapping[str, object], threshold: float
+) -> list[str]:
+    """Return the hosts whose recorded total is outside its plausible range by more than chance."""
     skews = _plausible_skews(members)
     # MQ's own untraced messages go to the remote hosts in equal parts.
-    remote = weighted.keys() - {members[0].put.qmgr}
-    # Find the hosts whose recorded total is further from its plausible range than chance allows.
+    remote = totals.weighted.keys() - {members[0].put.qmgr}
     deviating = []
-    for host in weighted:
-        alike = [other for other in weighted if roles.get(other) == roles.get(host)]
-        centres = [
-            weighted[other] + skew * (routed[other] - weighted[other])
-            for other in alike
-            for skew in skews
-        ]
+    for host in totals.weighted:
+        centres = _possible_totals(host, totals, roles, skews)
         lowest, highest = _range_around(centres, (host in remote) / len(remote))
-        highest += _SPARE_TURNS / total
-        share = recorded.get(host, 0.0)
+        highest += _SPARE_TURNS / totals.choices
+        share = totals.recorded.get(host, 0.0)
         nearest_plausible = min(max(share, lowest), highest)
-        if total * _divergence(share, nearest_plausible) > threshold:
+        if totals.choices * _divergence(share, nearest_plausible) > threshold:
             deviating.append(host)
-    # If all totals fit, the order of puts may explain a single put's difference. Otherwise blame
-    # the puts that are notably off on a deviating host.
-    if not deviating:
-        _allow_for_order(members, threshold)
+    return deviating
 
-    for split in members:
-        routed_shares = as_shares(split.routed)
-        recorded_shares = as_shares(split.recorded)
-        gaps = (
-            abs(routed_shares.get(host, 0) - recorded_shares.get(host, 0)) for host in deviating
-        )
-        if max(gaps, default=0) > _NOTABLE and len(split.weights) > 1:
-            split.verdict = ShareVerdict.DIFFERS
-            split.doubt = ""
-            split.totals = (
-                f". Over all queues on these channels of {split.put.qmgr}, MQ recorded "
-                f"{shares_text(recorded)}, and routing gives {shares_text(routed)}"
-            )
+
+def _possible_totals(
+    host: str, totals: _HostTotals, roles: Mapping[str, object], skews: Sequence[int]
+) -> Iterator[float]:
+    """Yield the shares that a host could have: those of any host with its role, at each skew."""
+    for other, weighted in totals.weighted.items():
+        if roles.get(other) == roles.get(host):
+            yield from (weighted + skew * (totals.routed[other] - weighted) for skew in skews)
+
+
+def _largest_gap(split: Split, hosts: Sequence[str]) -> float:
+    """Return the largest difference between the routed and the recorded share of these hosts."""
+    routed = as_shares(split.routed)
+    recorded = as_shares(split.recorded)
+    return max((abs(routed.get(host, 0) - recorded.get(host, 0)) for host in hosts), default=0)
 
 
 def _plausible_skews(members: Sequence[Split]) -> tuple[int, ...]:
@@ -450,21 +504,27 @@ def _allow_for_order(members: Sequence[Split], threshold: float) -> None:
         for host in split.weights
     )
     for split in members:
-        routed = as_shares(split.routed)
-        recorded = as_shares(split.recorded)
-        total = split.recorded.total()
-        pairs = ((recorded.get(host, 0), routed.get(host, 0)) for host in split.hosts)
-        is_far = any(
-            (abs(seen - expected) > _FAR or not seen)
-            and total * _divergence(seen, expected) > threshold
-            for seen, expected in pairs
-        )
+        is_far = _is_far_from_routing(split, threshold)
         agrees_by_chance = split.verdict == ShareVerdict.AGREES and is_far
         may_differ_by_order = split.verdict == ShareVerdict.DIFFERS and unused_instances != 1
         if agrees_by_chance or may_differ_by_order:
             split.verdict = ShareVerdict.UNKNOWN
             split.doubt = _BY_ORDER
             split.may_hide_fault = True
+
+
+def _is_far_from_routing(split: Split, threshold: float) -> bool:
+    """Return whether a host got nothing, or far from its routed share, and not by chance."""
+    routed = as_shares(split.routed)
+    recorded = as_shares(split.recorded)
+
+    def is_far(host: str) -> bool:
+        seen = recorded.get(host, 0)
+        expected = routed.get(host, 0)
+        is_large = abs(seen - expected) > _FAR or not seen
+        return is_large and split.recorded.total() * _divergence(seen, expected) > threshold
+
+    return any(map(is_far, split.hosts))
 
 
 def _mark_suspects(small: Sequence[_SmallRotation]) -> None:
@@ -509,11 +569,7 @@ def _compare_rotation(
     Only their sum is balanced. Two queues that alternate can each keep to one host, and which one
     depends on the counters before the trace.
     """
-    whole = Split(members[0].put, members[0].weights, is_end=members[0].is_end)
-    for split in members:
-        whole.routed.update(split.routed)
-        whole.recorded.update(split.recorded)
-        whole.switches += split.switches
+    whole = _sum_of(members)
     verdict = _verdict(whole, roles, threshold)
     whole.verdict = verdict
     whole_differs = verdict == ShareVerdict.DIFFERS
@@ -529,6 +585,17 @@ def _compare_rotation(
             split.may_hide_fault = differs
         elif verdict == ShareVerdict.UNKNOWN:
             split.doubt = _BY_ORDER
+    return whole
+
+
+def _sum_of(members: Sequence[Split]) -> Split:
+    """Add up the choices of puts that have the same routes and weights."""
+    first = members[0]
+    whole = Split(first.put, first.weights, is_end=first.is_end)
+    for split in members:
+        whole.routed.update(split.routed)
+        whole.recorded.update(split.recorded)
+        whole.switches += split.switches
     return whole
 
 

@@ -91,33 +91,47 @@ def mixed_shares(
     """
     if not streams:
         return MixShares([], is_exact=True)
-    period, is_whole = _period_counts(
-        [stream.messages for stream in streams], choices // _MIN_PERIODS
-    )
+    messages = [stream.messages for stream in streams]
+    period, is_whole = _period_counts(messages, choices // _MIN_PERIODS)
     order = _interleave(period)
     kernel = _Simulation(streams, mruc, order, by_factor)
+    counts, is_cycle = _count_until_repeat(kernel, _phases(len(order), choices))
+    return MixShares(_counts_to_shares(streams, counts), is_exact=is_cycle and is_whole)
+
+
+class _Phase(NamedTuple):
+    """A part of a simulation, which looks for a repeated state before each of its rounds."""
+
+    periods_per_round: int
+    rounds: int
+
+
+def _phases(period_length: int, choices: int) -> list[_Phase]:
+    """Plan a search for short cycles in single periods, and for longer ones in larger rounds."""
+    periods = max(choices // period_length, 1)
+    together = min(max(_CHOICES_PER_ROUND // period_length, 1), periods)
+    return [_Phase(1, min(_MAX_SINGLE_PERIODS, periods)), _Phase(together, periods // together)]
+
+
+def _count_until_repeat(kernel: "_Simulation", phases: Sequence[_Phase]) -> tuple[Longs, bool]:
+    """Return the choices of each route in one cycle, and True, as soon as a state repeats.
+
+    If none does, return those of the last phase, and False. The earlier phases are its warm-up.
+    """
     seen: dict[tuple[int, ...], _Visit] = {}
     counts = np.zeros(kernel.routes, dtype=np.int64)
     warm_up = counts
-    periods = max(choices // len(order), 1)
-    together = min(max(_CHOICES_PER_ROUND // len(order), 1), periods)
-    # Short cycles show within single periods. Longer ones are looked for in larger rounds.
-    phases = ((1, min(_MAX_SINGLE_PERIODS, periods)), (together, periods // together))
     for periods_per_round, rounds in phases:
         warm_up = counts.copy()
         for _ in range(rounds):
             state, gaps = kernel.state()
             visit = seen.get(state)
-            # The counters are back in an equivalent state, so the choices since then repeat
-            # forever.
+            # From an equivalent state, the choices since that visit repeat forever.
             if visit is not None and (gaps >= visit.gaps).all():
-                return MixShares(
-                    _counts_to_shares(streams, counts - visit.counts), is_exact=is_whole
-                )
+                return counts - visit.counts, True
             seen[state] = _Visit(counts.copy(), gaps)
             counts += kernel.play(periods_per_round)
-    # Nothing repeated, so count the choices of the second phase. The first was its warm-up.
-    return MixShares(_counts_to_shares(streams, counts - warm_up), is_exact=False)
+    return counts - warm_up, False
 
 
 def _period_counts(messages: Sequence[int], limit: int) -> tuple[list[int], bool]:
@@ -171,45 +185,27 @@ class _Simulation:
 
         `order` has the index of the stream of each message in one period.
         """
-        keys: dict[ChannelKey, int] = {}
         all_routes = [route for stream in streams for route in stream.routes]
-        channel = [keys.setdefault(route.key, len(keys)) for route in all_routes]
+        keys: dict[ChannelKey, int] = {}
+        for route in all_routes:
+            keys.setdefault(route.key, len(keys))
         sizes = [len(stream.routes) for stream in streams]
+
         self.routes = len(all_routes)
-        self._groups = _competing_channels(streams, keys)
-        # The factors decide only for these puts. The others, whose weights are all the default,
-        # take the least recently used channel.
-        weighted = [
-            stream
-            for stream in streams
-            if by_factor or {route.clwlwght for route in stream.routes} != {DEFAULT_WEIGHT}
-        ]
-        self._factor_groups = [
-            group for group in _competing_channels(weighted, keys) if len(group) > 1
-        ]
-        # No channel's factor grows by this much in one period.
-        puts_per_route = np.repeat(np.bincount(order), sizes)
-        growth = [LARGEST_STEP // route.clwlwght for route in all_routes] * puts_per_route
-        self._farthest = int(np.bincount(channel, growth).max()) + 1
+        self._order = order
+        self._history = _empty_history(len(keys))
         self._choices = Choices(
             choice_start=np.arange(len(streams) + 1, dtype=np.int32),
             route_start=np.concatenate([[0], np.cumsum(sizes)]).astype(np.int32),
-            channel=np.array(channel, dtype=np.int32),
+            channel=np.array([keys[route.key] for route in all_routes], dtype=np.int32),
             weight=np.array([route.clwlwght for route in all_routes], dtype=np.int64),
             is_local=np.array([route.is_local for route in all_routes], dtype=np.bool_),
             mruc=np.full(len(streams), mruc, dtype=np.int64),
             by_factor=by_factor,
         )
-        self._order = order
-        nothing = np.zeros(0, dtype=np.int64)
-        self._history = History(
-            np.zeros(1, dtype=np.int64),
-            np.zeros((len(keys), 2), dtype=np.int64),
-            np.zeros(1, dtype=np.int64),
-            np.zeros(1, dtype=np.bool_),
-            nothing,
-            nothing,
-        )
+        self._groups = _competing_channels(streams, keys)
+        self._factor_groups = _competing_by_factor(streams, keys, by_factor=by_factor)
+        self._farthest = _largest_growth(self._choices, order) + 1
 
     def play(self, periods: int) -> Longs:
         """Workload-balance the mix of puts `periods` more times; return the messages per route."""
@@ -248,6 +244,42 @@ class _Simulation:
             key += order.tolist() + far.tolist()
             gaps.append(np.where(steps > self._farthest, steps, 0))
         return tuple(key), np.concatenate(gaps) if gaps else np.zeros(0, dtype=np.int64)
+
+
+def _empty_history(channels: int) -> History:
+    """Return the kernel's history for one queue manager that has made no choice yet."""
+    nothing = np.zeros(0, dtype=np.int64)
+    return History(
+        np.zeros(1, dtype=np.int64),
+        np.zeros((channels, 2), dtype=np.int64),
+        np.zeros(1, dtype=np.int64),
+        np.zeros(1, dtype=np.bool_),
+        nothing,
+        nothing,
+    )
+
+
+def _largest_growth(choices: Choices, order: NDArray[np.int32]) -> int:
+    """Return the most that a channel's factor can grow in one period, if it always wins."""
+    routes_per_put = np.diff(choices.route_start)
+    messages_per_route = np.repeat(np.bincount(order), routes_per_put)
+    growth = (LARGEST_STEP // choices.weight) * messages_per_route
+    return int(np.bincount(choices.channel, growth).max())
+
+
+def _competing_by_factor(
+    streams: Sequence[RequestStream], keys: dict[ChannelKey, int], *, by_factor: bool
+) -> list[Longs]:
+    """Group the channels whose factors are compared with each other.
+
+    Unless `by_factor`, a put with only default weights takes the least recently used channel.
+    """
+    weighted = [
+        stream
+        for stream in streams
+        if by_factor or {route.clwlwght for route in stream.routes} != {DEFAULT_WEIGHT}
+    ]
+    return [group for group in _competing_channels(weighted, keys) if len(group) > 1]
 
 
 def _competing_channels(
