@@ -10,7 +10,7 @@ its `name` is the object at which name resolution ended, and its `reason` is 0 u
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import accumulate
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyspark.sql import DataFrame
 from pyspark.sql import Row as SparkRow
@@ -35,7 +35,7 @@ from clwl_spark.mq.vocabulary import (
     WildcardOperation,
 )
 from clwl_spark.paths.caches import records_used_by
-from clwl_spark.paths.causes import excluded_instances, queues_named
+from clwl_spark.paths.causes import Exclusion, excluded_instances, queues_named
 from clwl_spark.paths.findings import Finding, Impact
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import (
@@ -152,23 +152,23 @@ def local_publication_note(
     Source: SEMANTICS 9, P17, P18, P38, P39.
     """
     string = topic_string(answer.plan)
-    if string is None or answer.plan[c.KIND] != PlanKind.LOCAL or answer.plan[c.REASON] != 0:
+    stays_local = answer.plan[c.KIND] == PlanKind.LOCAL and answer.plan[c.REASON] == 0
+    if string is None or not stays_local:
         return ""
     # The put is to an alias of a topic, so continue with the topic string that it resolves to.
     if put.object_type != ObjectType.TOPIC:
         put = Request(put.snapshot_id, put.qmgr, ObjectType.TOPIC.value, string)
-    # The first edition of the rules does not model publication scopes.
-    if edition != Edition.FIRST and put.scope == Reach.QMGR:
+    models_scopes = edition != Edition.FIRST
+    if models_scopes and put.scope == Reach.QMGR:
         return f"scope QMGR: only subscribers on {put.qmgr} receive the publication"
     publication = frame_from_rows(topology.queues.sparkSession, [(0, *put)], _PUBLICATION_SCHEMA)
     views = describe_viewers(publication.select(*VIEW_KEY), topology)
-    if edition != Edition.FIRST and put.via == Via.LOCAL:
+    if models_scopes and put.via == Via.LOCAL:
         note = _pubscope_note(put, publication, views, topology)
         if note:
             return note
-    return _no_route_note(
-        put, matching_topics(select_publications(publication), views, topology).collect()
-    )
+    topics = matching_topics(select_publications(publication), views, topology)
+    return _no_route_note(put, topics.collect())
 
 
 def _pubscope_note(
@@ -282,21 +282,7 @@ def _check_sender_repositories(put: PlannedPut) -> Iterator[Finding]:
 
 def _check_host_repositories(put: PlannedPut) -> Iterator[Finding]:
     """Warn of a put's destination queue managers that may never have reached a full repository."""
-    hosts = {
-        (candidate[c.DEST_QMGR], candidate[c.CHANNEL_CLUSTER]) for candidate in _remote_routes(put)
-    }
-    if not 0 < len(hosts) <= _MAX_HOSTS:
-        return
-    if any(put.index.held(table.name) is None for table in (CLUSTER_CHANNELS, CHANNEL_STATUS)):
-        return  # It would take several queries per host.
-    # A host that appears in the sender's own view of the cluster has evidently joined it.
-    seen = put.index.lookup(
-        CLUSTER_CHANNELS, c.QMGR, (host for host, _ in hosts), observer=put.qmgr
-    )
-    hosts -= {(row[c.QMGR], row[c.CLUSTER]) for row in seen}
-    # Fetch the statuses of all remaining hosts at once, before they are checked one by one.
-    put.index.lookup(CHANNEL_STATUS, c.QMGR, (host for host, _ in hosts))
-    for host, cluster in sorted(hosts):
+    for host, cluster in _hosts_to_check(put):
         problem = repository_problem(put.index, host, cluster)
         # `may_have_joined` means that the host's channels may have worked earlier.
         if problem is not None and not problem.may_have_joined:
@@ -306,6 +292,25 @@ def _check_host_repositories(put: PlannedPut) -> Iterator[Finding]:
                 f"{problem.evidence}. In that case {put.qmgr} does not know its objects",
                 is_warning=True,
             )
+
+
+def _hosts_to_check(put: PlannedPut) -> list[tuple[str, str]]:
+    """Return the (host, cluster) of a put's routes that are not known to have joined the cluster.
+
+    The list is empty if checking them would take too long.
+    """
+    hosts = {(route[c.DEST_QMGR], route[c.CHANNEL_CLUSTER]) for route in _remote_routes(put)}
+    if not 0 < len(hosts) <= _MAX_HOSTS:
+        return []
+    if any(put.index.held(table.name) is None for table in (CLUSTER_CHANNELS, CHANNEL_STATUS)):
+        return []  # It would take several queries per host.
+    # A host that appears in the sender's own view of the cluster has evidently joined it.
+    names = [host for host, _ in hosts]
+    seen = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, names, observer=put.qmgr)
+    hosts -= {(row[c.QMGR], row[c.CLUSTER]) for row in seen}
+    # Fetch the statuses of all remaining hosts at once, before they are checked one by one.
+    put.index.lookup(CHANNEL_STATUS, c.QMGR, (host for host, _ in hosts))
+    return sorted(hosts)
 
 
 def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:
@@ -355,74 +360,105 @@ def _check_excluded_instances(put: PlannedPut) -> Iterator[Finding]:
     """Explain why some instances of the queue are not candidates for the put."""
     if put.is_publication or put.is_delivery or put.reason in UNKNOWN_NAME_REASONS:
         return
-    is_choice = put.plan[c.KIND] == PlanKind.QUEUE and bool(put.candidates)
     # A put that names a queue manager has said where it wants to go.
-    for name in dict.fromkeys(name for name, qmgr in put.path if not qmgr):
-        shared = {
-            row[c.QMGR]
-            for row in queues_named(put, name)
-            if row[c.CLUSTER] and row[c.QUEUE] == name
-        }
-        for hosts, why, *_ in excluded_instances(put, name):
-            # Report the instances of the queue that the put chooses among, and any that are shared
-            # in a cluster. A private queue that only has the same name is of no interest otherwise.
-            if (is_choice and name == put.name) or shared.intersection(hosts):
-                yield _caveat(
-                    put,
-                    f"{name} on {join_names(hosts)} is not a candidate for {put.qmgr}, because "
-                    f"{why}",
-                )
+    names = dict.fromkeys(name for name, qmgr in put.path if not qmgr)
+    for name in names:
+        for exclusion in _notable_exclusions(put, name):
+            yield _caveat(
+                put,
+                f"{name} on {join_names(exclusion.hosts)} is not a candidate for {put.qmgr}, "
+                f"because {exclusion.why}",
+            )
+
+
+def _notable_exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
+    """Return the excluded instances of a queue that the put chooses among, or that are shared.
+
+    Otherwise, a private queue that only has the same name is of no interest.
+    """
+    is_chosen_among = put.plan[c.KIND] == PlanKind.QUEUE and put.candidates and name == put.name
+    sharing_hosts = {
+        row[c.QMGR] for row in queues_named(put, name) if row[c.CLUSTER] and row[c.QUEUE] == name
+    }
+    return [
+        exclusion
+        for exclusion in excluded_instances(put, name)
+        if is_chosen_among or sharing_hosts.intersection(exclusion.hosts)
+    ]
 
 
 def _check_letter_case(put: PlannedPut) -> Iterator[Finding]:
     """Report objects whose names differ from the put's names only in letter case."""
     for kind, name, matches in _names_in_any_case(put):
-        for other in sorted({spelling for _, spelling in matches} - {name}):
+        other_spellings = {spelling for _, spelling in matches} - {name}
+        for other in sorted(other_spellings):
+            # A queue manager is its own host, which is not worth saying.
             hosts = join_names(
                 qmgr for qmgr, spelling in matches if spelling == other and qmgr != other
             )
+            where = f" on {hosts}" if hosts else ""
             yield _caveat(
                 put,
-                f"{kind} {quote_name(other)}{' on ' + hosts if hosts else ''} differs from "
-                f"{quote_name(name)} only in letter case. Names are case-sensitive, and runmqsc "
-                "folds unquoted names to upper case",
+                f"{kind} {quote_name(other)}{where} differs from {quote_name(name)} only in "
+                "letter case. Names are case-sensitive, and runmqsc folds unquoted names to upper "
+                "case",
             )
 
 
-def _names_in_any_case(put: PlannedPut) -> Iterator[tuple[str, str, list[tuple[str, str]]]]:
-    """Look up the names that a put uses, ignoring letter case.
+class _Spellings(NamedTuple):
+    """A name that a put uses, and the (queue manager, name) of objects that have it in any case."""
 
-    For each name, it yields the kind of object, the name as the put spells it, and the matching
-    objects as (queue manager, spelling).
-    """
+    kind: str
+    name: str
+    matches: list[tuple[str, str]]
 
-    def spellings(rows: Iterable[Row], column: str) -> list[tuple[str, str]]:
-        return [(row[c.QMGR], row[column]) for row in rows]
 
+def _spellings(kind: str, name: str, rows: Iterable[Row], column: str) -> _Spellings:
+    return _Spellings(kind, name, [(row[c.QMGR], row[column]) for row in rows])
+
+
+def _names_in_any_case(put: PlannedPut) -> Iterator[_Spellings]:
+    """Look up the names that a put uses, ignoring letter case."""
     if put.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
-        strings = _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else []
-        for string in strings:
-            topics = put.index.lookup(TOPICS, c.TOPICSTR, [string], any_case=True)
-            yield "topic string", string, spellings(topics, c.TOPICSTR)
+        yield from _topic_string_spellings(put)
         return
-
     if put.candidates and not put.is_delivery:
-        yield "queue", put.name, spellings(queues_named(put, put.name), c.QUEUE)
+        yield _queue_spellings(put, put.name)
+    if put.plan[c.FAILED_OBJECT]:
+        yield _failed_object_spellings(put)
+    names_other_qmgr = put.named_qmgr and put.named_qmgr != put.qmgr
+    fails_or_leaves_by_xmitq = put.reason or put.plan[c.KIND] == PlanKind.XMITQ
+    if names_other_qmgr and fails_or_leaves_by_xmitq:
+        yield _qmgr_spellings(put, put.named_qmgr)
+        # An alias or a transmission queue can stand for the queue manager.
+        yield _queue_spellings(put, put.named_qmgr)
 
-    # This is the object at which name resolution failed, if it did.
-    failed = put.plan[c.FAILED_OBJECT]
-    if failed and put.plan[c.KIND] == PlanKind.TOPIC:
-        topics = put.index.lookup(TOPICS, c.TOPIC, [failed], any_case=True)
-        yield "topic", failed, spellings(topics, c.TOPIC)
-    elif failed:
-        yield "queue", failed, spellings(queues_named(put, failed), c.QUEUE)
 
-    qmgr = put.named_qmgr
-    if qmgr and qmgr != put.qmgr and (put.reason or put.plan[c.KIND] == PlanKind.XMITQ):
-        members = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr], any_case=True)
-        members += put.index.lookup(QUEUE_MANAGERS, c.QMGR, [qmgr], any_case=True)
-        yield "queue manager", qmgr, spellings(members, c.QMGR)
-        yield "queue", qmgr, spellings(queues_named(put, qmgr), c.QUEUE)
+def _topic_string_spellings(put: PlannedPut) -> Iterator[_Spellings]:
+    """Look up each level of the topic string, if the publication stays on its queue manager."""
+    strings = _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else []
+    for string in strings:
+        topics = put.index.lookup(TOPICS, c.TOPICSTR, [string], any_case=True)
+        yield _spellings("topic string", string, topics, c.TOPICSTR)
+
+
+def _queue_spellings(put: PlannedPut, name: str) -> _Spellings:
+    return _spellings("queue", name, queues_named(put, name), c.QUEUE)
+
+
+def _failed_object_spellings(put: PlannedPut) -> _Spellings:
+    """Look up the topic object or queue at which a put's name resolution failed."""
+    name = put.plan[c.FAILED_OBJECT]
+    if put.plan[c.KIND] == PlanKind.TOPIC:
+        topics = put.index.lookup(TOPICS, c.TOPIC, [name], any_case=True)
+        return _spellings("topic", name, topics, c.TOPIC)
+    return _queue_spellings(put, name)
+
+
+def _qmgr_spellings(put: PlannedPut, qmgr: str) -> _Spellings:
+    members = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr], any_case=True)
+    defined = put.index.lookup(QUEUE_MANAGERS, c.QMGR, [qmgr], any_case=True)
+    return _spellings("queue manager", qmgr, [*members, *defined], c.QMGR)
 
 
 def _check_blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
@@ -493,7 +529,8 @@ def _check_intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
 def _check_local_queue(put: PlannedPut) -> Iterator[Finding]:
     """Note if a put goes to a local model queue, or to a local queue that has a STREAMQ."""
     is_local = put.plan[c.KIND] == PlanKind.LOCAL or any(route[c.IS_LOCAL] for route in put.routes)
-    queue = put.own(put.name) if is_local and not (put.reason or put.is_publication) else None
+    reaches_local_queue = is_local and not put.reason and not put.is_publication
+    queue = put.own(put.name) if reaches_local_queue else None
     if queue is None:
         return
     if queue[c.QTYPE] == QueueType.QMODEL:

@@ -334,42 +334,58 @@ def build_explanation(
     snapshot = paths.network.snapshot
     key = planning_request(request, paths.network.snapshot_id)
     flow = paths.flow(Put.of(key, str(request.bind), request.length))
-    answer = apply_recent_use(paths.network.snapshot, request, answer)
+    answer = apply_recent_use(snapshot, request, answer)
     plan = {**answer.plan, c.RESET_EPOCH: sender.reset_epoch}
-    reasons = elimination_reasons(
-        answer.candidates, request.qmgr, request.via, request.semantics.algorithm
-    )
     put = PlannedPut(snapshot, plan, answer.candidates, answer.routes, request.via == Via.CLUSTER)
-    notes, warnings = collect_caveats([put])
+
+    caveat_notes, caveat_warnings = collect_caveats([put])
     findings = flow_findings(paths, flow)
-    warnings += _later_failures(flow)
-    warnings += (finding.summary for finding in findings if finding.impact == Impact.RISK)
     readers = readers_for_put(put)
-    warnings += reader_warnings(readers)
-    notes += reader_notes(snapshot, readers)
     excluded = excluded_subscriptions(paths, flow)
-    notes += (subscription.text for subscription in excluded)
+    warnings = [
+        *_undefined_sender_warnings(request.qmgr, plan, sender),
+        *caveat_warnings,
+        *_later_failures(flow),
+        *(finding.summary for finding in findings if finding.impact == Impact.RISK),
+        *reader_warnings(readers),
+    ]
+    notes = [
+        *_assumption_notes(request, answer, sender),
+        *caveat_notes,
+        *reader_notes(snapshot, readers),
+        *(subscription.text for subscription in excluded),
+    ]
     # Callers may modify the rows, and the plan is cached, so they get copies.
-    routes = [dict(route) for route in answer.routes]
-    candidates = []
-    for row, why in zip(answer.candidates, reasons, strict=True):
-        candidates.append({name: row[name] for name in ROUTE_CANDIDATES.names} | {"why": why})
     return Explanation(
         excluded=excluded,
         request=request,
-        plan={name: plan[name] for name in ROUTE_PLANS.names},
-        candidates=candidates,
-        routes=routes,
+        plan=_copy_of(plan, ROUTE_PLANS.names),
+        candidates=_candidates_with_reasons(request, answer),
+        routes=[dict(route) for route in answer.routes],
         flow=flow,
         findings=findings,
-        warnings=[*_undefined_sender_warnings(request.qmgr, plan, sender), *warnings],
-        notes=[*_assumption_notes(request, answer, sender), *notes],
+        warnings=warnings,
+        notes=notes,
         view=sender.view,
         causes=put_failures(put),
         misses_in_cluster=sender.is_defined and put.misses_in_cluster,
         readers=readers,
         fix_check=simulate_fixes(paths, [flow]),
     )
+
+
+def _candidates_with_reasons(request: ExplainRequest, answer: PutPlan) -> list[Row]:
+    """Return copies of a put's candidates, each with `why` it was eliminated."""
+    algorithm = request.semantics.algorithm
+    reasons = elimination_reasons(answer.candidates, request.qmgr, request.via, algorithm)
+    return [
+        _copy_of(candidate, ROUTE_CANDIDATES.names) | {"why": why}
+        for candidate, why in zip(answer.candidates, reasons, strict=True)
+    ]
+
+
+def _copy_of(row: Row, columns: Sequence[str]) -> Row:
+    return {column: row[column] for column in columns}
 
 
 _ENUM_OPTIONS: Final[Mapping[str, type[StrEnum]]] = {
@@ -481,21 +497,26 @@ def _assumption_notes(request: ExplainRequest, answer: PutPlan, sender: SenderDe
         notes.append(
             f"rule {RECENTLY_USED} (CLWLMRUC) uses {history}; shares are long-run averages"
         )
-    # Say whether the sender's own DISPLAY output or the definitions supply its view. `partly` has
-    # the tables for which that output is incomplete.
-    tables = [
-        table.replace("_", " ")
-        for table, observer in sender.view.items()
-        if observer == request.qmgr
-    ]
-    displayed = f"remote {' and '.join(tables)} come from {request.qmgr}'s own DISPLAY output"
-    if sender.partly:
-        displayed += f", which is incomplete for {' and '.join(sender.partly).replace('_', ' ')}"
-    defined = f"{request.qmgr} is assumed to know every object defined in its clusters"
-    notes.append(f"cluster view: {displayed if tables else defined}")
+    notes.append(f"cluster view: {_view_note(request.qmgr, sender)}")
     if sender.authority:
         notes.append(sender.authority)
     return notes
+
+
+def _view_note(qmgr: str, sender: SenderDetails) -> str:
+    """Say whether the sender's own DISPLAY output or the definitions supply its view."""
+    displayed = [table for table, observer in sender.view.items() if observer == qmgr]
+    if not displayed:
+        return f"{qmgr} is assumed to know every object defined in its clusters"
+    note = f"remote {_tables_text(displayed)} come from {qmgr}'s own DISPLAY output"
+    if sender.partly:
+        note += f", which is incomplete for {_tables_text(sender.partly)}"
+    return note
+
+
+def _tables_text(tables: Sequence[str]) -> str:
+    """Name tables in prose, as in `cluster channels and queues`."""
+    return " and ".join(tables).replace("_", " ")
 
 
 MAX_ESTATE_SIZE: Final = 200_000
@@ -592,17 +613,23 @@ def _plan_ahead(paths: Paths, requests: Collection[Request]) -> Mapping[Request,
     The result is empty for a large or edited snapshot.
     """
     network = paths.network
-    snapshot = paths.network.snapshot
+    snapshot = network.snapshot
     # An edited snapshot is asked about only a few puts, so planning ahead would not pay.
     if snapshot.edits():
         return {}
-    rows = sum(snapshot.select(table).num_rows for table in ("cluster_channels", "queues"))
-    puts = entry_points(network) if len(snapshot.qmgrs()) * rows <= MAX_ESTATE_SIZE else []
+    puts = entry_points(network) if _estate_size(snapshot) <= MAX_ESTATE_SIZE else []
     if not 0 < len(puts) <= MAX_PLANNED_AHEAD:
         return {}
-    first = [*requests, *(put.request(snapshot.snapshot_id) for put in puts)]
-    parts = (
-        first[start : start + _LOOKAHEAD_BATCH] for start in range(0, len(first), _LOOKAHEAD_BATCH)
-    )
-    paths.plans_of([request for part in parts for request in with_later_hops(network, part)])
+
+    first_hops = [*requests, *(put.request(snapshot.snapshot_id) for put in puts)]
+    all_hops: list[Request] = []
+    for start in range(0, len(first_hops), _LOOKAHEAD_BATCH):
+        all_hops += with_later_hops(network, first_hops[start : start + _LOOKAHEAD_BATCH])
+    paths.plans_of(all_hops)
     return paths.plans
+
+
+def _estate_size(snapshot: Snapshot) -> int:
+    """Return the number of queue managers times the number of channel and queue rows."""
+    rows: int = sum(snapshot.select(table).num_rows for table in ("cluster_channels", "queues"))
+    return len(snapshot.qmgrs()) * rows

@@ -63,32 +63,36 @@ def elimination_reasons(
 
     An example is `NETPRTY 3 < 5 on QM2`. `rows` must contain all candidates of the put.
     """
-    rule_order = {
+    positions = _rule_positions(algorithm)
+
+    def lost_at(candidate: Row) -> int:
+        return positions[candidate[c.ELIMINATED_BY]]
+
+    longest_lasting_first = sorted(rows, key=lost_at, reverse=True)
+
+    def reason(row: Row) -> str:
+        if row[c.ELIMINATED_BY] is None:
+            return ""
+        # The rivals are the candidates of the same choice that no earlier rule had eliminated.
+        position = lost_at(row)
+        rivals = [
+            rival
+            for rival in longest_lasting_first
+            if positions[rival[c.ELIMINATED_BY]] >= position and rival[c.CHOICE] == row[c.CHOICE]
+        ]
+        describe = _TEXT_BY_RULE[row[c.ELIMINATED_BY]]
+        return describe(_Elimination(row, rivals, qmgr, via))
+
+    return [reason(row) for row in rows]
+
+
+def _rule_positions(algorithm: Algorithm) -> dict[int | None, int]:
+    """Return each rule's position in the algorithm. None, for a surviving candidate, is last."""
+    positions: dict[int | None, int] = {
         rule: position for position, rules in enumerate(ORDER[algorithm]) for rule in rules
     }
-    # This is the position in the rule order at which each candidate was eliminated. The survivors
-    # get a position after the last rule.
-    lost_at = [
-        len(rule_order) if row[c.ELIMINATED_BY] is None else rule_order[row[c.ELIMINATED_BY]]
-        for row in rows
-    ]
-
-    reasons = []
-    for row, position in zip(rows, lost_at, strict=True):
-        if row[c.ELIMINATED_BY] is None:
-            reasons.append("")
-            continue
-        # The rivals are the candidates of the same choice that no earlier rule had eliminated.
-        still_in = [
-            (rival_position, rival)
-            for rival, rival_position in zip(rows, lost_at, strict=True)
-            if rival_position >= position and rival[c.CHOICE] == row[c.CHOICE]
-        ]
-        still_in.sort(key=itemgetter(0), reverse=True)  # Those that lasted longest come first.
-        elimination = _Elimination(row, [rival for _, rival in still_in], qmgr, via)
-        describe = _TEXT_BY_RULE[row[c.ELIMINATED_BY]]
-        reasons.append(describe(elimination))
-    return reasons
+    positions[None] = len(positions)
+    return positions
 
 
 def _not_in_cluster_text(elimination: _Elimination) -> str:

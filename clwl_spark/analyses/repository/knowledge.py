@@ -227,10 +227,8 @@ def _missing_reason(
     # An owner's incarnation grows with each REFRESH CLUSTER. `removed` has the incarnation up to
     # which RESET CLUSTER has removed each owner.
     repositories = (node, *cluster.full_repositories())
-    if any(
-        record.incarnation <= repository.removed.get(record.key.owner, 0)
-        for repository in repositories
-    ):
+    removed_up_to = max(repository.removed.get(record.key.owner, 0) for repository in repositories)
+    if record.incarnation <= removed_up_to:
         return UnknownReason.RESET, since
     # These objects should arrive without another open. If one is missing after a refresh, the fault
     # is that it has not arrived, and not the refresh.

@@ -149,20 +149,23 @@ def _receive_record(cluster: Cluster, node: Node, sender: Node, message: Reposit
     A full repository also sends its initial data to a member that has just joined or refreshed.
     """
     record: CacheRecord = message.body
-    # A direct record is one that its owner sent to this full repository itself.
-    direct = node.full and message.kind is MessageKind.PUBLICATION
-    is_member = sender.qmid in _current_members(cluster, node)
-    if direct:
+    is_from_owner_to_full = node.full and message.kind is MessageKind.PUBLICATION
+    was_member = sender.qmid in _current_members(cluster, node)
+    if is_from_owner_to_full:
         node.members[sender.qmid] = cluster.now
     if _is_own_or_removed(node, record) or _is_obsolete_answer(node, sender, message):
         return
+
     cached = node.cache.get(record.key) or node.deleted.get(record.key)
-    if cached is None or record.order > cached.order:
+    is_newer = cached is None or record.order > cached.order
+    if is_newer:
         _apply_update(cluster, node, message)
-    if direct and _is_join_or_refresh(record, cached):
+
+    # A full repository can forget a partial one, as after its own REFRESH CLUSTER.
+    was_forgotten = not was_member and not sender.full
+    if is_from_owner_to_full and _is_join_or_refresh(record, cached):
         _welcome(cluster, node, sender)
-    # This full repository had forgotten the member, as after its own REFRESH CLUSTER.
-    elif direct and not (is_member or sender.full):
+    elif is_from_owner_to_full and was_forgotten:
         _send_broadcast_records(cluster, node, sender)
 
 
@@ -603,20 +606,8 @@ def _retry_held_messages(cluster: Cluster) -> None:
 def _join_cluster(cluster: Cluster, event: Event) -> None:
     """Add a queue manager to the cluster, and publish its CLUSRCVR."""
     name = str(event.qmgr)
-    if any(node.name == name for node in cluster.alive()):
-        raise RepositoryError(
-            f"{name} cannot join: it is already in cluster {cluster.name}. Remove the second join "
-            "event from the --events file"
-        )
-    if not event.full and not cluster.full_repositories():
-        raise RepositoryError(
-            f"{name} cannot join: cluster {cluster.name} has no full repository. Add an earlier "
-            "join event with full = true to the --events file"
-        )
-    # Earlier queue managers can have had this name. The suffix keeps the generated QMID unique.
-    namesakes = sum(node.name == name for node in cluster.nodes.values())
-    suffix = f".{namesakes}" if namesakes else ""
-    qmid = event.qmid or f"{name}_{cluster.now:%Y-%m-%d_%H.%M.%S}{suffix}"
+    _check_can_join(cluster, name, is_full=event.full)
+    qmid = event.qmid or _generate_qmid(cluster, name)
     if qmid in cluster.nodes:
         raise RepositoryError(
             f"{name} cannot join: QMID {qmid} has already been used. Give its join event in the "
@@ -628,6 +619,28 @@ def _join_cluster(cluster: Cluster, event: Event) -> None:
         _copy_full_repository(cluster, node)
     attributes = {"suspended": False, **event.attributes, "qmtype": _qmtype(node)}
     _publish_new_version(cluster, node, ObjectKey(RecordKind.QMGR, name, qmid), attributes)
+
+
+def _check_can_join(cluster: Cluster, name: str, *, is_full: bool) -> None:
+    """Raise RepositoryError if the name is in use, or if there would be no full repository."""
+    if any(node.name == name for node in cluster.alive()):
+        raise RepositoryError(
+            f"{name} cannot join: it is already in cluster {cluster.name}. Remove the second join "
+            "event from the --events file"
+        )
+    if not is_full and not cluster.full_repositories():
+        raise RepositoryError(
+            f"{name} cannot join: cluster {cluster.name} has no full repository. Add an earlier "
+            "join event with full = true to the --events file"
+        )
+
+
+def _generate_qmid(cluster: Cluster, name: str) -> str:
+    """Build a QMID from a queue manager's name and the current time, as MQ does."""
+    # Earlier queue managers can have had this name. The suffix keeps the QMID unique.
+    namesakes = sum(node.name == name for node in cluster.nodes.values())
+    suffix = f".{namesakes}" if namesakes else ""
+    return f"{name}_{cluster.now:%Y-%m-%d_%H.%M.%S}{suffix}"
 
 
 def _leave_cluster(cluster: Cluster, event: Event) -> None:

@@ -356,41 +356,65 @@ def repository_view(
     """
     times = snapshot_catalog(lake).history(at)
     snapshot, valid_from = list(times.items())[-1]
-    timestamp = at or valid_from
-
-    current = inline(_read_objects(lake, [snapshot], qmgr))
-    observer_row = inline(_observer_row(current, snapshot, qmgr))
-    roles = _repository_roles(current, observer_row, qmgr)
-    clusters = list(roles)
-    past = _read_objects(lake, list(times), qmgr).join(_snapshot_times(lake, times), c.SNAPSHOT_ID)
-
-    # The repository contains what it sees of the other members, and its own objects.
-    visible = inline(_visible_objects(current, observer_row))
-    complete_kinds = _complete_kinds(lake, snapshot, qmgr)
-    contents = visible.unionByName(_own_objects(current, qmgr, clusters))
-    known = _collect_objects(contents, timestamp)
-
-    # An object that is requested by name is looked for in all clusters, not only the observer's.
-    is_selected = F.lit(True) if name is None else (F.col(NAME) == name) | (F.col(c.QMGR) == name)
-    unseen = _missing_objects(current.where(is_selected), contents, None if name else clusters)
-    missing = _collect_objects(
-        _with_missing_reason(inline(unseen), past, qmgr, clusters), timestamp
-    )
-    if name is not None:
-        missing = _with_repository_paths(lake, snapshot, qmgr, missing, roles)
-
-    stale = _stale_objects(current, past, visible.where(is_selected), qmgr)
+    now = at or valid_from
+    repository = _Repository(lake, qmgr, times)
+    known = _collect_objects(repository.contents, now)
     return RepositoryView(
         qmgr=qmgr,
-        at=timestamp,
+        at=now,
         snapshot_id=snapshot,
         valid_from=valid_from,
-        repositories=roles,
+        repositories=repository.roles,
         known=[row for row in known if name in {None, row[NAME], row[c.QMGR]}],
-        missing=[row | {"text": _explain_missing(row, roles, complete_kinds)} for row in missing],
-        stale=_collect_objects(stale, timestamp),
-        refresh=_refresh_costs(current, known, qmgr, roles),
+        missing=repository.missing(name, now),
+        stale=repository.stale(name, now),
+        refresh=_refresh_costs(repository.current, known, qmgr, repository.roles),
     )
+
+
+class _Repository:
+    """One queue manager's repository in the last of some snapshots, whose starts are in `times`.
+
+    Attributes:
+        roles: FULL or PARTIAL, for each of its clusters.
+        visible: the other members' objects that it sees.
+        contents: those, and its own objects.
+    """
+
+    def __init__(self, lake: TableSource, qmgr: str, times: dict[str, datetime]) -> None:
+        self.lake = lake
+        self.qmgr = qmgr
+        self.snapshot = list(times)[-1]
+        self.current = inline(_read_objects(lake, [self.snapshot], qmgr))
+        observer_row = inline(_observer_row(self.current, self.snapshot, qmgr))
+        self.roles = _repository_roles(self.current, observer_row, qmgr)
+        all_objects = _read_objects(lake, list(times), qmgr)
+        self.past = all_objects.join(_snapshot_times(lake, times), c.SNAPSHOT_ID)
+        self.visible = inline(_visible_objects(self.current, observer_row))
+        self.contents = self.visible.unionByName(_own_objects(self.current, qmgr, list(self.roles)))
+
+    def missing(self, name: str | None, now: datetime) -> list[Row]:
+        """Return the rows of `RepositoryView.missing`."""
+        clusters = list(self.roles)
+        # An object that is requested by name is looked for in all clusters, not only in these.
+        searched = None if name else clusters
+        unseen = _missing_objects(self.current.where(_is_selected(name)), self.contents, searched)
+        with_reasons = _with_missing_reason(inline(unseen), self.past, self.qmgr, clusters)
+        rows = _collect_objects(with_reasons, now)
+        if name is not None:
+            rows = _with_repository_paths(self.lake, self.snapshot, self.qmgr, rows, self.roles)
+        complete_kinds = _complete_kinds(self.lake, self.snapshot, self.qmgr)
+        return [row | {"text": _explain_missing(row, self.roles, complete_kinds)} for row in rows]
+
+    def stale(self, name: str | None, now: datetime) -> list[Row]:
+        """Return the rows of `RepositoryView.stale`."""
+        selected = self.visible.where(_is_selected(name))
+        return _collect_objects(_stale_objects(self.current, self.past, selected, self.qmgr), now)
+
+
+def _is_selected(name: str | None) -> Column:
+    """True for the objects with this name or owner, or for all if there is no name."""
+    return F.lit(True) if name is None else (F.col(NAME) == name) | (F.col(c.QMGR) == name)
 
 
 def _explain_missing(row: Row, clusters: dict[str, str], complete_kinds: Collection[str]) -> str:
@@ -419,17 +443,22 @@ def _repository_roles(current: DataFrame, observer_row: DataFrame, qmgr: str) ->
     """
     is_related = (F.col(c.QMGR) == qmgr) | (F.col(c.OBSERVER) == qmgr)
     if current.where(is_related).isEmpty():
-        names = sorted(str(row[c.QMGR]) for row in current.select(c.QMGR).distinct().collect())
-        more = " ..." if len(names) > _MAX_QMGRS_LISTED else ""
-        listed = ", ".join(names[:_MAX_QMGRS_LISTED]) + more
-        raise RepositoryError(
-            f"no queue manager {qmgr} in the cluster configuration that applied at that time. Use "
-            f"--qmgr with one of these: {listed or 'none'}"
-        )
+        raise _unknown_qmgr_error(current, qmgr)
     clusters = observer_row.select(CLUSTERS).collect()[0][CLUSTERS]
     as_repository = _own_objects(current, qmgr, list(clusters)).where(_is_full_repository())
     full = {row[c.CLUSTER] for row in as_repository.select(c.CLUSTER).distinct().collect()}
     return {name: "FULL" if name in full else "PARTIAL" for name in sorted(clusters)}
+
+
+def _unknown_qmgr_error(current: DataFrame, qmgr: str) -> RepositoryError:
+    """Build the error for a queue manager that is in no cluster, listing a few that are."""
+    names = sorted(str(row[c.QMGR]) for row in current.select(c.QMGR).distinct().collect())
+    more = " ..." if len(names) > _MAX_QMGRS_LISTED else ""
+    listed = ", ".join(names[:_MAX_QMGRS_LISTED]) + more
+    return RepositoryError(
+        f"no queue manager {qmgr} in the cluster configuration that applied at that time. Use "
+        f"--qmgr with one of these: {listed or 'none'}"
+    )
 
 
 def _own_objects(current: DataFrame, qmgr: str, clusters: list[str]) -> DataFrame:
@@ -581,29 +610,28 @@ def _if_kind(kind: RecordKind, column: str) -> Column:
     return F.when(F.col(c.KIND) == kind.value, F.col(column))
 
 
+def _of_kind(objects: Sequence[Row], cluster: str, kind: RecordKind) -> list[Row]:
+    return [row for row in objects if row[c.CLUSTER] == cluster and row[c.KIND] == kind]
+
+
 def _worst_refresh_case(counts: Row, cluster: str, known: Sequence[Row], qmgr: str) -> RefreshCase:
     """Collect the counts from which to estimate REFRESH CLUSTER's worst-case cost on one qmgr.
 
     It assumes that all partial repositories use its queues, and that it reopens every cached queue.
     """
-    queues = [row for row in known if row[c.CLUSTER] == cluster and row[c.KIND] == RecordKind.QUEUE]
+    queues = _of_kind(known, cluster, RecordKind.QUEUE)
     hosted = {row[NAME] for row in queues if row[c.QMGR] == qmgr}
     # Another member's queue is in its own view only if an application has opened it.
     opened = [row for row in queues if row[c.QMGR] != qmgr and row[c.OBSERVER] == qmgr]
-    others = counts["qmgrs"] - counts["full"] - 1
-    full = {
-        row[c.QMGR]
-        for row in known
-        if row[c.KIND] == RecordKind.QMGR
-        and row[c.CLUSTER] == cluster
-        and row[ATTRIBUTES].get(c.QMTYPE) == QmType.REPOS
-    }
+    other_partials = counts["qmgrs"] - counts["full"] - 1
+    members = _of_kind(known, cluster, RecordKind.QMGR)
+    full = {row[c.QMGR] for row in members if row[ATTRIBUTES].get(c.QMTYPE) == QmType.REPOS}
     return RefreshCase(
         qmgrs=counts["qmgrs"],
         full=counts["full"],
         own_queues=len(hosted),
-        users=others,
-        users_of_each=others,
+        users=other_partials,
+        users_of_each=other_partials,
         opened=len({row[NAME] for row in opened}),
         instances=len(opened),
         hosts=len({row[c.QMGR] for row in opened} - full),
@@ -626,25 +654,32 @@ def count_view_mismatches(lake: TableSource, snapshot_id: str) -> list[Row]:
     """
     mismatches = []
     clusters = _cluster_memberships(lake, snapshot_id)
-    for name, kind, object_name, _ in OBJECT_TABLES:
-        keys = (c.QMGR, object_name, c.CLUSTER)
-        table = lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
-        is_defined = F.col(c.OBSERVER) == DEFAULT_OBSERVER
-        defined = table.where(is_defined).select(*keys, _attribute_map(kind).alias(_DEFINED))
-        displayed = table.where(~is_defined & (F.col(c.OBSERVER) != F.col(c.QMGR)))
-        joined = displayed.select(c.OBSERVER, *keys, _attribute_map(kind).alias(_SEEN)).join(
-            defined, list(keys), "left"
-        )
-        is_unlike = F.size(_differing_attributes(F.col(_SEEN), F.col(_DEFINED))) > 0
-        counts = joined.groupBy(c.OBSERVER).agg(
-            F.count_if(F.col(_DEFINED).isNotNull() & is_unlike).alias("differs"),
-            F.count_if(F.col(_DEFINED).isNull()).alias("unknown"),
-        )
-        absent = _count_absent(displayed.select(c.OBSERVER, *keys), defined.select(*keys), clusters)
-        counts = counts.join(absent, c.OBSERVER, "left").fillna({"absent": 0})
+    for table, kind, name_column, _ in OBJECT_TABLES:
+        objects = lake.read_or_empty(table, c.SNAPSHOT_ID, [snapshot_id])
+        counts = _count_mismatches(objects, kind, name_column, clusters)
         wrong = counts.where("differs + unknown + absent > 0").orderBy(c.OBSERVER)
-        mismatches += [{**row.asDict(), "table": name} for row in wrong.collect()]
+        mismatches += [{**row.asDict(), "table": table} for row in wrong.collect()]
     return mismatches
+
+
+def _count_mismatches(
+    objects: DataFrame, kind: RecordKind, name_column: str, clusters: DataFrame
+) -> DataFrame:
+    """Return each observer's `differs`, `unknown` and `absent` for one table of objects."""
+    keys = (c.QMGR, name_column, c.CLUSTER)
+    is_defined = F.col(c.OBSERVER) == DEFAULT_OBSERVER
+    defined = objects.where(is_defined).select(*keys, _attribute_map(kind).alias(_DEFINED))
+    displayed = objects.where(~is_defined & (F.col(c.OBSERVER) != F.col(c.QMGR)))
+    seen = displayed.select(c.OBSERVER, *keys, _attribute_map(kind).alias(_SEEN))
+
+    is_unlike = F.size(_differing_attributes(F.col(_SEEN), F.col(_DEFINED))) > 0
+    compared = seen.join(defined, list(keys), "left")
+    counts = compared.groupBy(c.OBSERVER).agg(
+        F.count_if(F.col(_DEFINED).isNotNull() & is_unlike).alias("differs"),
+        F.count_if(F.col(_DEFINED).isNull()).alias("unknown"),
+    )
+    absent = _count_absent(displayed.select(c.OBSERVER, *keys), defined.select(*keys), clusters)
+    return counts.join(absent, c.OBSERVER, "left").fillna({"absent": 0})
 
 
 def _cluster_memberships(lake: TableSource, snapshot_id: str) -> DataFrame:
