@@ -11,7 +11,7 @@ and "Cluster Topic Hosts" (overdue updates).
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final
+from typing import Any
 
 from clwl_spark.analyses.repository.model import (
     CacheRecord,
@@ -60,7 +60,15 @@ def _join_names(names: list[str]) -> str:
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 
-_OVERDUE_MESSAGE_IDS: Final = "AMQ9465/AMQ9466 (z/OS: CSQX465I/CSQX466I)"
+def _overdue_message_id(node: Node, record: CacheRecord) -> str:
+    """Return the number of the message that MQ logs when a cluster object's update is overdue.
+
+    Source: IBM's APARs PH34265, IT28022 and IT40792. The notes of Hughson's deck give AMQ9465 and
+    AMQ9466 for topics, but its slide lists those as the messages for conflicting definitions.
+    """
+    if node.full and record.key.kind is RecordKind.QMGR:
+        return "AMQ9469 (z/OS: CSQX469E)"
+    return "AMQ9456 (z/OS: CSQX456I)"
 
 
 def _have_it(names: list[str]) -> str:
@@ -81,7 +89,7 @@ def _overdue_row(cluster: Cluster, node: Node, record: CacheRecord) -> dict[str,
     due = format_timestamp(expected, "seconds")
     expires = format_timestamp(record.expires(cluster.periods), "seconds")
     text = (
-        f"{_OVERDUE_MESSAGE_IDS}: {node.name} expected {record.qmgr} to republish "
+        f"{_overdue_message_id(node, record)}: {node.name} expected {record.qmgr} to republish "
         f"{record.key.kind.lower()} {record.key.name} by {due}, but has received no update. The "
         f"definition expires at {expires}"
     )

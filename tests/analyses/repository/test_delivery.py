@@ -351,12 +351,19 @@ def test_news_that_does_not_come_is_told_in_mqs_words_until_it_expires():
     assert inspect_repository(after(*story_of, until=27), "QM2").overdue == []
     told = {x["kind"]: x for x in inspect_repository(after(*story_of, until=29), "QM2").overdue}
     assert told["TOPIC"]["text"] == (
-        "AMQ9465/AMQ9466 (z/OS: CSQX465I/CSQX466I): QM2 expected QM1 to republish topic T by "
+        "AMQ9456 (z/OS: CSQX456I): QM2 expected QM1 to republish topic T by "
         "2026-01-29T00:00:00Z, but has received no update. "
         "The definition expires at 2026-02-01T00:00:00Z"
     )
     kinds = {x["kind"] for x in inspect_repository(after(*story_of, until=60), "QM2").overdue}
     assert kinds == {"QMGR"}
+
+
+@pytest.mark.parametrize(("observer", "message_id"), [("FR1", "AMQ9469"), ("QM2", "AMQ9456")])
+def test_an_overdue_queue_manager_has_its_own_message_on_a_full_repository(observer, message_id):
+    events = (*started(TWO), event("1d", "define", "QM1", topic="T"), event("2d", "lose", "QM1"))
+    (row,) = inspect_repository(after(*events, until=60), observer).overdue
+    assert (row["kind"], row["text"].split()[0]) == ("QMGR", message_id)
 
 
 def test_what_is_not_known_says_where_it_stopped():
