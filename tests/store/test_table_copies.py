@@ -208,7 +208,7 @@ def queues(governed, rival):
     rival.create([QUEUES])
     register(rival, "queues")
     queue = {"snapshot_id": "A", "observer": "*", "qmgr": "QM1", "queue": "Q", "cluster": ""}
-    return pa.Table.from_pylist([queue], rival.arrow_schema("queues"))
+    return pa.Table.from_pylist([queue], governed.arrow_schema("queues"))
 
 
 @pytest.mark.core
