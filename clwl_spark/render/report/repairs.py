@@ -12,7 +12,17 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from clwl_spark.checks.channels import DOWN_STATUSES, worst_channel_status
-from clwl_spark.mq.vocabulary import Disposition, PlanKind, Reason
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues, xmitq_after_next_start
+from clwl_spark.mq.vocabulary import (
+    SYSTEM_CLUSTER_TRANSMIT,
+    ChannelType,
+    DefaultTransmissionQueue,
+    Disposition,
+    PlanKind,
+    QueueType,
+    Reason,
+    Usage,
+)
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.network import Network
@@ -20,7 +30,7 @@ from clwl_spark.paths.queues import FILLED_BY_BACKLOG, delivery_ending
 from clwl_spark.paths.root_causes import at_root
 from clwl_spark.render.report.endings import RoutedFlow
 from clwl_spark.rows import Row
-from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS, QUEUE_STATUS
+from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import NOT_PREDICTED
 
@@ -170,15 +180,47 @@ def _queue_doubts(network: Network, failed: Sequence[RoutedFlow]) -> Iterator[st
 
 
 def _is_served(network: Network, xmitq: Row) -> bool:
-    """Return whether the channel status has senders for a transmission queue, and they all run."""
+    """Return whether the channel status has senders for a transmission queue, and they all run.
+
+    A channel that only may be serving the queue is no proof, but it must not be down either.
+    """
     senders = [
         row
         for table in (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
         for row in network.snapshot.lookup(table, c.QMGR, [xmitq[c.QMGR]])
-        if row[c.CHLTYPE] in ("CLUSSDR", "SDR", "SVR")
+        if row[c.CHLTYPE] in ("CLUSSDR", "SDR", "SVR") and _may_serve(network, row, xmitq)
     ]
-    # A status that names no transmission queue may be for this one, so it counts too.
-    statuses = {
-        sender[c.STATUS] for sender in senders if sender[c.XMITQ] in (xmitq[c.QUEUE], "", None)
-    }
-    return statuses == {"RUNNING"}
+    all_run = all(sender[c.STATUS] == "RUNNING" for sender in senders)
+    return all_run and any(_xmitq_of(network, sender) == xmitq[c.QUEUE] for sender in senders)
+
+
+def _may_serve(network: Network, status: Row, xmitq: Row) -> bool:
+    """Return whether a sending channel's status can be that of a transmission queue's channel."""
+    name = xmitq[c.QUEUE]
+    if status[c.CHLTYPE] == ChannelType.CLUSSDR and not status[c.XMITQ]:
+        # It may not have switched yet to the cluster transmission queue that it is defined to use.
+        return bool(xmitq[c.CLCHNAME] or name.startswith(f"{SYSTEM_CLUSTER_TRANSMIT}."))
+    return _xmitq_of(network, status) in (name, "")
+
+
+def _xmitq_of(network: Network, status: Row) -> str:
+    """Return a sending channel's XMITQ, from its status or else the definitions; '' if unknown."""
+    if status[c.XMITQ]:
+        return str(status[c.XMITQ])
+    qmgr = status[c.QMGR]
+    if status[c.CHLTYPE] == ChannelType.CLUSSDR:
+        return xmitq_after_next_start(status[c.CHANNEL], _cluster_xmitq_settings(network, qmgr))
+    return network.channel(qmgr, status[c.CHANNEL]).get(c.XMITQ) or ""
+
+
+def _cluster_xmitq_settings(network: Network, qmgr: str) -> TransmissionQueues:
+    """Return a queue manager's DEFCLXQ, and its transmission queues that have a CLCHNAME."""
+    claims = [
+        (queue[c.QUEUE], queue[c.CLCHNAME])
+        for queue in network.snapshot.lookup(QUEUES, c.QMGR, [qmgr])
+        if queue[c.CLCHNAME]
+        and queue[c.USAGE] == Usage.XMITQ
+        and queue[c.QTYPE] != QueueType.QMODEL
+    ]
+    defclxq = network.snapshot.qmgr(qmgr).get(c.DEFCLXQ) or DefaultTransmissionQueue.SCTQ
+    return TransmissionQueues(defclxq, claims)
