@@ -5,14 +5,15 @@ which nobody put to the faulty queue.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from itertools import chain
 from typing import Final
 
 from clwl_spark.analyses.diagnose.traffic import count_puts
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import put_names
-from clwl_spark.paths.model import Put
+from clwl_spark.paths.model import Put, StoredCause
 from clwl_spark.pipeline.counts.dispositions import (
     DispositionCounts,
     EndingCount,
@@ -21,7 +22,7 @@ from clwl_spark.pipeline.counts.dispositions import (
 )
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.render.report.endings import RootCause, RoutedFlow
+from clwl_spark.render.report.endings import PutNames, RootCause, RoutedFlow
 from clwl_spark.render.report.repairs import Status, check_repair
 from clwl_spark.routing.links.hops import OpenPaths
 from clwl_spark.routing.plans.class_counts import by_class
@@ -44,18 +45,19 @@ def lasting_failures(
     """
     completed = complete_hops(read_counts(lake), paths_of)
     ends = sum_completed(completed)
-    # Without a snapshot to check against, every repair is unproven. Without harm, there is nothing
-    # to check.
-    if not snapshot_id or not any(ending.is_harm for ending, _ in ends.endings):
+    has_harm = any(ending.is_harm for ending, _ in ends.endings)
+    # Without a snapshot to check against, every repair is unproven.
+    if not snapshot_id or not has_harm:
         return ends if is_recent else DispositionCounts()
     paths = paths_of(snapshot_id)
     # Count again by put, so that the failed puts can be followed under the snapshot.
     by_put = sum_completed(completed, by_class(paths.network.snapshot, rule_set))
     lasting = {Status.BROKEN, Status.UNPROVEN} if is_recent else {Status.BROKEN}
-    causes = _with_status(lake, paths, by_put, has_stopped=not is_recent)
-    return replace(
-        ends, counts=[count for status, counts in causes if status in lasting for count in counts]
-    )
+    kept: list[EndingCount] = []
+    for status, failures in _with_status(lake, paths, by_put, has_stopped=not is_recent):
+        if status in lasting:
+            kept += failures
+    return replace(ends, counts=kept)
 
 
 def _with_status(
@@ -66,24 +68,10 @@ def _with_status(
     The failed puts are followed again under that snapshot. `has_stopped` means that later traffic
     did not meet these causes.
     """
-    by_cause = defaultdict(list)
-    for count in ends.counts:
-        if count.ending.is_harm:
-            by_cause[count.ending.stored_cause].append(count)
-
-    # A put is retried with each bind option, length and persistence that its messages had.
-    variants = defaultdict(list)
-    for put in count_puts(lake, paths, by_persistence=True):
-        variants[put_names(put)].append(put)
-
-    puts = {}
-    for cause, failures in by_cause.items():
-        failed_puts: set[Put] = set()
-        for count in failures:
-            if count.put:
-                failed_puts.update(variants.get(put_names(count.put), [count.put]))
-        puts[cause] = sorted(failed_puts)
-    flows = paths.flows(put for cause_puts in puts.values() for put in cause_puts)
+    by_cause = _failures_by_cause(ends)
+    variants = _variants_by_name(lake, paths)
+    puts = {cause: _puts_to_retry(failures, variants) for cause, failures in by_cause.items()}
+    flows = paths.flows(chain.from_iterable(puts.values()))
 
     for cause, failures in by_cause.items():
         failed = list(map(_as_flow, failures))
@@ -93,6 +81,32 @@ def _with_status(
         # If no put is known that could be followed again, nothing proves a repair.
         status = standing.status if retried else Status.UNPROVEN
         yield status, failures
+
+
+def _failures_by_cause(ends: DispositionCounts) -> dict[StoredCause, list[EndingCount]]:
+    by_cause = defaultdict(list)
+    for count in ends.counts:
+        if count.ending.is_harm:
+            by_cause[count.ending.stored_cause].append(count)
+    return by_cause
+
+
+def _variants_by_name(lake: Lake, paths: Paths) -> dict[PutNames, list[Put]]:
+    """Return the lake's puts, once for each bind option, length and persistence that they had."""
+    variants: dict[PutNames, list[Put]] = defaultdict(list)
+    for put in count_puts(lake, paths, by_persistence=True):
+        variants[put_names(put)].append(put)
+    return variants
+
+
+def _puts_to_retry(
+    failures: list[EndingCount], variants: Mapping[PutNames, list[Put]]
+) -> list[Put]:
+    puts: set[Put] = set()
+    for count in failures:
+        if count.put:
+            puts.update(variants.get(put_names(count.put), [count.put]))
+    return sorted(puts)
 
 
 def _as_flow(count: EndingCount) -> RoutedFlow:

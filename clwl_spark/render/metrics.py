@@ -110,7 +110,8 @@ def read_lake_metrics(lake: Lake, settings: Settings | None = None) -> LakeMetri
     period, traffic = _traffic_metrics(Context(lake, settings or read_settings()))
     groups.append(traffic)
     metrics = tuple(metric for part in groups for metric in part if metric.samples)
-    ((since,),) = lake.read_or_empty(RUNS.name).agg(F.unix_micros(F.min("started_at"))).collect()
+    runs = lake.read_or_empty(RUNS.name)
+    ((since,),) = runs.agg(F.unix_micros(F.min("started_at"))).collect()
     first = None if since is None else from_epoch_micros(since)
     return LakeMetrics(datetime.now(UTC), first, metrics, period)
 
@@ -120,19 +121,11 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
     # RESTATES is set on a run that routed past messages again. They must not count twice.
     is_counted = (F.col(c.STATUS) == DONE) & F.col(RESTATES).isNull()
     done = lake.read_or_empty(RUNS.name).where(is_counted)
-    counts = ("messages", "outcomes", "rejected", "out_of_order", "seconds")
-    # The column `engine` is optional, and a run without it counts as Spark's.
-    engine = F.coalesce("engine", F.lit("spark")).alias("engine")
-    sums = (F.sum(name).alias(name) for name in counts)
-    by_engine = _collect_dicts(
-        done.groupBy(engine).agg(F.count("*").alias("runs"), *sums).orderBy("engine")
-    )
-    reasons = done.select(F.explode("by_reason").alias("reason", "n")).groupBy("reason")
-    by_reason = _collect_dicts(reasons.agg(F.sum("n").alias("n")).orderBy("reason"))
-    rejects = lake.read_or_empty(REJECTED_MESSAGES.name).groupBy(F.coalesce(c.ERROR, F.lit("")))
-    by_error = rejects.count().collect()
-    # A lake that has messages but no table of runs has never been routed.
-    is_new = not lake.exists(RUNS.name) and lake.exists(MESSAGES.name)
+    by_engine = _totals_by_engine(done)
+    outcomes = _outcomes_by_reason(done)
+    rejected = _rejects_by_error(lake)
+    is_never_routed = not lake.exists(RUNS.name) and lake.exists(MESSAGES.name)
+    last_run = None if is_never_routed else newest_run(lake)
 
     def of_engine(name: str) -> list[Sample]:
         """Return one total of the runs as a sample per engine."""
@@ -140,17 +133,40 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
 
     return [
         _counter("clwl_runs", "Routing runs that completed.", of_engine("runs")),
-        _counter("clwl_messages_taken", "Messages that were routed or rejected.",
-                 of_engine("messages")),
-        _counter("clwl_outcomes", "First hops by MQ reason code; 0 = success.",
-                 [Sample(float(row["n"]), {"reason": str(row["reason"])}) for row in by_reason]),
-        _counter("clwl_outcomes_out_of_order", "Outcomes of messages that arrived out of order.",
-                 of_engine("out_of_order")),
+        _counter(
+            "clwl_messages_taken", "Messages that were routed or rejected.", of_engine("messages")
+        ),
+        _counter("clwl_outcomes", "First hops by MQ reason code; 0 = success.", outcomes),
+        _counter(
+            "clwl_outcomes_out_of_order",
+            "Outcomes of messages that arrived out of order.",
+            of_engine("out_of_order"),
+        ),
         _counter("clwl_run_seconds", "Total duration of runs.", of_engine("seconds"), "seconds"),
-        _gauge("clwl_rejected_messages", "Rejected messages, by error.",
-               [Sample(float(count), {"error": error}) for error, count in sorted(by_error)]),
-        *_last_run_metrics(None if is_new else newest_run(lake)),
-    ]  # fmt: skip
+        _gauge("clwl_rejected_messages", "Rejected messages, by error.", rejected),
+        *_last_run_metrics(last_run),
+    ]
+
+
+def _totals_by_engine(runs: DataFrame) -> list[dict[str, Any]]:
+    # The column `engine` is optional, and a run without it counts as Spark's.
+    engine = F.coalesce("engine", F.lit("spark")).alias("engine")
+    counts = ("messages", "outcomes", "rejected", "out_of_order", "seconds")
+    sums = (F.sum(name).alias(name) for name in counts)
+    totals = runs.groupBy(engine).agg(F.count("*").alias("runs"), *sums)
+    return _collect_dicts(totals.orderBy("engine"))
+
+
+def _outcomes_by_reason(runs: DataFrame) -> list[Sample]:
+    reasons = runs.select(F.explode("by_reason").alias("reason", "n")).groupBy("reason")
+    rows = _collect_dicts(reasons.agg(F.sum("n").alias("n")).orderBy("reason"))
+    return [Sample(float(row["n"]), {"reason": str(row["reason"])}) for row in rows]
+
+
+def _rejects_by_error(lake: Lake) -> list[Sample]:
+    rejects = lake.read_or_empty(REJECTED_MESSAGES.name)
+    counts = rejects.groupBy(F.coalesce(c.ERROR, F.lit(""))).count().collect()
+    return [Sample(float(count), {"error": error}) for error, count in sorted(counts)]
 
 
 def _last_run_metrics(row: Mapping[str, Any] | None) -> list[LakeMetric]:
@@ -196,6 +212,37 @@ class _PutSpan(NamedTuple):
     last: int
 
 
+class _CurrentPuts(NamedTuple):
+    """The puts that were routed under the current definitions, and the times of all puts.
+
+    Times are in microseconds since 1970.
+
+    Attributes:
+        spans: the first and last put under every snapshot, current or not.
+        newest_snapshot: the snapshot of the last put.
+        snapshots: that one, and the earlier ones that differ from it only in status.
+        since: the first put under one of `snapshots`.
+        first: the first put that the gauges cover.
+    """
+
+    spans: Sequence[_PutSpan]
+    newest_snapshot: str
+    snapshots: Sequence[str]
+    since: int
+    first: int
+    last: int
+
+    def counts_from(self, lake: Lake, start: int) -> Counts:
+        """Return the counts of the puts under the current snapshots, from `start` on."""
+        counts = read_counts(lake.during(TimeSpan(from_epoch_micros(start))))
+        return counts.under(*self.snapshots)
+
+    @property
+    def recent_since(self) -> int:
+        """The start of the last day of these puts."""
+        return max(self.since, self.last - DAY)
+
+
 def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]:
     """Return the gauges of how messages end, and the period that they cover.
 
@@ -205,86 +252,103 @@ def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]
     lake = context.lake
     rule_set = context.rule_set()
     counts = read_counts(lake)
+    puts = _current_puts(lake, counts)
+    if puts is None:
+        return CoveredPeriod(lake.span), _metrics_without_puts(context, counts)
+
+    covered = counts if lake.span else puts.counts_from(lake, puts.since)
+    inquiry = Inquiry(context)
+    ends = _count_endings(covered, rule_set, inquiry)
+    failures = _lasting_harm(inquiry, rule_set, puts, ends)
+    account = _account_of_puts(inquiry, puts, ends)
+    last_day = TimeSpan(from_epoch_micros(puts.last - DAY))
+    recent_doubts = [doubt for doubt in account.doubts if doubt.span.overlaps(last_day)]
+    period = CoveredPeriod(lake.span, from_epoch_micros(puts.first), from_epoch_micros(puts.last))
+    return period, [
+        *_arrival_metrics(ends),
+        *_verdict_metrics(account),
+        _earlier_waiting_metric(lake, period),
+        *_failure_metrics(recent_doubts, failures, inquiry.tolerance),
+        _put_time_metric("first", puts.first),
+        _put_time_metric("last", puts.last),
+    ]
+
+
+def _current_puts(lake: Lake, counts: Counts) -> _CurrentPuts | None:
+    """Find the puts that the gauges cover; None if nothing was routed."""
     bounds = (F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT)))
     by_snapshot = counts.outcomes.groupBy(c.SNAPSHOT_ID).agg(*bounds)
     spans = list(map(_PutSpan._make, by_snapshot.collect()))
-    # Nothing was routed, but there can still be doubts. A period that was asked for (`lake.span`)
-    # also gets its zero counts.
     if not spans:
-        arrivals = _arrival_metrics(DispositionCounts()) if lake.span else []
-        account = read_account(Inquiry(context, known_counts=counts), counts=False)
-        return CoveredPeriod(lake.span), [*arrivals, *_verdict_metrics(account)]
-    # Find the snapshot of the last put, and the earlier ones that differ from it only in status.
-    # The gauges cover the puts from `first` on.
-    newest_snapshot, _, last = max(spans, key=lambda span: span.last)
-    current_snapshots = (
-        snapshot_catalog(lake).with_same_definitions(newest_snapshot)
-        if lake.exists(SNAPSHOTS.name)
-        else [newest_snapshot]
-    )
-    current_since = min(span.first for span in spans if span.snapshot_id in current_snapshots)
-    first = min(span.first for span in spans) if lake.span else current_since
+        return None
 
-    def under_latest(since: int) -> Counts:
-        """Return the counts of the puts under the current snapshots, from the time `since` on."""
-        return read_counts(lake.during(TimeSpan(from_epoch_micros(since)))).under(
-            *current_snapshots
-        )
+    newest = max(spans, key=lambda span: span.last)
+    snapshots: Sequence[str] = [newest.snapshot_id]
+    if lake.exists(SNAPSHOTS.name):
+        snapshots = snapshot_catalog(lake).with_same_definitions(newest.snapshot_id)
+    since = min(span.first for span in spans if span.snapshot_id in snapshots)
+    first = min(span.first for span in spans) if lake.span else since
+    return _CurrentPuts(spans, newest.snapshot_id, snapshots, since, first, newest.last)
 
-    # Count how these messages end. If the user has accepted any failures (`tolerance.values`), they
-    # are counted by put, so that those can be matched.
-    rows = counts if lake.span else under_latest(current_since)
-    inquiry = Inquiry(context)
-    tolerance = inquiry.tolerance
-    by_put = inquiry.by_put if tolerance.values else None
-    ends = sum_dispositions(rows, rule_set, by_put=by_put)
-    # The failures of the last day under these snapshots count in full. Earlier ones count only if
-    # they are not repaired.
+
+def _metrics_without_puts(context: Context, counts: Counts) -> list[LakeMetric]:
+    """Return the gauges of a period in which nothing was routed. It can still have doubts."""
+    # A period that was asked for also gets its zero counts.
+    arrivals = _arrival_metrics(DispositionCounts()) if context.lake.span else []
+    account = read_account(Inquiry(context, known_counts=counts), counts=False)
+    return [*arrivals, *_verdict_metrics(account)]
+
+
+def _count_endings(counts: Counts, rule_set: RuleSet, inquiry: Inquiry) -> DispositionCounts:
+    """Count how messages end: by put if the user has accepted failures, which name their puts."""
+    by_put = inquiry.by_put if inquiry.tolerance.values else None
+    return sum_dispositions(counts, rule_set, by_put=by_put)
+
+
+def _lasting_harm(
+    inquiry: Inquiry, rule_set: RuleSet, puts: _CurrentPuts, ends: DispositionCounts
+) -> Sequence[EndingCount]:
+    """Return all failures of the last day of current puts, and the earlier ones not repaired.
+
+    `ends` has the endings of all puts that the gauges cover.
+    """
+    lake = inquiry.context.lake
     recent = ends
-    recent_since = max(current_since, last - DAY)
-    times = (
-        _gauge(
-            f"clwl_{which}_put_timestamp_seconds",
-            f"The period's {which} put.",
-            [Sample(time / SECOND, {})],
-            "seconds",
-        )
-        for which, time in (("first", first), ("last", last))
-    )
-    if recent_since != first:
-        recent = sum_dispositions(under_latest(recent_since), rule_set, by_put=by_put)
-    # A new snapshot settles no doubt, so they are looked for in at least a day of puts.
-    last_day = TimeSpan(from_epoch_micros(last - DAY))
-    doubt_period = lake.span or TimeSpan(from_epoch_micros(min(first, last - DAY)))
-    account = read_account(Inquiry(context.during(doubt_period)), counts=False).with_counts(ends)
-    # Combine the recent failures with the earlier ones that last, and identify the accepted ones.
-    earlier_failures = _earlier_failures(lake, rule_set, newest_snapshot, recent_since, spans)
-    failed = [
-        count
-        for part in (recent, *earlier_failures)
-        for count in part.counts
-        if count.ending.is_harm
+    if puts.recent_since != puts.first:
+        recent = _count_endings(puts.counts_from(lake, puts.recent_since), rule_set, inquiry)
+    earlier = _earlier_failures(lake, rule_set, puts.newest_snapshot, puts.recent_since, puts.spans)
+    failures = [
+        count for part in (recent, *earlier) for count in part.counts if count.ending.is_harm
     ]
-    if tolerance.values:
-        failed = inquiry.failures_among(failed)
-        account = replace(account, accepted=tolerance.accepted(inquiry.failures_among(ends.counts)))
-    recent_doubts = [doubt for doubt in account.doubts if doubt.span.overlaps(last_day)]
-    failures = _failure_metrics(recent_doubts, failed, tolerance)
-    period = CoveredPeriod(lake.span, from_epoch_micros(first), from_epoch_micros(last))
+    return inquiry.failures_among(failures) if inquiry.tolerance.values else failures
+
+
+def _account_of_puts(inquiry: Inquiry, puts: _CurrentPuts, ends: DispositionCounts) -> Account:
+    """Return the account of the covered puts: their `ends`, doubts and accepted failures."""
+    context = inquiry.context
+    # A new snapshot settles no doubt, so they are looked for in at least a day of puts.
+    doubts_since = min(puts.first, puts.last - DAY)
+    doubt_period = context.lake.span or TimeSpan(from_epoch_micros(doubts_since))
+    account = read_account(Inquiry(context.during(doubt_period)), counts=False).with_counts(ends)
+    if not inquiry.tolerance.values:
+        return account
+    failures = inquiry.failures_among(ends.counts)
+    return replace(account, accepted=inquiry.tolerance.accepted(failures))
+
+
+def _earlier_waiting_metric(lake: Lake, period: CoveredPeriod) -> LakeMetric:
     # Messages from before the period can still be waiting only if the lake has ever held any.
     basis = read_basis(lake, period) if has_held(replace(lake, span=ALL_TIME)) else None
-    earlier_waiting = _gauge(
+    return _gauge(
         "clwl_earlier_messages_waiting",
         "Messages from before the period that still wait.",
         [Sample(basis.earlier_waiting if basis else 0, {})],
     )
-    return period, [
-        *_arrival_metrics(ends),
-        *_verdict_metrics(account),
-        earlier_waiting,
-        *failures,
-        *times,
-    ]
+
+
+def _put_time_metric(which: str, micros: int) -> LakeMetric:
+    name = f"clwl_{which}_put_timestamp_seconds"
+    return _gauge(name, f"The period's {which} put.", [Sample(micros / SECOND, {})], "seconds")
 
 
 def _verdict_metrics(account: Account) -> list[LakeMetric]:
@@ -323,18 +387,31 @@ def _earlier_failures(
     last = max(span.last for span in spans)
     if first >= until:
         return
-    recent = until
+    recent_since = until
     if last - until < DAY:  # The latest snapshot has less than a day of puts as evidence.
-        recent = max(min(span.last, until) for span in spans if span.first < until) - DAY
+        recent_since = _last_put_before(until, spans) - DAY
     # A snapshot that is no longer valid cannot prove a repair.
-    refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
-    snapshot_id = newest if any(ref.snapshot_id == newest for ref in refs) else None
+    snapshot_id = newest if _is_valid_snapshot(lake, newest) else None
     paths_of = paths_by_snapshot(lake, rule_set)
-    for start, end, is_recent in ((recent, until, True), (last - LOOK_BACK, recent, False)):
+
+    def lasting_between(start: int, end: int, *, is_recent: bool) -> Iterator[DispositionCounts]:
         since = max(start, first)
         if since < end:
             part = lake.during(TimeSpan(from_epoch_micros(since), from_epoch_micros(end)))
             yield lasting_failures(part, snapshot_id, rule_set, paths_of, is_recent=is_recent)
+
+    yield from lasting_between(recent_since, until, is_recent=True)
+    yield from lasting_between(last - LOOK_BACK, recent_since, is_recent=False)
+
+
+def _last_put_before(until: int, spans: Sequence[_PutSpan]) -> int:
+    return max(min(span.last, until) for span in spans if span.first < until)
+
+
+def _is_valid_snapshot(lake: Lake, snapshot_id: str) -> bool:
+    return lake.exists(SNAPSHOTS.name) and any(
+        ref.snapshot_id == snapshot_id for ref in snapshot_catalog(lake).refs
+    )
 
 
 def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
@@ -346,20 +423,13 @@ def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
         Sample(totals.get(disposition, 0.0), {"disposition": disposition.value, **basis})
         for disposition in Disposition
     )
-    arrived = Sample(
-        sum(
-            (
-                messages
-                for ending, messages in ends.endings
-                if ending.has_arrived and not ending.is_harm
-            ),
-            0.0,
-        ),
-        basis,
-    )
-    lost = Sample(
-        sum((messages for ending, messages in ends.endings if ending.is_harm), 0.0), basis
-    )
+    # An arrival is harm if its queue can never be read, as with GET(DISABLED).
+    arrivals = [
+        count for ending, count in ends.endings if ending.has_arrived and not ending.is_harm
+    ]
+    failures = [count for ending, count in ends.endings if ending.is_harm]
+    arrived = Sample(sum(arrivals, 0.0), basis)
+    lost = Sample(sum(failures, 0.0), basis)
     return [
         _gauge("clwl_final_dispositions", "The period's messages, by final disposition.", samples),
         _gauge("clwl_messages_arrived", "The period's messages that arrive.", [arrived]),
@@ -462,25 +532,29 @@ def _snapshot_metrics(lake: Lake) -> list[LakeMetric]:
 
 def _gate_metrics(lake: Lake) -> list[LakeMetric]:
     """Return gauges of quality gate verdicts and failing rows, from the latest validations."""
-    results = lake.read_or_empty(GATE_RESULTS.name)
-    newest = results.groupBy("scope").agg(F.max("judged_at").alias("judged_at"))
-    rows = _collect_dicts(
-        results.join(newest, ["scope", "judged_at"]).select(
-            "scope", "gate", "severity", "verdict", "failing"
-        )
-    )
-    verdicts = Counter((row["scope"], row["verdict"]) for row in rows)
+    rows = _latest_gate_results(lake)
+    counts = Counter((row["scope"], row["verdict"]) for row in rows)
+    by_verdict = [
+        Sample(float(count), {"scope": scope, "verdict": verdict})
+        for (scope, verdict), count in sorted(counts.items())
+    ]
     failing = []
     for row in sorted(rows, key=lambda row: (row["scope"], row["gate"])):
         if row["verdict"] != _PASSED:
             labels = {"scope": row["scope"], "gate": row["gate"], "severity": row["severity"]}
             failing.append(Sample(float(row["failing"] or 0), labels))
     return [
-        _gauge("clwl_gates", "Gates in the latest validation, by verdict.",
-               [Sample(float(count), {"scope": scope, "verdict": verdict})
-                for (scope, verdict), count in sorted(verdicts.items())]),
+        _gauge("clwl_gates", "Gates in the latest validation, by verdict.", by_verdict),
         _gauge("clwl_gate_failing", "Rows that failed a gate in the latest validation.", failing),
-    ]  # fmt: skip
+    ]
+
+
+def _latest_gate_results(lake: Lake) -> list[dict[str, Any]]:
+    """Return the results of each scope's latest validation."""
+    results = lake.read_or_empty(GATE_RESULTS.name)
+    newest = results.groupBy("scope").agg(F.max("judged_at").alias("judged_at"))
+    latest = results.join(newest, ["scope", "judged_at"])
+    return _collect_dicts(latest.select("scope", "gate", "severity", "verdict", "failing"))
 
 
 def _counter(name: str, description: str, samples: Iterable[Sample], unit: str = "") -> LakeMetric:

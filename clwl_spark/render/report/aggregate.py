@@ -154,33 +154,40 @@ def sum_choices(lake: Lake) -> OutcomeSums:
         raise MissingLakeError(OUTCOMES.name, f"lake {lake.root}")
     period = covered_period(lake)
     width = chart_width(lake, period, MAX_BUCKETS)
-    counts = read_counts(lake, None if width % BUCKET else width)
+    fits_stored_counts = width % BUCKET == 0
+    counts = read_counts(lake, width if fits_stored_counts else None)
     timed = _sum_by_time(counts, width)
-    # Sum over all time buckets, for the rows by put and route.
-    totals = {COUNT: F.sum, OUT_OF_ORDER: F.sum, FIRST: F.min}
-    groups = timed.groupBy(
-        *(column for column in timed.columns if column not in (*totals, _BUCKET))
-    )
-    rows = groups.agg(*(total(column).alias(column) for column, total in totals.items()))
-    count = rows.count()
-    if not count:
+    rows = _sum_over_buckets(timed)
+    row_count = rows.count()
+    if not row_count:
         raise NothingRoutedError(lake)
     # Few rows are kept on the driver, where joins with them are faster. More are checkpointed.
-    keep = inline if count <= _MAX_DRIVER_ROWS else checkpoint
+    keep = inline if row_count <= _MAX_DRIVER_ROWS else checkpoint
     # The stored counts are too coarse for this width, so read the single messages for the chart.
-    if width % BUCKET and counts.stored is not None:
+    if not fits_stored_counts and counts.stored is not None:
         timed = _sum_by_time(Counts.of_detail(lake), width)
-    # Count the successful outcomes over time. Those without a put time or a destination are
-    # dropped.
+    over_time = _successes_over_time(timed)
+    return OutcomeSums(
+        keep(rows), over_time, period.first_put, period.last_put, width, keep, counts
+    )
+
+
+def _sum_over_buckets(timed: DataFrame) -> DataFrame:
+    """Merge the time buckets, leaving one row for each put and route."""
+    totals = {COUNT: F.sum, OUT_OF_ORDER: F.sum, FIRST: F.min}
+    keys = [column for column in timed.columns if column not in (*totals, _BUCKET)]
+    aggregates = [total(column).alias(column) for column, total in totals.items()]
+    return timed.groupBy(*keys).agg(*aggregates)
+
+
+def _successes_over_time(timed: DataFrame) -> dict[TimeBucket, int]:
+    """Count the successful outcomes, except those without a put time or a destination."""
     series = timed.where(F.col(c.REASON) == 0).groupBy(_BUCKET, c.DEST_QMGR, _IS_FIRST).sum(COUNT)
-    over_time = {
+    return {
         TimeBucket(*bucket): outcomes
         for *bucket, outcomes in series.collect()
         if None not in (*bucket, outcomes)
     }
-    return OutcomeSums(
-        keep(rows), over_time, period.first_put, period.last_put, width, keep, counts
-    )
 
 
 def _sum_by_time(counts: Counts, width: int) -> DataFrame:
@@ -424,16 +431,20 @@ def _copies(
         received[dest] += count
 
     for host, count in received.items():
-        if host not in hosts:
-            continue
-        # In reverse, so that the first channel to each destination wins.
-        transfers = reversed(hosts[host].transfers)
-        links = (transfer.crossing.link for transfer in transfers if transfer.crossing)
-        channels = {link.dest: link.channel for link in links}
-        for dest, channel in sorted(channels.items()):
-            served = _subscriptions_on(hosts[host], dest)
-            copies.append(Copies(host, dest, channel, count, subscriptions=served))
+        if host in hosts:
+            copies += _forwarded_copies(host, hosts[host], count)
     return tuple(copies)
+
+
+def _forwarded_copies(host: str, step: Step, count: int) -> list[Copies]:
+    """Return the copies that a topic host sends on, of the `count` publications that it gets."""
+    # In reverse, so that the first channel to each destination wins.
+    links = (transfer.crossing.link for transfer in reversed(step.transfers) if transfer.crossing)
+    channels = {link.dest: link.channel for link in links}
+    return [
+        Copies(host, dest, channel, count, subscriptions=_subscriptions_on(step, dest))
+        for dest, channel in sorted(channels.items())
+    ]
 
 
 def _subscriptions_on(step: Step, qmgr: str) -> tuple[Subscription, ...]:

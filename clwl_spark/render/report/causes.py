@@ -8,10 +8,10 @@ A *stored cause* is the kind, queue manager and object that routing stored with 
 stored causes.
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha256
+from itertools import chain
 from typing import Final, NamedTuple, TypeVar
 
 from clwl_spark.analyses.diagnose.result import Diagnosis
@@ -25,7 +25,8 @@ from clwl_spark.paths.findings import (
     finding_sort_key,
     put_names,
 )
-from clwl_spark.paths.model import Fault, Put
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import Ending, Fault, Put, StoredCause
 from clwl_spark.render.report.endings import PutNames, RootCause, RoutedEndings, RoutedFlow
 from clwl_spark.render.report.repairs import Standing, Status, check_repair
 from clwl_spark.rows import Row
@@ -36,6 +37,12 @@ from clwl_spark.text.lists import join_names
 _IMPACTS: Final = {"harm": Impact.HARM, "warn": Impact.UNREAD, "unknown": Impact.UNCLEAR}
 _MAX_FIXES: Final = 3
 GROUPS: Final = (*Status, "minor")
+_UNCHECKED: Final = Standing(Status.UNPROVEN, "The lake has no valid snapshot to check it against.")
+_STILL_DIAGNOSED: Final = Standing(
+    Status.BROKEN, "Other puts still meet it under the latest snapshot."
+)
+_END_UNKNOWN: Final = Standing(Status.UNPROVEN, "It is not known whether these messages arrived.")
+_FlowsByCause = Mapping[RootCause, Sequence[RoutedFlow]]
 _Item = TypeVar("_Item")
 _Key = TypeVar("_Key", bound=Hashable)
 
@@ -101,10 +108,10 @@ class ListedCause:
         }
 
 
-class _CheckedCause(NamedTuple):
-    """A stored cause, with the latest snapshot's finding on it if there is one."""
+class _MergedCauses(NamedTuple):
+    """Stored causes that are listed as one, and the latest snapshot's finding on them, if any."""
 
-    cause: RootCause
+    causes: list[RootCause]
     standing: Standing
     finding: Finding | None
 
@@ -115,65 +122,97 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
     `present` is None if the lake has no valid snapshot, so that no repair can be proven.
     `present.later` has the lake's latest traffic, if the period ends before that.
     """
-    # Collect the causes that the period or the latest traffic met, and check them against the
-    # latest snapshot.
-    by_cause = _problems_by_cause(routed.flows)
+    in_period = _problems_by_cause(routed.flows)
     later = _problems_by_cause(present.later if present else ())
-    unchecked = Standing(Status.UNPROVEN, "The lake has no valid snapshot to check it against.")
-    standings = _standings(later | by_cause, routed, present) if present else {}
+    met = later | in_period
+    standings = _standings(met, routed, present) if present else {}
     findings = present.diagnosis.causes if present else []
+    merged_causes = _merge_causes(met, standings, findings)
+
+    totals = _messages_by_put(routed.flows)
+    listed = []
+    for merged in merged_causes:
+        flows = _flows_that_met(merged.causes, in_period)
+        if flows:
+            finding = _counted_in_period(merged, flows, routed, totals)
+            listed.append(
+                ListedCause(finding, merged.standing, flows, _last_snapshot(flows, present))
+            )
+        elif merged.standing.status == Status.BROKEN:
+            # Only later traffic met this cause, so it matters only while it is broken.
+            finding = merged.finding or _describe(_flows_that_met(merged.causes, later))
+            listed.append(ListedCause(finding, merged.standing, flows))
+
+    return sorted([*listed, *_unmet_findings(findings, merged_causes)], key=_rank)
+
+
+def _merge_causes(
+    causes: Iterable[RootCause],
+    standings: Mapping[RootCause, Standing],
+    findings: Sequence[Finding],
+) -> list[_MergedCauses]:
+    """Merge the causes of one status that share a finding, or differ only in queue manager."""
     diagnosed = {
         (finding.impact, *root_cause): finding
         for finding in findings
         for root_cause in finding.root_causes
     }
-
-    # Stored causes are listed as one if they have the same status, and either share a finding or
-    # differ only in their queue manager.
-    groups: dict[tuple[Hashable, Status], list[_CheckedCause]] = defaultdict(list)
-    for cause in later | by_cause:
-        standing = standings.get(cause, unchecked)
+    merged: dict[tuple[Hashable, Status], _MergedCauses] = {}
+    for cause in causes:
+        standing = standings.get(cause, _UNCHECKED)
         finding = diagnosed.get((_IMPACTS[cause.state], *cause.stored))
         if finding and standing.status == Status.REPAIRED:
-            standing = Standing(
-                Status.BROKEN, "Other puts still meet it under the latest snapshot."
-            )
-        key = id(finding) if finding else cause._replace(qmgr="")
-        groups[key, standing.status].append(_CheckedCause(cause, standing, finding))
+            standing = _STILL_DIAGNOSED
+        fault = id(finding) if finding else cause._replace(qmgr="")
+        entry = merged.setdefault((fault, standing.status), _MergedCauses([], standing, finding))
+        entry.causes.append(cause)
+    return list(merged.values())
 
-    # List each group with its finding, whose counts are replaced by those of the period's messages.
-    totals = _messages_by_put(routed.flows)
-    listed = []
-    for group in groups.values():
-        first = group[0]
-        causes = [checked.cause for checked in group]
-        flows = [flow for cause in causes for flow in by_cause.get(cause, ())]
-        # A cause that only later traffic met is listed only if it is still broken.
-        if not flows and first.standing.status != Status.BROKEN:
-            continue
-        finding = first.finding or _describe(
-            flows or [flow for cause in causes for flow in later[cause]]
-        )
-        if flows:
-            finding = replace(
-                finding,
-                flows=_affected(flows, totals),
-                counted=(),
-                recorded=0,
-                applications=routed.applications.meeting(cause.stored for cause in causes),
-            )
-        last = max((flow.last_put for flow in flows), default=None)
-        snapshot_id = present.catalog.in_force(last) if present and last is not None else None
-        listed.append(ListedCause(finding, first.standing, flows, snapshot_id))
 
-    # Add the latest snapshot's findings that no routed message met.
-    used = {key for key, _ in groups}
-    listed += [
+def _flows_that_met(causes: Iterable[RootCause], by_cause: _FlowsByCause) -> list[RoutedFlow]:
+    return [flow for cause in causes for flow in by_cause.get(cause, ())]
+
+
+def _counted_in_period(
+    merged: _MergedCauses,
+    flows: Sequence[RoutedFlow],
+    routed: RoutedEndings,
+    totals: Mapping[PutNames, float],
+) -> Finding:
+    """Return the causes' finding, with the counts of the period's `flows` in place of its own.
+
+    `totals` has the number of all messages of each put.
+    """
+    return replace(
+        merged.finding or _describe(flows),
+        flows=_affected(flows, totals),
+        counted=(),
+        recorded=0,
+        applications=routed.applications.meeting(cause.stored for cause in merged.causes),
+    )
+
+
+def _last_snapshot(flows: Sequence[RoutedFlow], present: Present | None) -> str | None:
+    """Return the ID of the snapshot that was in force at the flows' last put."""
+    if not present:
+        return None
+    return present.catalog.in_force(_last_put(flows))
+
+
+def _last_put(flows: Iterable[RoutedFlow]) -> int:
+    return max((flow.last_put for flow in flows), default=0)
+
+
+def _unmet_findings(
+    findings: Sequence[Finding], merged_causes: Sequence[_MergedCauses]
+) -> list[ListedCause]:
+    """List the latest snapshot's findings that no routed message met."""
+    met = {id(merged.finding) for merged in merged_causes}
+    return [
         ListedCause(finding, Standing(Status.BROKEN))
         for finding in findings
-        if id(finding) not in used
+        if id(finding) not in met
     ]
-    return sorted(listed, key=_rank)
 
 
 def _problems_by_cause(flows: Iterable[RoutedFlow]) -> dict[RootCause, list[RoutedFlow]]:
@@ -206,72 +245,93 @@ def _grouped(items: Iterable[_Item], key: Callable[[_Item], _Key]) -> dict[_Key,
 
 
 def _standings(
-    by_cause: Mapping[RootCause, Sequence[RoutedFlow]], routed: RoutedEndings, present: Present
+    by_cause: _FlowsByCause, routed: RoutedEndings, present: Present
 ) -> dict[RootCause, Standing]:
     """Check each cause against the latest snapshot, following all their puts in one batch."""
     catalog = present.catalog
-    latest = catalog.refs[-1]
-    all_flows = (*routed.flows, *present.later)
-    newest_put = max((flow.last_put for flow in all_flows), default=0)
-    # Routing knows the open handles, so its result counts even where a new open would succeed.
-    recurs = Standing(
-        Status.BROKEN, f"Messages met it, and the definitions are the same in {latest.snapshot_id}."
-    )
-    last_met = {
-        flow.cause: flow.last_put for flow in sorted(all_flows, key=lambda flow: flow.last_put)
-    }
-    # `since` is when the latest definitions took effect. A cause that a put met after that is still
-    # broken.
-    unchanged_snapshots = len(catalog.with_same_definitions(latest.snapshot_id))
-    since = catalog.refs[-unchanged_snapshots].valid_from
-    standings = {cause: recurs for cause, last in last_met.items() if last >= since}
+    oldest_first = sorted((*routed.flows, *present.later), key=lambda flow: flow.last_put)
+    last_met = {flow.cause: flow.last_put for flow in oldest_first}
+    newest_put = _last_put(oldest_first)
+
+    standings = _met_under_latest_definitions(last_met, catalog)
     # Messages with an unknown end can prove neither a fault nor a repair.
-    for cause in by_cause:
-        if cause.state == "unknown":
-            standings[cause] = Standing(
-                Status.UNPROVEN, "It is not known whether these messages arrived."
-            )
-    # Follow the puts of the remaining causes again, with each set of options that they had.
-    variants = _grouped(present.puts, put_names)
-    puts = {}
-    for cause, flows in by_cause.items():
-        if cause not in standings:
-            met = {put for flow in flows for put in variants.get(put_names(flow.put), [flow.put])}
-            puts[cause] = sorted(met)
-    retried = present.paths.flows(put for cause_puts in puts.values() for put in cause_puts)
-    endings = _grouped(
-        (ending for ending, _ in routed.counts.endings), lambda ending: ending.stored_cause
-    )
-    # A cause has stopped if there are puts under a later snapshot than the one that last had it.
-    for cause, cause_puts in puts.items():
+    standings |= {cause: _END_UNKNOWN for cause in by_cause if cause.state == "unknown"}
+
+    undecided = {cause: flows for cause, flows in by_cause.items() if cause not in standings}
+    retried = _retry_puts(undecided, present)
+    endings = _endings_by_cause(routed)
+    for cause, flows in undecided.items():
+        # A cause has stopped if there are puts under a later snapshot than the last that had it.
+        has_stopped = catalog.in_force(last_met[cause]) != catalog.in_force(newest_put)
         standings[cause] = check_repair(
             present.paths.network,
-            by_cause[cause],
+            flows,
             endings.get(cause.stored, ()),
-            [retried[put] for put in cause_puts],
-            has_stopped=catalog.in_force(last_met[cause]) != catalog.in_force(newest_put),
+            retried[cause],
+            has_stopped=has_stopped,
         )
     return standings
+
+
+def _met_under_latest_definitions(
+    last_met: Mapping[RootCause, int], catalog: SnapshotCatalog
+) -> dict[RootCause, Standing]:
+    """Mark as broken the causes that a put met after the latest definitions took effect.
+
+    Routing knows the open handles, so its result counts even where a new open would succeed.
+    """
+    latest_id = catalog.refs[-1].snapshot_id
+    unchanged_snapshots = len(catalog.with_same_definitions(latest_id))
+    defined_since = catalog.refs[-unchanged_snapshots].valid_from
+    why = f"Messages met it, and the definitions are the same in {latest_id}."
+    broken = Standing(Status.BROKEN, why)
+    return {cause: broken for cause, last in last_met.items() if last >= defined_since}
+
+
+def _retry_puts(by_cause: _FlowsByCause, present: Present) -> dict[RootCause, list[Flow]]:
+    """Follow each cause's puts under the latest snapshot, with each set of options they had."""
+    variants = _grouped(present.puts, put_names)
+
+    def with_options(flows: Sequence[RoutedFlow]) -> list[Put]:
+        return sorted(
+            {put for flow in flows for put in variants.get(put_names(flow.put), [flow.put])}
+        )
+
+    puts = {cause: with_options(flows) for cause, flows in by_cause.items()}
+    retried = present.paths.flows(chain.from_iterable(puts.values()))
+    return {cause: [retried[put] for put in puts[cause]] for cause in puts}
+
+
+def _endings_by_cause(routed: RoutedEndings) -> dict[StoredCause, list[Ending]]:
+    endings = (ending for ending, _ in routed.counts.endings)
+    return _grouped(endings, lambda ending: ending.stored_cause)
 
 
 def _describe(flows: Sequence[RoutedFlow]) -> Finding:
     """Build a finding for a cause that the latest diagnosis lacks, from its flows' stored texts."""
     last = max(flows, key=lambda flow: flow.last_put)
     cause = last.cause
-    reason = f" with {reason_text(last.reason)}" if last.reason else ""
+    # `Fault.of` only serves to spell the kind as findings do, such as queue-full.
+    kind = Fault.of(cause.kind or last.disposition, "", "", "").kind
+    qmgrs = join_names(flow.cause.qmgr or flow.final_qmgr for flow in flows)
+    summary = _as_sentences([last.detail, _describe_effect(last, flows)])
+    distinct_fixes = list(dict.fromkeys(flow.fix for flow in flows if flow.fix))
+    fix = _as_sentences(distinct_fixes[:_MAX_FIXES])
+    return Finding(kind, qmgrs, cause.object, summary, fix, _IMPACTS[cause.state])
+
+
+def _describe_effect(last: RoutedFlow, flows: Sequence[RoutedFlow]) -> str:
+    """Say how the `last` flow ended, and where `flows` ended like it; "" if that is not known."""
+    if last.cause.state == "unknown":
+        return ""
     result = last.disposition.replace("no_reader", "not read").replace("_", "-")
     where = join_names(flow.final_qmgr for flow in flows if flow.disposition == last.disposition)
-    effect = "" if cause.state == "unknown" else f"Messages were {result} on {where}{reason}"
-    fixes = [*dict.fromkeys(flow.fix for flow in flows if flow.fix)][:_MAX_FIXES]
-    # `Fault.of` only serves to spell the kind as findings do, such as queue-full.
-    return Finding(
-        Fault.of(cause.kind or last.disposition, "", "", "").kind,
-        join_names(flow.cause.qmgr or flow.final_qmgr for flow in flows),
-        cause.object,
-        " ".join(as_sentence(text) for text in (last.detail, effect) if text),
-        " ".join(map(as_sentence, fixes)),
-        _IMPACTS[cause.state],
-    )
+    reason = f" with {reason_text(last.reason)}" if last.reason else ""
+    return f"Messages were {result} on {where}{reason}"
+
+
+def _as_sentences(texts: Iterable[str]) -> str:
+    return " ".join(as_sentence(text) for text in texts if text)
 
 
 def _affected(

@@ -31,7 +31,7 @@ from clwl_spark.render.report.aggregate import chart_width
 from clwl_spark.render.report.outages import read_outages
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.hops import OpenPaths, paths_by_snapshot
-from clwl_spark.routing.plans.class_counts import by_class
+from clwl_spark.routing.plans.class_counts import Collect, by_class
 from clwl_spark.routing.plans.classes import COUNT, GREATEST, LEAST
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -161,14 +161,9 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
     completed = complete_hops(
         read_counts(lake, width), paths_of or paths_by_snapshot(lake, rule_set)
     )
-    # `collect` merges the many names of one class, such as AMQ.*. The flows are followed again
-    # under the latest snapshot, so its classes apply.
-    refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
-    collect = by_class(Snapshot.of(lake, refs[-1].snapshot_id), rule_set) if refs else to_arrow
+    collect = _collect_by_latest_classes(lake, rule_set)
     counts = sum_completed(completed, collect)
-    # A count of 0 messages is a doubt. If there is none, the query needs no join to find their
-    # puts.
-    by_flow = _WITHOUT_DOUBTS if all(count.messages for count in counts.counts) else _WITH_DOUBTS
+    by_flow = _flow_query(counts)
     with open_views(completed.source, [by_flow], completed=completed) as views:
         views.add("doubted_puts", _doubted_puts(completed))
         flows = as_tuples(collect(views.query(by_flow)))
@@ -183,6 +178,23 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
         read_basis(lake, period, read_trust(completed.source, counts)),
         applications_by_cause(completed.source),
     )
+
+
+def _collect_by_latest_classes(lake: Lake, rule_set: RuleSet) -> Collect:
+    """Return a function that collects counts, merging the many names of a class such as AMQ.*.
+
+    The flows are followed again under the latest snapshot, so its classes apply.
+    """
+    refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
+    if not refs:
+        return to_arrow
+    return by_class(Snapshot.of(lake, refs[-1].snapshot_id), rule_set)
+
+
+def _flow_query(counts: DispositionCounts) -> str:
+    """Return the SQL that sums by flow. It joins the doubted puts only if there are any."""
+    has_doubts = any(not count.messages for count in counts.counts)  # A doubt has 0 messages.
+    return _WITH_DOUBTS if has_doubts else _WITHOUT_DOUBTS
 
 
 def _as_flow(row: Sequence[Any]) -> RoutedFlow:

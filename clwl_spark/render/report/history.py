@@ -40,6 +40,11 @@ MAX_ROUTED_NODES: Final = 10
 """The timeline leaves less room for this map than other pages have."""
 
 _LISTED_PUTS: Final = 100
+_STATUS_WORDS: Final = {
+    Status.BROKEN: "broken",
+    Status.UNPROVEN: "not proven repaired",
+    Status.REPAIRED: "repaired",
+}
 _PUT_KEYS: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
 
 _AcceptedFlows = Mapping[tuple[str, ...], Collection[tuple[str, ...]]]
@@ -79,64 +84,67 @@ class History:
         is repaired or unproven, or the latest snapshot has harm although all those messages
         arrived.
         """
-        # A lower impact is worse, so the faults are the causes for which messages do not arrive
-        # (HARM) or are not read (UNREAD).
-        listed = [cause for cause in self.causes if not cause.finding.accepted]
-        faults = [cause for cause in listed if cause.finding.impact <= Impact.UNREAD]
-        by_status = {
-            status: [fault for fault in faults if fault.standing.status == status]
-            for status in Status
-        }
-        broken = by_status[Status.BROKEN]
-        unproven = by_status[Status.UNPROVEN]
-        repaired = by_status[Status.REPAIRED]
-        harm_statuses = {
-            fault.standing.status for fault in faults if fault.finding.impact == Impact.HARM
-        }
-        if not self.present or not (
-            unproven or repaired or (harm_statuses and not self.not_arrived)
-        ):
+        faults = self._faults()
+        harms = [fault for fault in faults if fault.finding.impact == Impact.HARM]
+        may_be_repaired = any(fault.standing.status != Status.BROKEN for fault in faults)
+        has_only_new_harm = bool(harms) and not self.not_arrived
+        differs_from_period = may_be_repaired or has_only_new_harm
+        if not self.present or not differs_from_period:
             return overall
 
-        # Describe the status of the faults, and how the period's messages ended.
-        diagnosed = self.present.diagnosis.assessment
-        snapshot_id = self.present.diagnosis.snapshot_id
-        states = ((broken, "broken"), (unproven, "not proven repaired"), (repaired, "repaired"))
-        parts = [
-            f"{_subject(causes, is_named=causes is not repaired)} {state}"
-            for causes, state in states
-            if causes
+        diagnosis = self.present.diagnosis
+        text = f"in the latest snapshot, {diagnosis.snapshot_id}, {_describe_statuses(faults)}."
+        if self.not_arrived or self.routed.counts.delays.messages:
+            text += f" {self._describe_arrivals()}"
+        return self._verdict_now(harms, diagnosis.assessment, text)
+
+    def _faults(self) -> list[ListedCause]:
+        """Return the unaccepted causes for which messages do not arrive or are not read."""
+        return [
+            cause
+            for cause in self.causes
+            if not cause.finding.accepted and cause.finding.impact <= Impact.UNREAD
         ]
-        text = f"in the latest snapshot, {snapshot_id}, {', and '.join(parts)}."
+
+    def _describe_arrivals(self) -> str:
+        """Return a sentence on how many of the period's messages arrived, wait or failed."""
         counts = self.routed.counts
-        if self.not_arrived or counts.delays.messages:
-            arrived = format_amount(counts.progress["arrived"])
-            total = format_amount(self.messages)
-            others = describe_undelivered(counts.progress["waiting"], counts.progress["failed"])
-            text += f" Predicted for the period: {arrived} of {total} messages arrived"
-            text += counts.delays.clause
-            text += f", {others}." if others else "."
-        # Decide the verdict. Harm that is not repaired comes first, and then what else the latest
-        # snapshot shows.
-        if harm_statuses - {Status.REPAIRED}:
-            return Assessment(
-                Verdict.HARM if Status.BROKEN in harm_statuses else Verdict.UNKNOWN, text
-            )
+        arrived = format_amount(counts.progress["arrived"])
+        total = format_amount(self.messages)
+        text = (
+            f"Predicted for the period: {arrived} of {total} messages arrived{counts.delays.clause}"
+        )
+        others = describe_undelivered(counts.progress["waiting"], counts.progress["failed"])
+        return f"{text}, {others}." if others else f"{text}."
+
+    def _verdict_now(
+        self, harms: Sequence[ListedCause], diagnosed: Assessment, text: str
+    ) -> Assessment:
+        """Judge by the harm that is not repaired, and then by the latest snapshot's diagnosis."""
+        statuses = {harm.standing.status for harm in harms}
+        if Status.BROKEN in statuses:
+            return Assessment(Verdict.HARM, text)
+        if Status.UNPROVEN in statuses:
+            return Assessment(Verdict.UNKNOWN, text)
         if diagnosed.verdict != Verdict.OK:
             return Assessment(diagnosed.verdict, f"{text} Now {diagnosed.summary}")
         if any(cause.finding.verdict == Verdict.UNKNOWN for cause in self.causes):
             return Assessment(Verdict.UNKNOWN, f"{text} Not all puts could be followed.")
-        # A day of later puts shows the present, whatever was doubtful before.
+        return assess(Assessment(Verdict.OK, text, diagnosed.assumption), self._current_doubts())
+
+    def _current_doubts(self) -> list[Doubt]:
+        """Return the doubts of the last day of puts, and those about rejected puts.
+
+        A day of later puts shows the present, whatever was doubtful before.
+        """
         last_put = self.routed.period.last_put
-        last_day = TimeSpan(
-            from_epoch_micros(to_epoch_micros(last_put) - DAY) if last_put else None
-        )
-        current = [
+        day_before = from_epoch_micros(to_epoch_micros(last_put) - DAY) if last_put else None
+        last_day = TimeSpan(day_before)
+        return [
             doubt
             for doubt in self.doubts
             if doubt.span.overlaps(last_day) or doubt.kind == DoubtKind.REJECTED_PUTS
         ]
-        return assess(Assessment(Verdict.OK, text, diagnosed.assumption), current)
 
     def flow_map(
         self, cause: str = "", *, estimate: bool = False, max_nodes: int = MAX_ROUTED_NODES
@@ -149,20 +157,14 @@ class History:
         `cause` is the ID of a cause, or blank for all messages.
         """
         chosen = self.cause(cause) if cause else None
-        present = self.present
-        if present and (estimate or (chosen and not chosen.flows)):
-            paths = present.paths
-            puts = paths.merged_by_persistence(present.puts)
-            flows = (
-                flows_of_cause(paths, puts, chosen.finding) if chosen else all_flows(paths, puts)
-            )
-            return FlowMap.of(paths, flows, max_nodes=max_nodes)
+        is_unmet_cause = chosen and not chosen.flows
+        if self.present and (estimate or is_unmet_cause):
+            return _estimated_map(self.present, chosen, max_nodes)
         # All the messages of these puts are drawn, including those that arrived.
         drawn = chosen.flows if chosen else self.routed.flows
         names = {flow.names for flow in drawn}
-        return self.map_flows(
-            [flow for flow in self.routed.flows if flow.names in names], max_nodes
-        )
+        flows = [flow for flow in self.routed.flows if flow.names in names]
+        return self.map_flows(flows, max_nodes)
 
     def map_flows(self, flows: Sequence[RoutedFlow], max_nodes: int) -> FlowMap:
         """Draw some of the routed messages."""
@@ -209,6 +211,25 @@ class History:
         }
 
 
+def _estimated_map(present: Present, cause: ListedCause | None, max_nodes: int) -> FlowMap:
+    """Draw the period's puts, or those of one cause, as the latest snapshot would route them."""
+    paths = present.paths
+    puts = paths.merged_by_persistence(present.puts)
+    flows = flows_of_cause(paths, puts, cause.finding) if cause else all_flows(paths, puts)
+    return FlowMap.of(paths, flows, max_nodes=max_nodes)
+
+
+def _describe_statuses(faults: Sequence[ListedCause]) -> str:
+    """Say which faults are broken, which are not proven repaired, and which are repaired."""
+    clauses = []
+    for status, words in _STATUS_WORDS.items():
+        causes = [fault for fault in faults if fault.standing.status == status]
+        if causes:
+            subject = _subject(causes, is_named=status != Status.REPAIRED)
+            clauses.append(f"{subject} {words}")
+    return ", and ".join(clauses)
+
+
 def _subject(causes: Sequence[ListedCause], *, is_named: bool) -> str:
     """Return the subject and verb of a clause about some causes.
 
@@ -235,8 +256,14 @@ def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -
     inquiry = Inquiry(context, known_dispositions=routed.counts)
     account = replace(read_account(inquiry, counts=False), accepted=inquiry.accepted)
     accepted = _accepted_flows(inquiry)
-    if not paths:
-        return History(routed, None, _list_marked(routed, None, accepted), account)
+    present = _read_present(context, routed, paths, accepted) if paths else None
+    return History(routed, present, _list_marked(routed, present, accepted), account)
+
+
+def _read_present(
+    context: Context, routed: RoutedEndings, paths: Paths, accepted: _AcceptedFlows
+) -> Present:
+    """Diagnose the latest valid snapshot, and mark the findings that the user has accepted."""
     catalog = snapshot_catalog(context.lake)
     latest = catalog.refs[-1]
     # If the period ends before the lake's last put, the diagnosis uses the latest day of traffic.
@@ -249,8 +276,7 @@ def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -
     findings = [_marked(finding, finding.root_causes, accepted) for finding in diagnosis.findings]
     diagnosis = replace(diagnosis, findings=findings)
     puts = recorded_puts(context, paths, by_persistence=True)
-    present = Present(catalog, paths, diagnosis, puts, later.flows)
-    return History(routed, present, _list_marked(routed, present, accepted), account)
+    return Present(catalog, paths, diagnosis, puts, later.flows)
 
 
 def _accepted_flows(inquiry: Inquiry) -> _AcceptedFlows:
@@ -273,11 +299,13 @@ def _marked(
 
     `causes` are the stored causes that the finding covers.
     """
-    if finding.accepted or not causes or any(cause not in accepted for cause in causes):
+    has_accepted_causes = causes and all(cause in accepted for cause in causes)
+    if finding.accepted or not has_accepted_causes:
         return finding
-    names = {name for cause in causes for name in accepted[cause]}
+    accepted_puts = {names for cause in causes for names in accepted[cause]}
     # A put without routed or estimated messages is only a possible one, and need not be accepted.
-    if any(flow.names not in names for flow in finding.flows if flow.messages or flow.estimated):
+    failing_puts = {flow.names for flow in finding.flows if flow.messages or flow.estimated}
+    if not failing_puts <= accepted_puts:
         return finding
     return replace(finding, accepted=True, summary=f"{finding.summary} This failure is accepted.")
 
@@ -306,11 +334,13 @@ def _latest_traffic(context: Context, valid_from: int, *, is_empty: bool) -> Con
     if not (until or is_empty):
         return None
     whole = context.for_all_time()
-    start = from_epoch_micros(valid_from)
+    snapshot_start = from_epoch_micros(valid_from)
     # Look for the last put under the latest snapshot first, and then for any after the period.
-    for since in dict.fromkeys((max(start, until or start), until)):
-        last = covered_period(whole.lake.during(TimeSpan(since))).last_put
-        if last:
-            day = from_epoch_micros(to_epoch_micros(last) - DAY)
-            return whole.during(TimeSpan(max(day, start) if start <= last else day))
+    under_latest = max(snapshot_start, until or snapshot_start)
+    for since in dict.fromkeys((under_latest, until)):
+        last_put = covered_period(whole.lake.during(TimeSpan(since))).last_put
+        if last_put:
+            day_start = from_epoch_micros(to_epoch_micros(last_put) - DAY)
+            is_cut = day_start < snapshot_start <= last_put
+            return whole.during(TimeSpan(snapshot_start if is_cut else day_start))
     return None

@@ -9,7 +9,7 @@ A *surprise* is a finding of the report about the routes, as opposed to a cause 
 import json
 import re
 from base64 import b64encode
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
 from enum import StrEnum
 from hashlib import sha256
@@ -56,7 +56,7 @@ class SurpriseKind(StrEnum):
     LATE = "LATE"
 
 
-_OnPut = TypeVar("_OnPut", bound=Deviation | TrafficShift | ChannelFinding | FailedPuts)
+_OnPut = Deviation | TrafficShift | ChannelFinding | FailedPuts
 _Found = TypeVar("_Found", ChannelFinding, FailedPuts)
 
 
@@ -97,41 +97,33 @@ def route_findings(data: ReportData) -> list[Finding]:
 def _all_findings(data: ReportData) -> Iterator[Finding]:
     """Yield report findings for failed, rejected or late puts, odd shares and unused channels."""
 
-    def on_puts(
-        describe: Callable[[_OnPut], Finding], items: Iterable[_OnPut]
-    ) -> Iterator[Finding]:
-        """Describe each record. If its puts come from channels, add --via to its command."""
-        for record in items:
-            finding = describe(record)
-            reason = record.reason if isinstance(record, FailedPuts) else 0
-            if finding.confirm and (record.qmgr, record.object_name, reason) in data.received:
-                finding = replace(finding, confirm=f"{finding.confirm} --via CLUSTER")
-            yield finding
+    def of_record(describe: Callable[[_Found], Finding], record: _Found) -> Finding:
+        finding = describe(_without_default_snapshot(record, data.head.newest))
+        return _with_via_option(finding, record, data)
 
-    newest = data.head.newest
     # `failed_choices` covers every hop, and the rows of `failures` only the first.
-    failures = data.failed_choices or data.failures.rows
-    yield from on_puts(
-        _failed_puts_finding, (_without_default_snapshot(failure, newest) for failure in failures)
-    )
-    yield from (
-        _rejected_messages_finding(error, messages)
-        for error, messages in data.failures.rejected.items()
-    )
-    yield from (
-        _out_of_order_finding(qmgr, messages)
-        for qmgr, messages in data.failures.out_of_order.items()
-    )
-    yield from on_puts(_deviation_finding, data.deviations)
-    yield from on_puts(_traffic_shift_finding, data.moves)
-    for describe, channels in (
-        (_channel_down_finding, data.held),
-        (_avoided_channel_finding, data.avoided),
-        (_idle_channel_finding, data.idle),
-    ):
-        yield from on_puts(
-            describe, (_without_default_snapshot(channel, newest) for channel in channels)
-        )
+    for failure in data.failed_choices or data.failures.rows:
+        yield of_record(_failed_puts_finding, failure)
+    for error, messages in data.failures.rejected.items():
+        yield _rejected_messages_finding(error, messages)
+    for qmgr, messages in data.failures.out_of_order.items():
+        yield _out_of_order_finding(qmgr, messages)
+    for deviation in data.deviations:
+        yield _with_via_option(_deviation_finding(deviation), deviation, data)
+    for move in data.moves:
+        yield _with_via_option(_traffic_shift_finding(move), move, data)
+    yield from (of_record(_channel_down_finding, channel) for channel in data.held)
+    yield from (of_record(_avoided_channel_finding, channel) for channel in data.avoided)
+    yield from (of_record(_idle_channel_finding, channel) for channel in data.idle)
+
+
+def _with_via_option(finding: Finding, record: _OnPut, data: ReportData) -> Finding:
+    """Add --via to a finding's command, if the puts of its record come from cluster channels."""
+    reason = record.reason if isinstance(record, FailedPuts) else 0
+    is_received = (record.qmgr, record.object_name, reason) in data.received
+    if finding.confirm and is_received:
+        return replace(finding, confirm=f"{finding.confirm} --via CLUSTER")
+    return finding
 
 
 def _without_default_snapshot(finding: _Found, newest: str) -> _Found:

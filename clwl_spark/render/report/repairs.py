@@ -28,7 +28,7 @@ from clwl_spark.paths.model import Ending
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.queues import FILLED_BY_BACKLOG, delivery_ending
 from clwl_spark.paths.root_causes import at_root
-from clwl_spark.render.report.endings import RoutedFlow
+from clwl_spark.render.report.endings import RootCause, RoutedFlow
 from clwl_spark.rows import Row
 from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
@@ -76,20 +76,9 @@ def check_repair(
     """
     cause = failed[0].cause
     snapshot_id = network.snapshot_id
-    met = {ending for flow in retried for ending in flow.endings if ending.cause}
-    # Earlier releases stored the symptom instead of the root cause.
-    if any(
-        cause.stored in (ending.stored_cause, at_root(network, ending).stored_cause)
-        for ending in met
-    ):
-        # If the application itself used an unknown name, the repair may be in the application,
-        # which no snapshot shows.
-        is_misnamed = all(
-            flow.reason in _UNKNOWN_NAMES
-            and cause.object in (flow.put.object_name, flow.put.object_qmgr)
-            for flow in failed
-        )
-        if is_misnamed and has_stopped:
+    if _is_met_again(network, cause, retried):
+        # The repair may be in the application, which no snapshot shows.
+        if has_stopped and _is_misnamed_by_application(failed):
             return Standing(
                 Status.UNPROVEN,
                 f"The latest traffic has no such puts, but they would still fail under snapshot "
@@ -103,13 +92,32 @@ def check_repair(
     doubt = next(_doubts(network, failed, endings, retried), "")
     if doubt:
         return Standing(Status.UNPROVEN, doubt)
-    # The cause is repaired. Add what that means for the messages that it has already stopped.
-    afterwards = sorted(
-        {_AFTERWARDS[flow.disposition] for flow in failed if flow.disposition in _AFTERWARDS}
+    sentences = [f"Snapshot {snapshot_id} no longer has this fault.", *_on_stopped_messages(failed)]
+    return Standing(Status.REPAIRED, " ".join(sentences))
+
+
+def _is_met_again(network: Network, cause: RootCause, retried: Sequence[Flow]) -> bool:
+    faults = {ending for flow in retried for ending in flow.endings if ending.cause}
+    # Earlier releases stored the symptom instead of the root cause.
+    return any(
+        cause.stored in (ending.stored_cause, at_root(network, ending).stored_cause)
+        for ending in faults
     )
-    return Standing(
-        Status.REPAIRED,
-        " ".join([f"Snapshot {snapshot_id} no longer has this fault.", *afterwards]),
+
+
+def _is_misnamed_by_application(failed: Sequence[RoutedFlow]) -> bool:
+    """Return whether all the puts failed on an unknown name that the application itself used."""
+    name = failed[0].cause.object
+    return all(
+        flow.reason in _UNKNOWN_NAMES and name in (flow.put.object_name, flow.put.object_qmgr)
+        for flow in failed
+    )
+
+
+def _on_stopped_messages(failed: Sequence[RoutedFlow]) -> list[str]:
+    """Return sentences on what a repair means for the messages that were already stopped."""
+    return sorted(
+        {_AFTERWARDS[flow.disposition] for flow in failed if flow.disposition in _AFTERWARDS}
     )
 
 
@@ -133,7 +141,18 @@ def _doubts(
         yield "The object at fault is not known, so it cannot be checked."
     if cause.kind == "MAXMSGL" and not any(flow.put.length for flow in retried):
         yield "The lake no longer has the lengths of these messages."
-    # A channel that messages waited for must be seen to be up. New puts may only be avoiding it.
+    yield from _channel_doubts(network, endings)
+    yield from _queue_doubts(network, failed)
+    for qmgr in _avoided_qmgrs(failed, retried):
+        yield f"These puts no longer reach {qmgr} under {snapshot}. {_STILL_BOUND}"
+
+
+def _channel_doubts(network: Network, endings: Sequence[Ending]) -> Iterator[str]:
+    """Yield a doubt for each channel that messages waited for, unless it is seen to be up.
+
+    New puts may only be avoiding it.
+    """
+    snapshot = f"snapshot {network.snapshot_id}"
     waits = [ending for ending in endings if ending.disposition == Disposition.WAITING]
     for ending in waits:
         if not network.has_status(ending.qmgr):
@@ -141,16 +160,18 @@ def _doubts(
         status = worst_channel_status(network, ending.qmgr, ending.channel)
         if status in DOWN_STATUSES:
             yield f"{ending.channel} on {ending.qmgr} is {status} in {snapshot}. {_STILL_BOUND}"
-    yield from _queue_doubts(network, failed)
-    # If the puts choose among the instances of a cluster queue, they may only be avoiding the queue
-    # manager where they failed.
+
+
+def _avoided_qmgrs(failed: Sequence[RoutedFlow], retried: Sequence[Flow]) -> list[str]:
+    """Return the queue managers where puts failed, and that workload balancing now avoids."""
     hops = [hop for flow in retried for hop in flow.hops]
-    reached = {hop.place.qmgr for hop in hops} | {
-        ending.qmgr for flow in retried for ending in flow.endings
-    }
-    if any(hop.plan[c.KIND] == PlanKind.QUEUE for hop in hops):
-        for qmgr in sorted({flow.final_qmgr for flow in failed} - reached):
-            yield f"These puts no longer reach {qmgr} under {snapshot}. {_STILL_BOUND}"
+    chooses_instance = any(hop.plan[c.KIND] == PlanKind.QUEUE for hop in hops)
+    if not chooses_instance:
+        return []
+    failed_on = {flow.final_qmgr for flow in failed}
+    put_on = {hop.place.qmgr for hop in hops}
+    ended_on = {ending.qmgr for flow in retried for ending in flow.endings}
+    return sorted(failed_on - put_on - ended_on)
 
 
 def _queue_doubts(network: Network, failed: Sequence[RoutedFlow]) -> Iterator[str]:
@@ -162,21 +183,27 @@ def _queue_doubts(network: Network, failed: Sequence[RoutedFlow]) -> Iterator[st
     queue = network.queue(cause.qmgr, cause.object)
     if not queue:
         return
-    snapshot = f"snapshot {network.snapshot_id}"
-    name = f"{cause.object} on {cause.qmgr}"
+    where = f"{cause.object} on {cause.qmgr}"
+    if _still_has_fault(network, queue, failed):
+        yield f"{where} still has this fault in snapshot {network.snapshot_id}. {_STILL_BOUND}"
+    # An overflow that was predicted from a channel's status, and not read from a CURDEPTH, also
+    # ends by that status.
+    is_predicted_overflow = all(FILLED_BY_BACKLOG in flow.detail for flow in failed)
+    if is_predicted_overflow and _is_served(network, queue):
+        return
     # Some faults show only in a column of the queue's status, and cannot be ruled out without it.
     column = _SHOWN_BY.get(cause.kind)
-    is_inhibited = any(flow.reason == Reason.PUT_INHIBITED for flow in failed)
-    # This is how a put of unknown length (0) to this very instance would end now.
-    ending = delivery_ending(network, cause.qmgr, cause.object, 0)
-    if (is_inhibited and not queue[c.PUT_ENABLED]) or ending.stored_cause == cause.stored:
-        yield f"{name} still has this fault in {snapshot}. {_STILL_BOUND}"
-    # FILLED_BY_BACKLOG marks a full transmission queue that was predicted from the waiting
-    # messages, and not read from a CURDEPTH.
-    if all(FILLED_BY_BACKLOG in flow.detail for flow in failed) and _is_served(network, queue):
-        return  # Channel status predicted this overflow, so it also shows the end.
     if column and network.row(QUEUE_STATUS, cause.qmgr, c.QUEUE, cause.object).get(column) is None:
-        yield f"There is no {column.upper()} of {name} in {snapshot}."
+        yield f"There is no {column.upper()} of {where} in snapshot {network.snapshot_id}."
+
+
+def _still_has_fault(network: Network, queue: Row, failed: Sequence[RoutedFlow]) -> bool:
+    """Return whether a put to this very instance of a queue would meet the same cause now."""
+    cause = failed[0].cause
+    was_inhibited = any(flow.reason == Reason.PUT_INHIBITED for flow in failed)
+    is_still_inhibited = was_inhibited and not queue[c.PUT_ENABLED]
+    ending = delivery_ending(network, cause.qmgr, cause.object, 0)  # The length 0 means unknown.
+    return is_still_inhibited or ending.stored_cause == cause.stored
 
 
 def _is_served(network: Network, xmitq: Row) -> bool:

@@ -150,35 +150,52 @@ def holding_channels(
     `ends` shows the messages that wait where they were put, and `counts` is needed for those that
     wait on a gateway. The findings include both.
     """
-    # For each queue manager and channel, this counts the waiting messages by put and snapshot.
-    held: dict[tuple[str, str], Counter[tuple[Put, str]]] = defaultdict(Counter)
-    for snapshot_id, ending, put, messages, _ in ends.counts:
-        if put and (ending.disposition, ending.qmgr) == (Disposition.WAITING, put.qmgr):
-            held[put.qmgr, ending.channel or ending.queue][put, snapshot_id] += round(messages)
+    held = _held_on_senders(ends)
     on_senders = sum(puts.total() for puts in held.values())
     if any(count.ending.disposition == Disposition.WAITING for count in ends.counts):
-        for qmgr, channel, messages, target in _held_on_gateways(counts):
-            object_name, object_type, object_qmgr, snapshot_id = target
-            put = Put(qmgr, object_name, object_qmgr, object_type=object_type)
-            held[qmgr, channel][put, snapshot_id] += round(messages)
+        _add_held_on_gateways(held, counts)
 
-    findings = []
-    for qmgr, channel in sorted(held, key=lambda key: (-held[key].total(), key)):
-        puts = held[qmgr, channel]
-        (put, snapshot_id), _ = puts.most_common(1)[0]
-        finding = ChannelFinding(
-            qmgr=qmgr,
-            dest_qmgr="",
-            channel=channel,
-            status=None,
-            object_name=put.object_name,
-            messages=puts.total(),
-            object_type=put.object_type,
-            object_qmgr=put.object_qmgr,
-            snapshot_id=snapshot_id,
-        )
-        findings.append(finding)
-    return tuple(findings[:TOP_FINDINGS]), on_senders
+    fullest = sorted(held, key=lambda key: (-held[key].total(), key))[:TOP_FINDINGS]
+    findings = tuple(
+        _holding_finding(qmgr, channel, held[qmgr, channel]) for qmgr, channel in fullest
+    )
+    return findings, on_senders
+
+
+_Waiting = Counter[tuple[Put, str]]
+"""The messages that wait for one channel, by put and snapshot."""
+
+
+def _held_on_senders(ends: DispositionCounts) -> defaultdict[tuple[str, str], _Waiting]:
+    """Count the messages that wait where they were put, by queue manager and channel."""
+    held: defaultdict[tuple[str, str], _Waiting] = defaultdict(Counter)
+    for snapshot_id, ending, put, messages, _ in ends.counts:
+        if put and ending.disposition == Disposition.WAITING and ending.qmgr == put.qmgr:
+            held[put.qmgr, ending.channel or ending.queue][put, snapshot_id] += round(messages)
+    return held
+
+
+def _add_held_on_gateways(held: defaultdict[tuple[str, str], _Waiting], counts: Counts) -> None:
+    for qmgr, channel, messages, target in _held_on_gateways(counts):
+        object_name, object_type, object_qmgr, snapshot_id = target
+        put = Put(qmgr, object_name, object_qmgr, object_type=object_type)
+        held[qmgr, channel][put, snapshot_id] += round(messages)
+
+
+def _holding_finding(qmgr: str, channel: str, waiting: _Waiting) -> ChannelFinding:
+    """Describe a channel for which messages wait, with its busiest put as the example."""
+    put, snapshot_id = max(waiting, key=lambda key: waiting[key])
+    return ChannelFinding(
+        qmgr=qmgr,
+        dest_qmgr="",
+        channel=channel,
+        status=None,
+        object_name=put.object_name,
+        messages=waiting.total(),
+        object_type=put.object_type,
+        object_qmgr=put.object_qmgr,
+        snapshot_id=snapshot_id,
+    )
 
 
 def _held_on_gateways(counts: Counts) -> list[Any]:

@@ -1,11 +1,12 @@
 """Arrivals and failures over time, by cause, with the snapshots that took effect."""
 
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
 from itertools import groupby
 
 from clwl_spark.render.report.causes import ListedCause
-from clwl_spark.render.report.endings import RoutedEndings
+from clwl_spark.render.report.endings import Bar, RoutedEndings
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
@@ -22,17 +23,8 @@ def timeline_json(
     ids = {flow.cause: cause.id for cause in causes for flow in cause.flows}
     sums: dict[tuple[int, str, str, str], float] = defaultdict(float)
     for bar in routed.bars:
-        # The state `warn` covers both messages that arrive but are not read, and publications
-        # without a subscriber.
-        warning_result = "unread" if bar.progress.startswith("arrived") else "no_subscriber"
-        results = {
-            "ok": "arrived",
-            "harm": "not_arrived",
-            "unknown": "unknown",
-            "warn": warning_result,
-        }
         cause_id = ids.get(bar.cause, "")
-        sums[bar.start, results[bar.cause.state], cause_id, bar.progress] += bar.messages
+        sums[bar.start, _result_of(bar), cause_id, bar.progress] += bar.messages
     return {
         "bucket_seconds": routed.width / SECOND,
         "bars": [
@@ -49,20 +41,28 @@ def timeline_json(
     }
 
 
+def _result_of(bar: Bar) -> str:
+    # The state `warn` covers both messages that arrive but are not read, and publications without a
+    # subscriber.
+    warning_result = "unread" if bar.progress.startswith("arrived") else "no_subscriber"
+    results = {"ok": "arrived", "harm": "not_arrived", "unknown": "unknown", "warn": warning_result}
+    return results[bar.cause.state]
+
+
 def _marks(routed: RoutedEndings, snapshots: Sequence[SnapshotRef]) -> list[Row]:
     """Mark the snapshots from the one in effect at the first put to the one after the last.
 
     Those of one time bucket share a mark. Its `base` is the snapshot before them.
     """
-    starts = [bar.start for bar in routed.bars]
-    # The snapshots are in time order, so counting those before a time gives an index.
-    first = max(0, sum(snapshot.valid_from <= min(starts) for snapshot in snapshots) - 1)
-    end = sum(snapshot.valid_from < max(starts) + routed.width for snapshot in snapshots) + 1
+    bar_starts = [bar.start for bar in routed.bars]
+    snapshot_starts = [snapshot.valid_from for snapshot in snapshots]
+    first = max(0, bisect_right(snapshot_starts, min(bar_starts)) - 1)
+    first_after_puts = bisect_left(snapshot_starts, max(bar_starts) + routed.width)
+    marked = snapshots[first : first_after_puts + 1]
+
     base = snapshots[first - 1].snapshot_id if first else None
     marks = []
-    for _, group in groupby(
-        snapshots[first:end], lambda snapshot: snapshot.valid_from // routed.width
-    ):
+    for _, group in groupby(marked, lambda snapshot: snapshot.valid_from // routed.width):
         *others, last = group
         mark = {"snapshot_id": last.snapshot_id, "valid_from": _time(last.valid_from)}
         marks.append({**mark, "base": base, "count": len(others) + 1})

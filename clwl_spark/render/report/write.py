@@ -14,6 +14,7 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.dispositions import format_amount
 from clwl_spark.render.estate import Inventory, map_estate
 from clwl_spark.render.output_files import write_page
+from clwl_spark.render.report.causes import ListedCause
 from clwl_spark.render.report.charts import main_queues, read_charts
 from clwl_spark.render.report.data import ReportData
 from clwl_spark.render.report.history import History, read_history
@@ -85,13 +86,7 @@ def write_report(context: Context, folder: Location) -> ReportResult:
         NothingRoutedError: no messages have been routed yet.
     """
     started = time.monotonic()
-    # Warn of the snapshots that routing skips because they failed validation. `note_skipped` adds
-    # them to the list that `skipped` returns.
-    with watching_skipped(context) as skipped:
-        if context.lake.exists(SNAPSHOTS.name):
-            snapshot_catalog(context.lake).note_skipped()
-        snapshots = skipped()
-        warning = skipped_text(context, snapshots) if snapshots else ""
+    warning = _skipped_snapshots_warning(context)
     # Read the routed messages, and check their causes against the latest snapshot.
     data = read_report(context.lake, route_options(context.settings))
     head = data.head
@@ -107,15 +102,31 @@ def write_report(context: Context, folder: Location) -> ReportResult:
         "traffic/hosts": read_charts(context.lake, main_queues(data.endings.flows)).to_json(),
         **_maps(context, history),
     }
-    # These paragraphs are shown where scripts do not run.
-    lead = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
-    lead += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
-    lead += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
+    lead = _paragraphs_without_scripts(data, history, traffic, warning)
     title = f"Routing report: {Path(head.lake).name}"
     file = folder / "report.html"
-    html = report_page(title, documents, [*filter(None, lead)], conformity_section(data))
+    html = report_page(title, documents, lead, conformity_section(data))
     write_page(file, html, "report")
     return ReportResult(file, data, traffic, findings, round(time.monotonic() - started, 3))
+
+
+def _skipped_snapshots_warning(context: Context) -> str:
+    """Name the snapshots that routing skips because they failed validation; "" if none did."""
+    with watching_skipped(context) as skipped:
+        if context.lake.exists(SNAPSHOTS.name):
+            snapshot_catalog(context.lake).note_skipped()  # This adds them to `skipped`.
+        snapshots = skipped()
+        return skipped_text(context, snapshots) if snapshots else ""
+
+
+def _paragraphs_without_scripts(
+    data: ReportData, history: History, traffic: WholePaths, warning: str
+) -> list[str]:
+    """Return the report's text for a browser in which scripts do not run."""
+    paragraphs = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
+    paragraphs += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
+    paragraphs += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
+    return [*filter(None, paragraphs)]
 
 
 def _maps(context: Context, history: History) -> dict[str, Row]:
@@ -140,13 +151,18 @@ def cause_lines(history: History, most: int) -> Iterator[str]:
         if causes:
             yield heading
         for number, cause in enumerate(causes[:most], 1):
-            # A cause without flows was found in the latest snapshot, but no routed message met it.
-            size = f" ({counted(round(cause.messages), 'message')})" if cause.flows else ""
-            advice = {Status.BROKEN: cause.finding.fix, Status.UNPROVEN: cause.standing.why}
-            text = f"{cause.finding.summary} {advice.get(cause.standing.status, '')}"
-            yield f"  {number}. {cause.finding.name}{size}: {text}".rstrip()
+            yield f"  {number}. {_cause_text(cause)}"
         if causes[most:]:
             yield f"  and {len(causes) - most:,} more"
+
+
+def _cause_text(cause: ListedCause) -> str:
+    """Describe a cause, with its fix if it is broken, or why its repair is not proven."""
+    # A cause without flows was found in the latest snapshot, but no routed message met it.
+    size = f" ({counted(round(cause.messages), 'message')})" if cause.flows else ""
+    advice_by_status = {Status.BROKEN: cause.finding.fix, Status.UNPROVEN: cause.standing.why}
+    advice = advice_by_status.get(cause.standing.status, "")
+    return f"{cause.finding.name}{size}: {cause.finding.summary} {advice}".rstrip()
 
 
 def totals_text(data: ReportData) -> str:
