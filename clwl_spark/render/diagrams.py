@@ -12,8 +12,9 @@ A *flow* is all the paths of one put, with the share of its messages for each en
 how often a message is put at a hop on average. A hop's `place` is its put.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from itertools import groupby
 from math import cos, isfinite, pi, sin
 from statistics import fmean
@@ -28,7 +29,7 @@ from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Hop, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, topic_string
-from clwl_spark.paths.steps import Step
+from clwl_spark.paths.steps import Step, Transfer
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import join_names
@@ -63,6 +64,14 @@ def path_diagram(paths: Paths, flows: Iterable[tuple[Flow, float]]) -> Row:
     }
 
 
+class _Stop(NamedTuple):
+    """A share of a put's messages that ends at the diagram's node with this ID."""
+
+    ending: Ending
+    node: int
+    share: float
+
+
 class _Drawing:
     """Collects the nodes, edges and endings of a path diagram."""
 
@@ -77,77 +86,81 @@ class _Drawing:
         steps = {step.hop.place: step for step in flow.steps}
         for put, step in steps.items():
             self._node(put).update(_describe_decision(step.hop, self._algorithm), is_reached=True)
-        # Draw the edges, and note for each ending the nodes at which messages stop, with their
-        # shares.
-        stops: dict[Ending, dict[int, float]] = defaultdict(lambda: defaultdict(float))
+
+        stops: list[_Stop] = []
         for step, visits in zip(flow.steps, flow.visits, strict=True):
-            for ending, node, share in self._connect(step, weight * visits, steps):
-                stops[ending][node] += share
-        # The flow decides which endings exist and their shares. The steps only locate them.
+            for transfer in step.transfers:
+                share = weight * visits * transfer.share
+                stops += self._connect(step.hop.place, transfer, share, steps)
+        self._place_endings(flow, weight, stops)
+
+    def _place_endings(self, flow: Flow, weight: float, stops: Sequence[_Stop]) -> None:
+        """Divide the share of each of a flow's endings among the nodes at which it happens.
+
+        The flow decides which endings exist and their shares. The `stops` only locate them.
+        """
+        located: dict[Ending, dict[int, float]] = defaultdict(lambda: defaultdict(float))
+        for stop in stops:
+            located[stop.ending][stop.node] += stop.share
         for ending, share in flow.endings.items():
-            nodes = stops.get(ending, {})
+            nodes = located[ending]
             total = sum(nodes.values())
-            # No step locates this ending, so it goes on the last hop of its path.
-            if not total or not isfinite(total):
-                hops = flow.path_to(ending)
-                last_place = hops[-1].place if hops else flow.put
-                nodes = {self._node(last_place)["id"]: 1.0}
+            is_located = total and isfinite(total)
+            if not is_located:
+                nodes = {self._last_node(flow, ending): 1.0}
                 total = 1.0
             for node, part in nodes.items():
                 self._endings[node][ending] += weight * share * part / total
 
+    def _last_node(self, flow: Flow, ending: Ending) -> int:
+        """Return the ID of the node for the last hop on the path to an ending."""
+        hops = flow.path_to(ending)
+        return int(self._node(hops[-1].place if hops else flow.put)["id"])
+
     def _connect(
-        self, step: Step, visits: float, steps: Mapping[Put, Step]
-    ) -> list[tuple[Ending, int, float]]:
-        """Add a diagram edge for each route out of one hop, and return the messages that stop.
+        self, put: Put, transfer: Transfer, share: float, steps: Mapping[Put, Step]
+    ) -> list[_Stop]:
+        """Draw one route out of a put's hop, and return where the messages on it stop.
 
-        Each item is (their fate, the node where they stop, their share).
-
-        `visits` is the weighted share that reaches this hop, and `steps` has the flow's steps by
-        their put.
+        `share` is the weighted share that takes the route. `steps` has the flow's steps by put.
         """
-        put = step.hop.place
         source = self._node(put)["id"]
-        endings = []
-        for transfer in step.transfers:
-            share = visits * transfer.share
-            crossing = transfer.crossing
-            link = crossing and crossing.link
-            next_put = transfer.to
-            # The messages end at the other end of the channel, so that place needs a node.
-            if link and transfer.ending and transfer.ending.qmgr != put.qmgr:
-                next_put = Put(transfer.ending.qmgr, transfer.ending.queue)
-                self._node(next_put)["is_reached"] |= not transfer.wait
-            target = self._node(next_put)["id"] if next_put else source
+        target = source
+        next_put = self._next_put(put, transfer)
+        if next_put:
+            target = self._node(next_put)["id"]
+            self._add_edge(_edge(source, target, transfer), share)
 
-            # Messages that wait for the channel stay at the source, whatever would become of them
-            # later.
-            if transfer.wait:
-                endings.append((transfer.wait, source, share))
-            elif transfer.ending:
-                endings.append((transfer.ending, target, share))
-            elif next_put and next_put in steps:
-                # If the next put is refused, the transfer's fallback decides how the message ends.
-                for onward in steps[next_put].transfers:
-                    if onward.ending and onward.ending.disposition == Disposition.REFUSED:
-                        fallback = transfer.fallback.applied_to(onward.ending)
-                        endings.append((fallback, target, share * onward.share))
+        # Messages that wait for the channel stay at the source, whatever would become of them.
+        if transfer.wait:
+            return [_Stop(transfer.wait, source, share)]
+        if transfer.ending:
+            return [_Stop(transfer.ending, target, share)]
+        if next_put is None or next_put not in steps:
+            return []
+        # If the next put is refused, the transfer's fallback decides how the message ends.
+        return [
+            _Stop(transfer.fallback.applied_to(onward.ending), target, share * onward.share)
+            for onward in steps[next_put].transfers
+            if onward.ending and onward.ending.disposition == Disposition.REFUSED
+        ]
 
-            if next_put:
-                is_unsure = crossing and (crossing.is_assumed or crossing.doubts)
-                state_without_wait = "unknown" if is_unsure else "ok"
-                edge: Row = {
-                    "from": source,
-                    "to": target,
-                    "channel": link.channel if link else "",
-                    "subscription": transfer.subscription.sub_name if transfer.subscription else "",
-                    "state": "harm" if transfer.wait else state_without_wait,
-                }
-                # Equal edges are drawn once, with the sum of their shares.
-                edge = self.edges.setdefault(tuple(edge.values()), edge | {"share": 0.0})
-                # A closed loop is taken endlessly, which JSON has no number for.
-                edge["share"] = (edge["share"] or 0) + share if isfinite(share) else None
-        return endings
+    def _next_put(self, put: Put, transfer: Transfer) -> Put | None:
+        """Return the put that a transfer leads to, adding a node if it ends beyond a channel."""
+        ending = transfer.ending
+        crosses_channel = transfer.crossing and transfer.crossing.link
+        if crosses_channel and ending and ending.qmgr != put.qmgr:
+            arrival = Put(ending.qmgr, ending.queue)
+            self._node(arrival)["is_reached"] |= not transfer.wait
+            return arrival
+        return transfer.to
+
+    def _add_edge(self, edge: Row, share: float) -> None:
+        """Add a share to an edge. Equal edges are drawn once, with the sum of their shares."""
+        drawn = self.edges.setdefault(tuple(edge.values()), edge | {"share": 0.0})
+        total = (drawn["share"] or 0) + share
+        # A closed loop is taken endlessly, which JSON has no number for.
+        drawn["share"] = total if isfinite(share) else None
 
     def _node(self, put: Put) -> Row:
         """Return the diagram's node for a put on a queue manager, creating it if it is new."""
@@ -165,35 +178,63 @@ class _Drawing:
         ]
 
 
+def _edge(source: int, target: int, transfer: Transfer) -> Row:
+    """Return the edge between two nodes, without its share."""
+    link = transfer.crossing and transfer.crossing.link
+    return {
+        "from": source,
+        "to": target,
+        "channel": link.channel if link else "",
+        "subscription": transfer.subscription.sub_name if transfer.subscription else "",
+        "state": _edge_state(transfer),
+    }
+
+
+def _edge_state(transfer: Transfer) -> str:
+    if transfer.wait:
+        return "harm"
+    crossing = transfer.crossing
+    is_unsure = crossing and (crossing.is_assumed or crossing.doubts)
+    return "unknown" if is_unsure else "ok"
+
+
 def _describe_decision(hop: Hop, algorithm: Algorithm) -> Row:
     """Return a diagram node's fields: what a put resolves to, and why destinations lost."""
+    return {
+        "resolves_to": _resolution_label(hop),
+        "decision": _choice_label(hop),
+        "eliminated": _eliminated_candidates(hop, algorithm),
+    }
+
+
+def _resolution_label(hop: Hop) -> str:
+    """Return what name resolution changes: the name, only the queue manager, or nothing ("")."""
     put = hop.place
     name = hop.plan[c.RESOLVED_OBJECT]
-    qmgr = hop.plan[c.RESOLVED_QMGR]
+    if not name:
+        return ""
+    qmgr = hop.plan[c.RESOLVED_QMGR] or ""
     other_qmgr = "" if qmgr == put.qmgr else qmgr
-    resolved = Put("", name or "", other_qmgr or "")
-    # Show only what the resolution changes: nothing, only the queue manager, or the name.
-    is_same = name == put.object_name and resolved.object_qmgr in ("", put.object_qmgr)
-    is_redirected = name == put.object_name
-    target = f"on {resolved.object_qmgr}" if is_redirected else resolved.target
-    # Group the eliminated candidates by rule and reason. SAME_ROUTE only removes a duplicate of
-    # another candidate's route, so it is not shown.
-    reasons = elimination_reasons(hop.candidates, put.qmgr, put.via, algorithm)
+    if name != put.object_name:
+        return Put("", name, other_qmgr).target
+    return "" if other_qmgr in ("", put.object_qmgr) else f"on {other_qmgr}"
+
+
+def _eliminated_candidates(hop: Hop, algorithm: Algorithm) -> list[Row]:
+    """Return a row for each rule and reason, with the queue managers that it eliminates."""
+    reasons = elimination_reasons(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
     chosen = {route[c.DEST_QMGR] for route in hop.routes}
     eliminated: dict[tuple[int, str], list[str]] = defaultdict(list)
     for row, why in zip(hop.candidates, reasons, strict=True):
+        is_duplicate = row[c.ELIMINATED_BY] == SAME_ROUTE
         # A gateway's channel in its other cluster was never a real alternative.
         is_foreign = row[c.DEST_QMGR] in chosen and not row[c.CHANNEL_SHARED]
-        if why and row[c.ELIMINATED_BY] != SAME_ROUTE and not is_foreign:
+        if why and not is_duplicate and not is_foreign:
             eliminated[row[c.ELIMINATED_BY], why].append(row[c.DEST_QMGR])
-    return {
-        "resolves_to": "" if is_same or not name else target,
-        "decision": _choice_label(hop),
-        "eliminated": [
-            {"rule": rule, "why": why, "qmgrs": join_names(qmgrs)}
-            for (rule, why), qmgrs in eliminated.items()
-        ],
-    }
+    return [
+        {"rule": rule, "why": why, "qmgrs": join_names(qmgrs)}
+        for (rule, why), qmgrs in eliminated.items()
+    ]
 
 
 def _choice_label(hop: Hop) -> str:
@@ -210,10 +251,16 @@ def _choice_label(hop: Hop) -> str:
     if plan[c.KIND] == PlanKind.XMITQ:
         return f"Transmission queue {plan[c.XMITQ]}"
     if len(routes) > 1:
-        weights = [str(route[c.CLWLWGHT]) for route in routes]
-        how = f"by CLWLWGHT {' : '.join(weights)}" if len({*weights}) > 1 else "with equal weights"
-        return f"Balanced {how}"
-    return "The only route" if routes and not routes[0][c.IS_LOCAL] else "Local queue"
+        return _balancing_label(routes)
+    is_remote = routes and not routes[0][c.IS_LOCAL]
+    return "The only route" if is_remote else "Local queue"
+
+
+def _balancing_label(routes: Sequence[Row]) -> str:
+    weights = [str(route[c.CLWLWGHT]) for route in routes]
+    if len(set(weights)) == 1:
+        return "Balanced with equal weights"
+    return f"Balanced by CLWLWGHT {' : '.join(weights)}"
 
 
 Weighted = Sequence[tuple[Flow, float]]
@@ -234,6 +281,11 @@ class _Node(NamedTuple):
     disposition: str = ""
     state: str = ""
     cluster: str = ""
+
+    @property
+    def is_troubled(self) -> bool:
+        """Whether it is a host whose messages are not simply delivered."""
+        return self.state not in ("", "ok")
 
 
 class _Ends(NamedTuple):
@@ -290,43 +342,65 @@ def map_streams(paths: Paths | None, streams: Sequence[Stream], max_nodes: int) 
     prefixes = paths.rule_set.semantics.dynamic_prefixes if paths else ()
     streams = [_with_dynamic_pattern(stream, prefixes) for stream in streams]
     cluster_of = _cluster_lookup(paths.network, streams) if paths else lambda _: ""
-
-    # For each column, the JSON row that each node is drawn as. A group's nodes share a row.
-    row_of: list[dict[_Node, Row]] = []
-    columns = []
-    for index in range(len(_Ends._fields)):
-        rows: dict[_Node, Row] = {}
-        row_of.append({})
-        for node, drawn in _group_minor_nodes(streams, index, cluster_of, max_nodes).items():
-            empty = {"id": f"{index}.{len(rows)}", "size": 0, "amount": 0.0, "before": 0.0}
-            row = rows.setdefault(drawn, drawn._asdict() | empty)
-            row["size"] += 1
-            row_of[index][node] = row
-        columns.append(list(rows.values()))
-
-    # Add each stream to its three nodes. One that existed only before a change has no amount, and
-    # gets no link.
-    links: dict[tuple[str, ...], float] = defaultdict(float)
-    totals: dict[tuple[str, ...], float] = defaultdict(float)
-    for stream in streams:
-        sender, queue, host = (row_of[index][node] for index, node in enumerate(stream.nodes))
-        for row in (sender, queue, host):
-            row["amount"] = round(row["amount"] + stream.amount, 2 * _DIGITS)
-            row["before"] = round(row["before"] + stream.before, 2 * _DIGITS)
-        if stream.amount:
-            result = (host["disposition"], host["state"])
-            totals[result] += stream.amount
-            links[sender["id"], queue["id"], *result] += stream.amount
-            links[queue["id"], host["id"], *result] += stream.amount
-
+    columns = [
+        _Column(index, _group_minor_nodes(streams, index, cluster_of, max_nodes))
+        for index in range(len(_Ends._fields))
+    ]
+    links, totals = _count_streams(streams, columns)
     return {
-        "columns": columns,
+        "columns": [list(column.rows.values()) for column in columns],
         "links": _amount_rows(links, "from", "to", "disposition", "state"),
         "totals": _amount_rows(totals, "disposition", "state"),
     }
 
 
-def _amount_rows(amounts: Mapping[tuple[str, ...], float], *fields: str) -> list[Row]:
+class _Column:
+    """The JSON rows of one column of a flow map. The nodes of a group share a row."""
+
+    def __init__(self, index: int, drawn_as: Mapping[_Node, _Node]) -> None:
+        self._drawn_as = drawn_as
+        self.rows: dict[_Node, Row] = {}
+        for drawn, size in Counter(drawn_as.values()).items():
+            figures = {
+                "id": f"{index}.{len(self.rows)}",
+                "size": size,
+                "amount": 0.0,
+                "before": 0.0,
+            }
+            self.rows[drawn] = drawn._asdict() | figures
+
+    def count(self, node: _Node, stream: Stream) -> Row:
+        """Add a stream's messages to the row that a node is drawn as, and return that row."""
+        row = self.rows[self._drawn_as[node]]
+        row["amount"] = round(row["amount"] + stream.amount, 2 * _DIGITS)
+        row["before"] = round(row["before"] + stream.before, 2 * _DIGITS)
+        return row
+
+
+_Amounts = dict[tuple[str, ...], float]
+
+
+def _count_streams(
+    streams: Sequence[Stream], columns: Sequence[_Column]
+) -> tuple[_Amounts, _Amounts]:
+    """Add each stream to its three nodes, and return the amounts by link and by result."""
+    senders, queues, hosts = columns
+    links: _Amounts = defaultdict(float)
+    totals: _Amounts = defaultdict(float)
+    for stream in streams:
+        sender = senders.count(stream.nodes.sender, stream)
+        queue = queues.count(stream.nodes.queue, stream)
+        host = hosts.count(stream.nodes.host, stream)
+        # A stream that existed only before a change has no amount, and gets no link.
+        if stream.amount:
+            result = (host["disposition"], host["state"])
+            totals[result] += stream.amount
+            links[sender["id"], queue["id"], *result] += stream.amount
+            links[queue["id"], host["id"], *result] += stream.amount
+    return links, totals
+
+
+def _amount_rows(amounts: _Amounts, *fields: str) -> list[Row]:
     """Return amounts as rows, worst state and largest first. `fields` name the parts of a key."""
 
     def rank(key: tuple[str, ...]) -> tuple[object, ...]:
@@ -342,32 +416,36 @@ def _amount_rows(amounts: Mapping[tuple[str, ...], float], *fields: str) -> list
 def _with_dynamic_pattern(stream: Stream, prefixes: Sequence[str]) -> Stream:
     """Draw a dynamic queue under its pattern, such as `AMQ.*`, since each has its own name."""
     sender, queue, host = stream.nodes
-    pattern = queue.object_type == ObjectType.QUEUE and dynamic_pattern(queue.name, prefixes)
-    return (
-        stream._replace(nodes=_Ends(sender, queue._replace(name=pattern), host))
-        if pattern
-        else stream
-    )
+    if queue.object_type == ObjectType.QUEUE:
+        pattern = dynamic_pattern(queue.name, prefixes)
+        if pattern:
+            return stream._replace(nodes=_Ends(sender, queue._replace(name=pattern), host))
+    return stream
 
 
 def _streams(flows: Weighted) -> Iterator[Stream]:
     """Yield a diagram's sender-queue-host links with message counts, one per put and fate."""
     for flow, messages in flows:
-        put = flow.put
-        problems = flow.problems
-        # A delivery is drawn as unknown if it rests on an assumed channel status, or on a doubt.
-        is_unsure = flow.assumed or any(
-            problem.is_unknown and problem not in flow.endings for problem in problems
-        )
-        # `streamed` has the endings of the copies that a STREAMQ makes. Only their problems are
-        # drawn.
-        failed_copies = (
-            (ending, share) for ending, share in flow.streamed.items() if ending in problems
-        )
-        for ending, share in (*flow.endings.items(), *failed_copies):
+        is_unsure = _rests_on_assumption(flow)
+        for ending, share in (*flow.endings.items(), *_failed_streamq_copies(flow)):
             state = ending_state(ending)
-            state = "unknown" if is_unsure and state == "ok" else state
-            yield Stream.of(put, ending.qmgr, ending.disposition.value, state, share * messages)
+            if is_unsure and state == "ok":
+                state = "unknown"
+            yield Stream.of(
+                flow.put, ending.qmgr, ending.disposition.value, state, share * messages
+            )
+
+
+def _rests_on_assumption(flow: Flow) -> bool:
+    """Return whether a flow's deliveries depend on an assumed channel status, or on a doubt."""
+    return bool(flow.assumed) or any(
+        problem.is_unknown and problem not in flow.endings for problem in flow.problems
+    )
+
+
+def _failed_streamq_copies(flow: Flow) -> list[tuple[Ending, float]]:
+    problems = flow.problems
+    return [(ending, share) for ending, share in flow.streamed.items() if ending in problems]
 
 
 def _cluster_lookup(network: Network, streams: Sequence[Stream]) -> Callable[[_Node], str]:
@@ -394,54 +472,115 @@ def _group_minor_nodes(
     `column` is an index into a stream's nodes: 0 for senders, 1 for queues and 2 for hosts. Only
     hosts have a state.
     """
-    # For each node, this has its messages in each of _STATES, the worst state first.
-    sizes: dict[_Node, list[float]] = defaultdict(lambda: [0.0] * len(_STATES))
-    for stream in streams:
-        # A host that a change relieves is as interesting as one that it loads.
-        severity = _STATES.index(stream.nodes.host.state)
-        sizes[stream.nodes[column]][severity] += stream.amount + stream.before
-
-    def worst_and_busiest_first(node: _Node) -> tuple[list[float], _Node]:
-        return [-round(size, _DIGITS) for size in sizes[node]], node
-
-    ranked = sorted(sizes, key=worst_and_busiest_first)
+    sizes = _sizes_by_state(streams, column)
+    ranked = _worst_and_busiest_first(sizes)
     if len(ranked) <= max_nodes:
         return {node: node for node in ranked}
-    # Many senders can hold messages for one cause. They must leave room for the busiest hosts.
-    troubled = [node for node in ranked if node.state not in ("", "ok")]
-    demoted = set(troubled[max_nodes // 3 :])
-    ranked.sort(key=lambda node: node in demoted)
-    # Only healthy nodes are grouped by cluster, and only by the busiest few clusters.
-    clusters = {node: cluster_of(node) if node.state in ("", "ok") else "" for node in ranked}
-    by_cluster: dict[str, float] = defaultdict(float)
-    for node in ranked:
-        if clusters[node]:
-            by_cluster[clusters[node]] += sum(sizes[node])
-    main_clusters = sorted(by_cluster, key=lambda cluster: -by_cluster[cluster])[:_MAX_CLUSTERS]
+
+    ranked = _with_few_troubled_first(ranked, max_nodes // 3)
+    group_of = _assign_groups(ranked, sizes, cluster_of)
+    named_count = _count_named(ranked, group_of, max_nodes)
+    drawn_as = {node: node for node in ranked[:named_count]}
+    drawn_as |= _merged_into_groups(ranked[named_count:], group_of)
+    worst_first = sorted(drawn_as, key=lambda node: _STATES.index(node.state or "ok"))
+    return {node: drawn_as[node] for node in worst_first}
+
+
+def _sizes_by_state(streams: Sequence[Stream], column: int) -> dict[_Node, list[float]]:
+    """Return the messages of each node of a column in each of `_STATES`, the worst state first."""
+    sizes: dict[_Node, list[float]] = defaultdict(lambda: [0.0] * len(_STATES))
+    for stream in streams:
+        severity = _STATES.index(stream.nodes.host.state)
+        # A host that a change relieves is as interesting as one that it loads.
+        sizes[stream.nodes[column]][severity] += stream.amount + stream.before
+    return sizes
+
+
+def _worst_and_busiest_first(sizes: Mapping[_Node, list[float]]) -> list[_Node]:
+    def rank(node: _Node) -> tuple[list[float], _Node]:
+        return [-round(size, _DIGITS) for size in sizes[node]], node
+
+    return sorted(sizes, key=rank)
+
+
+def _with_few_troubled_first(ranked: Sequence[_Node], most: int) -> list[_Node]:
+    """Move all but the first `most` troubled nodes to the end.
+
+    Many senders can hold messages for one cause. They must leave room for the busiest hosts.
+    """
+    troubled = [node for node in ranked if node.is_troubled]
+    demoted = set(troubled[most:])
+    return sorted(ranked, key=lambda node: node in demoted)
+
+
+def _assign_groups(
+    nodes: Sequence[_Node], sizes: Mapping[_Node, list[float]], cluster_of: Callable[[_Node], str]
+) -> dict[_Node, _Node]:
+    """Return the group that each node would be merged into, by its disposition and state.
+
+    Healthy nodes are also grouped by cluster, if theirs is among the busiest few.
+    """
+    clusters = {node: "" if node.is_troubled else cluster_of(node) for node in nodes}
+    messages: dict[str, float] = defaultdict(float)
+    for node, cluster in clusters.items():
+        if cluster:
+            messages[cluster] += sum(sizes[node])
+    busiest = sorted(messages, key=lambda cluster: -messages[cluster])[:_MAX_CLUSTERS]
+
     groups = {}
-    for node in ranked:
-        cluster = clusters[node] if clusters[node] in main_clusters else ""
-        groups[node] = _Node("", "", node.disposition, node.state, cluster)
-    # Every group needs a line, so name as many nodes as leave room for the groups of the rest.
-    named_count = max_nodes
-    while named_count > 0 and named_count + _count_groups(groups, ranked[named_count:]) > max_nodes:
-        named_count -= 1
-    # Replace the other nodes by their groups. A node that is alone in its group keeps its name.
-    rest = sorted(ranked[named_count:], key=lambda node: (not groups[node].cluster, groups[node]))
-    members = defaultdict(list)
-    for node in rest:
-        members[groups[node]].append(node)
-    displayed = {node: node for node in ranked[:named_count]}
-    for node in rest:
-        group = groups[node]
-        displayed[node] = group if len(members[group]) > 1 else node
-    worst_first = sorted(displayed, key=lambda node: _STATES.index(node.state or "ok"))
-    return {node: displayed[node] for node in worst_first}
+    for node, cluster in clusters.items():
+        shown_cluster = cluster if cluster in busiest else ""
+        groups[node] = _Node("", "", node.disposition, node.state, shown_cluster)
+    return groups
+
+
+def _count_named(ranked: Sequence[_Node], group_of: Mapping[_Node, _Node], max_nodes: int) -> int:
+    """Return how many of the first nodes can be named, if each group of the rest needs a line."""
+    count = max_nodes
+    while count > 0 and count + _count_groups(group_of, ranked[count:]) > max_nodes:
+        count -= 1
+    return count
+
+
+def _merged_into_groups(
+    nodes: Sequence[_Node], group_of: Mapping[_Node, _Node]
+) -> dict[_Node, _Node]:
+    """Map nodes to their groups, those of clusters first. One that is alone keeps its name."""
+    group_sizes = Counter(group_of[node] for node in nodes)
+    drawn_as = {}
+    for node in sorted(nodes, key=lambda node: (not group_of[node].cluster, group_of[node])):
+        group = group_of[node]
+        drawn_as[node] = group if group_sizes[group] > 1 else node
+    return drawn_as
 
 
 def _count_groups(groups: Mapping[_Node, _Node], nodes: Iterable[_Node]) -> int:
     """Count the distinct groups that some diagram nodes would be merged into."""
     return len({groups[node] for node in nodes})
+
+
+@dataclass(slots=True)
+class _Instance:
+    """What the workload algorithm does with one instance of a cluster queue.
+
+    Attributes:
+        weights: the name and CLWLWGHT of each channel that is chosen to reach it.
+        eliminated_on: the senders that eliminate it, by rule and reason.
+    """
+
+    messages: float = 0.0
+    weights: set[tuple[str, int]] = field(default_factory=set)
+    eliminated_on: dict[tuple[int, str], set[str]] = field(default_factory=lambda: defaultdict(set))
+
+    def to_json(self, host: str, total: float, all_senders: set[str]) -> Row:
+        channels = [{c.CHANNEL: name, c.CLWLWGHT: weight} for name, weight in sorted(self.weights)]
+        return {
+            c.QMGR: host,
+            "amount": round(self.messages, _DIGITS),
+            "share": round(self.messages / total, _DIGITS),
+            "channels": channels,
+            "eliminated": _elimination_rows(self.eliminated_on, all_senders),
+        }
 
 
 def queue_split(name: str, flows: Weighted, algorithm: Algorithm) -> list[Row]:
@@ -450,55 +589,59 @@ def queue_split(name: str, flows: Weighted, algorithm: Algorithm) -> list[Row]:
     Each instance has its share, the weights of the channels that are chosen, and the rules that
     eliminate it, each with the senders that apply it unless all do.
     """
-    # Find the puts that choose among this queue's instances, and the messages of each. A message
-    # that loops is counted once.
+    hops, amounts = _choices_among_instances(name, flows)
+    instances: dict[str, _Instance] = defaultdict(_Instance)
+    for put, hop in hops.items():
+        _add_routes(instances, hop, amounts[put])
+        _add_eliminations(instances, hop, algorithm)
+
+    total = sum(amounts.values()) or 1.0
+    all_senders = {put.qmgr for put in hops}
+    busiest_first = sorted(
+        instances, key=lambda host: (-round(instances[host].messages, _DIGITS), host)
+    )
+    return [instances[host].to_json(host, total, all_senders) for host in busiest_first]
+
+
+def _choices_among_instances(name: str, flows: Weighted) -> tuple[dict[Put, Hop], dict[Put, float]]:
+    """Return the hops that choose an instance of a cluster queue, and their messages, by put."""
     hops: dict[Put, Hop] = {}
     amounts: dict[Put, float] = defaultdict(float)
     for flow, messages in flows:
         for hop, visits in zip(flow.hops, flow.visits, strict=True):
-            # A message that arrives over a cluster channel and stays there was counted at its
-            # sender.
-            was_counted = hop.place.via == Via.CLUSTER and all(
-                route[c.IS_LOCAL] for route in hop.routes
-            )
-            is_choice = (hop.plan[c.KIND], hop.plan[c.RESOLVED_OBJECT]) == (PlanKind.QUEUE, name)
-            if is_choice and not was_counted:
+            if _chooses_instance(hop, name):
                 hops[hop.place] = hop
-                amounts[hop.place] += messages * min(visits, 1.0)
-    # For each host, sum its messages, and collect its channels and the rules that eliminate it.
-    received: dict[str, float] = defaultdict(float)
-    weights: dict[str, set[tuple[str, int]]] = defaultdict(set)
-    eliminations: dict[str, dict[tuple[int, str], set[str]]] = defaultdict(lambda: defaultdict(set))
-    for put, hop in hops.items():
-        for row in hop.routes:
-            received[row[c.DEST_QMGR]] += amounts[put] * (row[EXPECTED_SHARE] or 0.0)
-            if not row[c.IS_LOCAL]:
-                weights[row[c.DEST_QMGR]].add((row[c.CHANNEL], row[c.CLWLWGHT]))
-        chosen = {route[c.DEST_QMGR] for route in hop.routes}
-        whys = elimination_reasons(hop.candidates, put.qmgr, put.via, algorithm)
-        for row, why in zip(hop.candidates, whys, strict=True):
-            if why and row[c.DEST_QMGR] not in chosen:
-                eliminations[row[c.DEST_QMGR]][row[c.ELIMINATED_BY], why].add(put.qmgr)
-    total = sum(amounts.values()) or 1.0
-    all_senders = {put.qmgr for put in hops}
-    hosts = sorted(
-        {*received, *eliminations}, key=lambda qmgr: (-round(received[qmgr], _DIGITS), qmgr)
+                amounts[hop.place] += messages * min(visits, 1.0)  # A loop counts once.
+    return hops, amounts
+
+
+def _chooses_instance(hop: Hop, name: str) -> bool:
+    is_to_queue = hop.plan[c.KIND] == PlanKind.QUEUE and hop.plan[c.RESOLVED_OBJECT] == name
+    # For a message that arrives over a cluster channel and stays there, its sender has chosen.
+    stays_after_arrival = hop.place.via == Via.CLUSTER and all(
+        route[c.IS_LOCAL] for route in hop.routes
     )
-    rows = []
-    for host in hosts:
-        channels = [
-            {c.CHANNEL: channel, c.CLWLWGHT: weight} for channel, weight in sorted(weights[host])
-        ]
-        rows.append(
-            {
-                c.QMGR: host,
-                "amount": round(received[host], _DIGITS),
-                "share": round(received[host] / total, _DIGITS),
-                "channels": channels,
-                "eliminated": _elimination_rows(eliminations[host], all_senders),
-            }
-        )
-    return rows
+    return is_to_queue and not stays_after_arrival
+
+
+def _add_routes(instances: Mapping[str, _Instance], hop: Hop, messages: float) -> None:
+    """Divide a hop's messages among the instances that it chooses, and note their channels."""
+    for route in hop.routes:
+        instance = instances[route[c.DEST_QMGR]]
+        instance.messages += messages * (route[EXPECTED_SHARE] or 0.0)
+        if not route[c.IS_LOCAL]:
+            instance.weights.add((route[c.CHANNEL], route[c.CLWLWGHT]))
+
+
+def _add_eliminations(instances: Mapping[str, _Instance], hop: Hop, algorithm: Algorithm) -> None:
+    """Note the rules that eliminate each instance to which a hop has no route."""
+    sender = hop.place.qmgr
+    chosen = {route[c.DEST_QMGR] for route in hop.routes}
+    reasons = elimination_reasons(hop.candidates, sender, hop.place.via, algorithm)
+    for candidate, why in zip(hop.candidates, reasons, strict=True):
+        host = candidate[c.DEST_QMGR]
+        if why and host not in chosen:
+            instances[host].eliminated_on[candidate[c.ELIMINATED_BY], why].add(sender)
 
 
 def _elimination_rows(
@@ -550,29 +693,51 @@ def layout_clusters(
     for qmgr in sorted(clusters, key=lambda name: (name != centre, name)):
         groups.setdefault(tuple(clusters[qmgr]), []).append(qmgr)
     order = _cluster_order(list(groups))
+
     positions: dict[str, Row] = {}
     spans: dict[_Group, _Span] = {}
-    left = 0.0
+    width = 0.0
+    for group in _left_to_right(groups, order):
+        ring_positions, spans[group] = _place_ring(_ring(groups[group], centre), width)
+        positions |= ring_positions
+        width = spans[group].right
+    reach = _spread_vertically(positions, width)
+    return positions, _outlines(order, spans, reach + _TOP)
+
+
+def _left_to_right(groups: Iterable[_Group], order: list[str]) -> list[_Group]:
+    """Sort groups by the mean position of their clusters in `order`."""
 
     def mean_position(group: _Group) -> float:
         return fmean(map(order.index, group)) if group else -1
 
-    # Place the groups from left to right, each at the mean position of its clusters in `order`.
-    for group in sorted(groups, key=lambda group: (mean_position(group), group)):
-        ring = _ring(groups[group], centre)
-        offsets = [across for across, _ in ring.values()]
-        shift = left + _SIDE - min(offsets)
-        for qmgr, (across, down) in ring.items():
-            positions[qmgr] = {"x": round(across + shift), "y": round(down)}
-        right = max(offsets) + shift + _SIDE
-        spans[group] = _Span(left, right)
-        left = right
-    reach = max((abs(position["y"]) for position in positions.values()), default=0)
-    # A wide map is scaled down to fit the screen, which leaves height to spread out in.
-    stretch = min(2, max(1, (left / _ASPECT / 2 - _TOP) / (reach or 1)))
+    return sorted(groups, key=lambda group: (mean_position(group), group))
+
+
+def _place_ring(
+    ring: Mapping[str, tuple[float, float]], left: float
+) -> tuple[dict[str, Row], _Span]:
+    """Move a ring to the right of `left`, and return its positions and its span with margins."""
+    offsets = [across for across, _ in ring.values()]
+    shift = left + _SIDE - min(offsets)
+    positions = {
+        qmgr: {"x": round(across + shift), "y": round(down)}
+        for qmgr, (across, down) in ring.items()
+    }
+    return positions, _Span(left, max(offsets) + shift + _SIDE)
+
+
+def _spread_vertically(positions: Mapping[str, Row], width: float) -> float:
+    """Stretch the positions in place, and return how far they then reach from the middle.
+
+    A wide map is scaled down to fit the screen, which leaves height to spread out in.
+    """
+    reach: float = max((abs(position["y"]) for position in positions.values()), default=0)
+    room = width / _ASPECT / 2 - _TOP
+    stretch = min(2, max(1, room / (reach or 1)))
     for position in positions.values():
         position["y"] = round(position["y"] * stretch)
-    return positions, _outlines(order, spans, reach * stretch + _TOP)
+    return reach * stretch
 
 
 def _cluster_order(groups: Sequence[_Group]) -> list[str]:
@@ -587,32 +752,33 @@ def _cluster_order(groups: Sequence[_Group]) -> list[str]:
     names = sorted(overlapping, key=lambda cluster: (len(overlapping[cluster]), cluster))
 
     order: list[str] = []
-    for start in names:  # Breadth first, from the end of a chain.
-        if start in order:
-            continue
-        chain = [start]
-        for name in chain:
-            chain += [other for other in names if other in overlapping[name] and other not in chain]
-        order += chain
+    for start in names:  # A cluster with the fewest overlaps is the end of a chain.
+        if start not in order:
+            order += _connected_clusters(start, names, overlapping)
     return order
+
+
+def _connected_clusters(
+    start: str, names: Sequence[str], overlapping: Mapping[str, set[str]]
+) -> list[str]:
+    """Return the clusters that are linked to `start`, breadth first in the order of `names`."""
+    found = [start]
+    for name in found:  # The list grows during the loop.
+        found += [other for other in names if other in overlapping[name] and other not in found]
+    return found
 
 
 def _ring(names: Sequence[str], centre: str | None) -> dict[str, tuple[float, float]]:
     """Return map coordinates that place some queue managers on an ellipse around the origin."""
-    # A hub is a queue manager in the middle of the ring. The caller lists `centre` first.
-    has_hub = centre in names and len(names) > _SMALL_GROUP + 1
-    on_ring = names[1:] if has_hub else names
-    least_radius = 1.2 * _LEAST_RADIUS if has_hub else _LEAST_RADIUS
-    radius = max(least_radius, len(names) * _SPACING / (2 * pi))
-    stretch = 1.7 if has_hub else 1.15
-    if len(names) <= _SMALL_GROUP:
-        stretch = 0.45
-
     # A hub, or a lone queue manager, stays at the origin.
     points = dict.fromkeys(names, (0.0, 0.0))
     if len(names) == 1:
         return points
 
+    # A hub is a queue manager in the middle of the ring. The caller lists `centre` first.
+    has_hub = centre in names and len(names) > _SMALL_GROUP + 1
+    on_ring = names[1:] if has_hub else names
+    radius, stretch = _ring_shape(len(names), has_hub=has_hub)
     for position, name in enumerate(on_ring):
         angle = 2 * pi * position / len(on_ring)
         if len(names) == 2:  # noqa: PLR2004 (a pair stands upright, to leave the width to others)
@@ -620,6 +786,15 @@ def _ring(names: Sequence[str], centre: str | None) -> dict[str, tuple[float, fl
         else:
             points[name] = (-cos(angle) * radius * stretch, sin(angle) * radius)
     return points
+
+
+def _ring_shape(count: int, *, has_hub: bool) -> tuple[float, float]:
+    """Return the radius of a ring of queue managers, and the ratio of its width to its height."""
+    needed_radius = count * _SPACING / (2 * pi)
+    if has_hub:
+        return max(1.2 * _LEAST_RADIUS, needed_radius), 1.7
+    stretch = 0.45 if count <= _SMALL_GROUP else 1.15
+    return max(_LEAST_RADIUS, needed_radius), stretch
 
 
 def _outlines(order: Sequence[str], spans: Mapping[_Group, _Span], reach: float) -> list[Row]:
@@ -633,19 +808,30 @@ def _outlines(order: Sequence[str], spans: Mapping[_Group, _Span], reach: float)
     outlines: list[Row] = []
     levels: dict[_Group, set[int]] = {group: set() for group in spans}
     for cluster in order:
-        for is_inside, adjacent in groupby(spans, key=lambda group: cluster in group):
-            if not is_inside:
-                continue
-            run = list(adjacent)
-            free_levels = set(range(len(order))).difference(*(levels[group] for group in run))
-            level = min(free_levels)
+        for run in _adjacent_groups_in(cluster, spans):
+            taken = (levels[group] for group in run)
+            level = min(set(range(len(order))).difference(*taken))
             for group in run:
                 levels[group].add(level)
-            left = spans[run[0]].left + 10 - 4 * level
-            right = spans[run[-1]].right - 10 + 4 * level
-            half = reach + level * _STAGGER
-            box = {"x": left, "y": -half, "width": right - left, "height": 2 * half}
-            outlines.append(
-                {"cluster": cluster} | {key: round(pixels) for key, pixels in box.items()}
-            )
+            span = _Span(spans[run[0]].left, spans[run[-1]].right)
+            outlines.append({"cluster": cluster} | _rectangle(span, reach, level))
     return outlines
+
+
+def _adjacent_groups_in(cluster: str, groups: Iterable[_Group]) -> list[list[_Group]]:
+    """Return each unbroken run of the groups that are in a cluster."""
+    runs = groupby(groups, key=lambda group: cluster in group)
+    return [list(run) for is_inside, run in runs if is_inside]
+
+
+def _rectangle(span: _Span, reach: float, level: int) -> Row:
+    """Return an outline's box in whole pixels. It grows with its level."""
+    left = span.left + 10 - 4 * level
+    right = span.right - 10 + 4 * level
+    half_height = reach + level * _STAGGER
+    return {
+        "x": round(left),
+        "y": round(-half_height),
+        "width": round(right - left),
+        "height": round(2 * half_height),
+    }

@@ -88,25 +88,9 @@ class Inventory:
         The owner's own view takes precedence over its definition, and that over others' views.
         """
         rows = self.table(table) if where is None else self.table(table).filter(where)
-        # OBSERVER is the queue manager whose view a row belongs to. DEFAULT_OBSERVER marks the
-        # definition itself, and the view of the full repositories.
-        keys = [key for key in table.keys if key not in (c.SNAPSHOT_ID, c.OBSERVER)]
-        # The preferred row of each object is sorted last, so it replaces the others below.
-        ranked = sorted(
-            rows.to_pylist(),
-            key=lambda row: (
-                row.get(c.OBSERVER) == row[c.QMGR],
-                row.get(c.OBSERVER) == DEFAULT_OBSERVER,
-            ),
-        )
-        by_key = {}
-        for row in ranked:
-            identity = tuple(row[key] or "" for key in keys)
-            by_key[identity] = row
-
         defaults = FILLED_DEFAULTS.get(table.name, {})
         filled = []
-        for _, row in sorted(by_key.items()):
+        for row in _best_view_of_each_object(table, rows.to_pylist()):
             stated = {column: value for column, value in row.items() if value is not None}
             filled.append(defaults | stated)
         return filled
@@ -147,6 +131,24 @@ class Inventory:
         return [statuses.get((queue[c.QMGR], queue[c.QUEUE]), {}) | queue for queue in queues]
 
 
+def _best_view_of_each_object(table: Table, rows: Iterable[Row]) -> list[Row]:
+    """Return one row for each object, in the order of the table's keys."""
+    keys = [key for key in table.keys if key not in (c.SNAPSHOT_ID, c.OBSERVER)]
+    by_object = {}
+    # The preferred row of each object is sorted last, so it replaces the others.
+    for row in sorted(rows, key=_view_precedence):
+        identity = tuple(row[key] or "" for key in keys)
+        by_object[identity] = row
+    return [by_object[identity] for identity in sorted(by_object)]
+
+
+def _view_precedence(row: Row) -> tuple[bool, bool]:
+    # OBSERVER is the queue manager whose view a row belongs to. DEFAULT_OBSERVER marks the
+    # definition itself, and the view of the full repositories.
+    observer = row.get(c.OBSERVER)
+    return observer == row[c.QMGR], observer == DEFAULT_OBSERVER
+
+
 @dataclass(frozen=True)
 class EstateMap(Document):
     """All queue managers of a snapshot.
@@ -171,22 +173,44 @@ class EstateMap(Document):
 def map_estate(objects: Inventory, network: Network, findings: Sequence[Finding]) -> EstateMap:
     """Build the overview map: queue managers grouped by cluster, marked with their problems."""
     senders = sender_channels(network)
+    channels = _rated_by_findings([*senders, *map(cluster_sender_row, objects.unhealthy)], findings)
+    channels.sort(key=_worst_state_first)
+    group_of = _group_qmgrs(objects, network, senders)
+    states = _worst_state_by_qmgr(network, group_of, findings, channels)
+    members = _members_by_group(objects, group_of, states)
+    return EstateMap(
+        objects.snapshot_id,
+        total=sum(group != _PARTNERS for group in group_of.values()),
+        with_status=sum(map(network.has_status, group_of)),
+        groups=[_group_row(objects, group, members[group]) for group in sorted(members)],
+        links=_group_links(group_of, channels),
+        channels=channels,
+    )
+
+
+def _worst_state_first(row: Row) -> int:
+    return STATES.index(row["state"])
+
+
+def _rated_by_findings(channels: Iterable[Row], findings: Sequence[Finding]) -> list[Row]:
+    """Change a down channel's state from `warn` to `harm` or `unused`, if its finding says so."""
     # The findings are ranked, so the worst one of each name is the last to be entered.
     down_states = {
         finding.object: _DOWN_STATES.get(finding.impact, "warn") for finding in reversed(findings)
     }
-    # A channel that is down has the state `warn` so far. A finding about it can make that `harm` or
-    # `unused`.
-    channels = [
-        channel | {"state": down_states.get(channel[c.CHANNEL], "warn")}
-        if channel["state"] == "warn"
-        else channel
-        for channel in (*senders, *map(cluster_sender_row, objects.unhealthy))
-    ]
-    # Put each queue manager in its group. A cluster gets a group even if all its members are
-    # gateways, and its size includes them.
-    group_of = _group_qmgrs(objects, network, senders)
-    states = _worst_state_by_qmgr(network, group_of, findings, channels)
+
+    def rated(channel: Row) -> Row:
+        if channel["state"] != "warn":
+            return channel
+        return channel | {"state": down_states.get(channel[c.CHANNEL], "warn")}
+
+    return [rated(channel) for channel in channels]
+
+
+def _members_by_group(
+    objects: Inventory, group_of: Mapping[str, _Group], states: Mapping[str, str]
+) -> dict[_Group, list[Row]]:
+    # A cluster gets a group even if all its members are gateways.
     members: dict[_Group, list[Row]] = {
         _Group("cluster", (cluster,)): [] for cluster in objects.members
     }
@@ -194,29 +218,22 @@ def map_estate(objects: Inventory, network: Network, findings: Sequence[Finding]
         repository_of = [
             cluster for cluster, is_repository in objects.members.items() if is_repository.get(qmgr)
         ]
-        members.setdefault(group, []).append(
-            {c.QMGR: qmgr, "state": states[qmgr], "repository_of": repository_of}
-        )
-    groups = [
-        {
-            "id": _group_id(_Group(kind, clusters)),
-            "kind": kind,
-            "clusters": clusters,
-            "size": len(objects.members[clusters[0]] if kind == "cluster" else qmgrs),
-            "members": sorted(qmgrs, key=lambda member: STATES.index(member["state"])),
-        }
-        for (kind, clusters), qmgrs in sorted(members.items())
-    ]
-    channels.sort(key=lambda channel: STATES.index(channel["state"]))
-    with_status = sum(map(network.has_status, group_of))
-    return EstateMap(
-        objects.snapshot_id,
-        sum(group != _PARTNERS for group in group_of.values()),
-        with_status,
-        groups,
-        _group_links(group_of, channels),
-        channels,
-    )
+        member = {c.QMGR: qmgr, "state": states[qmgr], "repository_of": repository_of}
+        members.setdefault(group, []).append(member)
+    return members
+
+
+def _group_row(objects: Inventory, group: _Group, members: Sequence[Row]) -> Row:
+    size = len(members)
+    if group.kind == "cluster":  # Its size includes its gateways, which are in other groups.
+        size = len(objects.members[group.clusters[0]])
+    return {
+        "id": _group_id(group),
+        "kind": group.kind,
+        "clusters": group.clusters,
+        "size": size,
+        "members": sorted(members, key=_worst_state_first),
+    }
 
 
 def _group_id(group: _Group) -> str:
@@ -230,16 +247,12 @@ def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -
     A group is a cluster, the gateways between clusters, those in no cluster, or partners that are
     known only as the other end of a channel.
     """
-    clusters: dict[str, set[str]] = defaultdict(set)
+    clusters: defaultdict[str, set[str]] = defaultdict(set)
     for cluster, members in objects.members.items():
         for qmgr in members:
             clusters[qmgr].add(cluster)
     # A queue manager in no cluster is grouped by the clusters that sender channels link it to.
-    reached: dict[str, set[str]] = defaultdict(set)
-    for sender in senders:
-        if sender[c.DEST_QMGR]:
-            reached[sender[c.QMGR]] |= clusters[sender[c.DEST_QMGR]]
-            reached[sender[c.DEST_QMGR]] |= clusters[sender[c.QMGR]]
+    reached = _clusters_at_other_ends(senders, clusters)
 
     kind_by_cluster_count = {0: "outside", 1: "cluster"}
     groups = dict.fromkeys(sorted(reached), _PARTNERS)
@@ -249,29 +262,48 @@ def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -
     return groups
 
 
+def _clusters_at_other_ends(
+    senders: Iterable[Row], clusters: defaultdict[str, set[str]]
+) -> defaultdict[str, set[str]]:
+    """Return, for both ends of each sender channel, the clusters that the other end is in."""
+    reached: defaultdict[str, set[str]] = defaultdict(set)
+    for sender in senders:
+        qmgr = sender[c.QMGR]
+        dest = sender[c.DEST_QMGR]
+        if dest:
+            reached[qmgr] |= clusters[dest]
+            reached[dest] |= clusters[qmgr]
+    return reached
+
+
 def _worst_state_by_qmgr(
     network: Network, qmgrs: Collection[str], findings: Sequence[Finding], channels: Sequence[Row]
 ) -> dict[str, str]:
     """Return each queue manager's worst health state, given the findings and its channels."""
     # A queue manager whose channel status was not ingested is at best unknown.
-    states = {qmgr: {"ok" if network.has_status(qmgr) else "unknown"} for qmgr in qmgrs}
+    states = {qmgr: "ok" if network.has_status(qmgr) else "unknown" for qmgr in qmgrs}
     marks = [
         (channel[c.QMGR], "affected")
         for channel in channels
         if channel["state"] in ("harm", "warn")
     ]
     for finding in findings:
-        state = {Impact.HARM: "harm", Impact.UNCLEAR: "unknown"}.get(finding.impact, "warn")
-        # A lower impact is worse. Those after UNCLEAR are over, harmless or unused, and mark
-        # nothing. `also_on` has the other queue managers with the same fault.
-        if finding.impact <= Impact.UNCLEAR:
-            marks += [(qmgr, state) for qmgr in (finding.qmgr, *finding.also_on)]
-        # The senders of the failing puts are affected.
-        if finding.impact == Impact.HARM:
-            marks += [(flow.qmgr, "affected") for flow in finding.flows]
+        marks += _marks_of_finding(finding)
     for qmgr, state in marks:
-        states.setdefault(qmgr, set()).add(state)
-    return {qmgr: min(qmgr_states, key=STATES.index) for qmgr, qmgr_states in states.items()}
+        states[qmgr] = min(states.get(qmgr, state), state, key=STATES.index)
+    return states
+
+
+def _marks_of_finding(finding: Finding) -> list[tuple[str, str]]:
+    """Return (queue manager, state) for those with a fault, and for senders whose puts it fails."""
+    # A lower impact is worse. Those after UNCLEAR are over, harmless or unused.
+    if finding.impact > Impact.UNCLEAR:
+        return []
+    state = {Impact.HARM: "harm", Impact.UNCLEAR: "unknown"}.get(finding.impact, "warn")
+    marks = [(qmgr, state) for qmgr in (finding.qmgr, *finding.also_on)]
+    if finding.impact == Impact.HARM:
+        marks += [(flow.qmgr, "affected") for flow in finding.flows]
+    return marks
 
 
 def _group_links(group_of: Mapping[str, _Group], channels: Iterable[Row]) -> list[Row]:
@@ -325,33 +357,33 @@ def sender_channels(network: Network) -> list[Row]:
     """Return a row for each SDR and SVR channel, with its destination, status and backlog."""
     # Read the rows of all queue managers at once, instead of one by one in the loop.
     network.prefetch(network.defined)
-    rows = []
-    for (qmgr, name), (kind, xmitq) in sorted(channel_ends(network.snapshot).items()):
-        if kind not in SENDING:
-            continue
-        # `dest` is blank if the snapshot does not have the other end. The crossing predicts whether
-        # a message of unknown length (0) would wait for the channel, or fail on it.
-        dest = network.other_end(qmgr, xmitq, "") or ""
-        crossing = sender_crossing(network, qmgr, xmitq, dest, 0)
-        status_row = network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, name)
-        # A channel that a complete DISPLAY CHSTATUS does not list is inactive. Without that output,
-        # its status is unknown.
-        default_status = DEFAULT_STATUS if network.captured(qmgr, "CHSTATUS") else None
-        status = status_row.get(c.STATUS, default_status)
-        is_down = crossing.wait or crossing.failure or STATUS_TIERS.get(status or "", 1) > 1
-        state_if_up = "ok" if status else "unknown"
-        rows.append(
-            {
-                c.QMGR: qmgr,
-                c.CHANNEL: name,
-                c.CHLTYPE: kind,
-                c.DEST_QMGR: dest or network.links.get((qmgr, xmitq), ""),
-                c.STATUS: status,
-                c.BACKLOG: status_row.get(c.BACKLOG),
-                "state": "warn" if is_down else state_if_up,
-            }
-        )
-    return rows
+    return [
+        _sender_row(network, qmgr, name, kind, xmitq)
+        for (qmgr, name), (kind, xmitq) in sorted(channel_ends(network.snapshot).items())
+        if kind in SENDING
+    ]
+
+
+def _sender_row(network: Network, qmgr: str, name: str, kind: str, xmitq: str) -> Row:
+    dest = network.other_end(qmgr, xmitq, "") or ""  # blank if the snapshot does not have it
+    crossing = sender_crossing(network, qmgr, xmitq, dest, 0)  # The length 0 means unknown.
+    status_row = network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, name)
+    # A channel that a complete DISPLAY CHSTATUS does not list is inactive. Without that output, its
+    # status is unknown.
+    default_status = DEFAULT_STATUS if network.captured(qmgr, "CHSTATUS") else None
+    status = status_row.get(c.STATUS, default_status)
+    stops_messages = crossing.wait or crossing.failure
+    is_down = stops_messages or status in _UNHEALTHY
+    state_if_up = "ok" if status else "unknown"
+    return {
+        c.QMGR: qmgr,
+        c.CHANNEL: name,
+        c.CHLTYPE: kind,
+        c.DEST_QMGR: dest or network.links.get((qmgr, xmitq), ""),
+        c.STATUS: status,
+        c.BACKLOG: status_row.get(c.BACKLOG),
+        "state": "warn" if is_down else state_if_up,
+    }
 
 
 def cluster_sender_row(row: Row) -> Row:

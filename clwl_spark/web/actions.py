@@ -32,35 +32,38 @@ def suggest_actions(context: Context, query: Changeable) -> Actions:
     # The suggestions are for the snapshot after the changes that the user has already chosen.
     network = snapshot_paths(context, query.snapshot, query.change).network
     qmgr = query.qmgr
-    queue = query.queue
-    channel = query.channel
-    sender = query.sender
     receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
-    offers = {}
-    if channel and sender:
-        offers[f"Channel {channel} on {sender}"] = _channel_actions(network, sender, channel)
-    if network.queue(qmgr, queue):
-        offers[f"Queue {queue} on {qmgr}"] = _queue_actions(network, qmgr, queue)
+    objects = []
+    if query.channel and query.sender:
+        actions = _channel_actions(network, query.sender, query.channel)
+        objects.append(_object_row(f"Channel {query.channel} on {query.sender}", actions))
+    if network.queue(qmgr, query.queue):
+        actions = _queue_actions(network, qmgr, query.queue)
+        objects.append(_object_row(f"Queue {query.queue} on {qmgr}", actions))
     if receivers or qmgr in network.defined:
-        offers[f"Queue manager {qmgr}"] = _qmgr_actions(network, qmgr, receivers)
-    # Offer a weight for the selected CLUSRCVR, or for all of them. By default it is the current
-    # one.
+        actions = _qmgr_actions(network, qmgr, receivers)
+        objects.append(_object_row(f"Queue manager {qmgr}", actions))
+    return Actions(objects, _weight_rows(query, receivers))
+
+
+def _object_row(title: str, actions: _Actions) -> Row:
+    rows = [{"label": label, "change": change} for label, change in actions]
+    return {"title": title, "actions": rows}
+
+
+def _weight_rows(query: Changeable, receivers: Sequence[Row]) -> list[Row]:
+    """Offer a weight for the selected CLUSRCVR, or for all. By default it is the current one."""
     weights = {
         receiver[c.CHANNEL]: query.weight or receiver[c.CLWLWGHT]
         for receiver in receivers
-        if channel in ("", receiver[c.CHANNEL])
+        if query.channel in ("", receiver[c.CHANNEL])
     }
-    objects = []
-    for title, offered in offers.items():
-        actions = [{"label": label, "change": change} for label, change in offered]
-        objects.append({"title": title, "actions": actions})
-    weight_rows = []
+    rows = []
     for name, weight in weights.items():
         alter = commands.alter("CHANNEL", name, CHLTYPE="CLUSRCVR", CLWLWGHT=weight)
-        weight_rows.append(
-            {c.CHANNEL: name, c.CLWLWGHT: weight, "change": _with_on_clause(qmgr, alter)}
-        )
-    return Actions(objects, weight_rows)
+        change = _with_on_clause(query.qmgr, alter)
+        rows.append({c.CHANNEL: name, c.CLWLWGHT: weight, "change": change})
+    return rows
 
 
 def _with_on_clause(qmgr: str, command: str) -> str:

@@ -139,17 +139,20 @@ class Explorer:
             raise
         except Exception as error:
             structlog.get_logger().exception("request failed")
-            detail = without_secrets(str(error)) if isinstance(error, ClwlError) else ""
-            message = detail or f"unexpected {type(error).__name__}; see the output of clwl serve"
-            raise HTTPException(HTTPStatus.INTERNAL_SERVER_ERROR, message) from error
+            raise HTTPException(HTTPStatus.INTERNAL_SERVER_ERROR, _safe_message(error)) from error
         extra["engine"] = str(context.engine)
         span = context.lake.span
         if span and "period" not in document:
             extra["period"] = span.to_json()
-        marked = (
-            [row | extra for row in document] if isinstance(document, list) else document | extra
-        )
-        return json.dumps(marked, default=str)
+        if isinstance(document, list):
+            return json.dumps([row | extra for row in document], default=str)
+        return json.dumps(document | extra, default=str)
+
+
+def _safe_message(error: Exception) -> str:
+    """Describe a failure to the browser. Only clwl's own errors show their text."""
+    detail = without_secrets(str(error)) if isinstance(error, ClwlError) else ""
+    return detail or f"unexpected {type(error).__name__}; see the output of clwl serve"
 
 
 async def _explorer(request: Request) -> Explorer:

@@ -1,7 +1,7 @@
 """Summarise what a change does to whole paths, for the explorer's what-if panel."""
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -31,6 +31,43 @@ class _QueueEffect:
         }
 
 
+@dataclass(frozen=True, slots=True)
+class _Loss:
+    """The messages of one put that its hosts lose in a change, and what becomes of them.
+
+    Attributes:
+        shifts: how many more of them arrive at each (queue, queue manager).
+    """
+
+    shifts: dict[tuple[str, str], float]
+    lost: float
+    rerouted: float
+    stopped: float
+
+    @classmethod
+    def of(cls, change: FlowChange) -> "_Loss":
+        """Count lost arrivals as rerouted if other hosts gain them, or as stopped if they fail."""
+        shifts = _arrival_shifts(change)
+        lost = -sum(shift for shift in shifts.values() if shift < 0)
+        gained = sum(shift for shift in shifts.values() if shift > 0)
+        rerouted = min(lost, gained)
+        if change.after.is_publication and change.new_harm:
+            rerouted = 0.0  # One subscriber's gain does not make up for another's loss.
+        newly_failing = change.messages * sum(change.new_harm.values())
+        return cls(shifts, lost, rerouted, stopped=min(lost - rerouted, newly_failing))
+
+    def divide_among(self, queues: Mapping[str, _QueueEffect]) -> None:
+        """Add the rerouted and stopped messages to the queues, by what each one loses."""
+        gainers = {host for (_, host), shift in self.shifts.items() if shift > 0 and self.rerouted}
+        for (queue, host), shift in self.shifts.items():
+            if shift < 0:
+                effect = queues[queue]
+                effect.rerouted += self.rerouted * -shift / self.lost
+                effect.stopped += self.stopped * -shift / self.lost
+                effect.losers.add(host)
+                effect.gainers |= gainers
+
+
 def change_effect(changes: Sequence[FlowChange]) -> Row:
     """Count the messages that arrive elsewhere or no longer arrive, in total and by queue.
 
@@ -42,37 +79,24 @@ def change_effect(changes: Sequence[FlowChange]) -> Row:
     for change in changes:
         if not change.is_changed:
             continue
-        # A flow without steps means that the put's queue manager is down.
-        if not change.after.steps:
+        is_sender_down = not change.after.steps
+        if is_sender_down:
             totals["not_put"] += change.messages
             continue
-        # Arrivals that one host loses are rerouted as far as others gain them. The rest have
-        # stopped, as far as the change makes messages fail (`new_harm`).
-        shifts = _arrival_shifts(change)
-        lost = -sum(shift for shift in shifts.values() if shift < 0)
-        rerouted = min(lost, sum(shift for shift in shifts.values() if shift > 0))
-        if change.after.is_publication and change.new_harm:
-            rerouted = 0.0  # One subscriber's gain does not make up for another's loss.
-        stopped = min(lost - rerouted, change.messages * sum(change.new_harm.values()))
-        totals["rerouted"] += rerouted
-        totals["stopped"] += stopped
+        loss = _Loss.of(change)
+        loss.divide_among(queues)
+        totals["rerouted"] += loss.rerouted
+        totals["stopped"] += loss.stopped
         totals["unread"] += change.messages * sum(change.newly_unread.values())
         totals["repaired"] += change.messages * sum(change.repaired.values())
-        for (queue, host), shift in shifts.items():
-            # Divide the put's rerouted and stopped messages among the queues, by what each one
-            # loses.
-            if shift < 0:
-                effect = queues[queue]
-                effect.rerouted -= rerouted * shift / lost
-                effect.stopped -= stopped * shift / lost
-                effect.losers.add(host)
-                effect.gainers.update(
-                    gainer for (_, gainer), gain in shifts.items() if gain > 0 and rerouted
-                )
 
+    rounded = {name: round(total, 6) for name, total in totals.items()}
+    return {**rounded, "queues": _worst_queues(queues)}
+
+
+def _worst_queues(queues: Mapping[str, _QueueEffect]) -> list[Row]:
     ranked = sorted(queues, key=lambda name: (-queues[name].stopped, -queues[name].rerouted, name))
-    rows = [queues[name].to_json(name) for name in ranked[:_MAX_QUEUES]]
-    return {**{name: round(total, 6) for name, total in totals.items()}, "queues": rows}
+    return [queues[name].to_json(name) for name in ranked[:_MAX_QUEUES]]
 
 
 def _arrival_shifts(change: FlowChange) -> dict[tuple[str, str], float]:

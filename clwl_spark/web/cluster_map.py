@@ -8,6 +8,7 @@ routed messages by (sender, channel, destination).
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from typing import Final
 
 import pyarrow as pa
@@ -26,7 +27,9 @@ from clwl_spark.web.objects import snapshot_inventory
 _MAX_DRAWN: Final = 24
 """A snapshot with more queue managers is shown one neighbourhood at a time."""
 _NEIGHBOURS: Final = 10
-_Sent = Counter[tuple[str, str, str]]
+_Link = tuple[str, str, str]
+"""A sender, its channel, and the destination."""
+_Sent = Counter[_Link]
 
 
 @dataclass(frozen=True)
@@ -66,32 +69,38 @@ def cluster_map(
         around = [qmgr for qmgr in dict.fromkeys(around) if qmgr in objects.receivers]
         centre = around[0] if around else _choose_centre(objects, sent, cluster)
         drawn = _neighbourhood(objects, sent, around or [centre])
-    clusters = {
-        qmgr: [name for name, members in objects.members.items() if qmgr in members]
-        for qmgr in drawn
-    }
-    # In a neighbourhood, the neighbours' other clusters would only split the picture.
-    near = {
-        qmgr: [name for name in names if centre in objects.members[name]] or names
-        for qmgr, names in clusters.items()
-    }
-    positions, outlines = layout_clusters(near, centre)
-    nodes = [
-        {
-            c.QMGR: qmgr,
-            "clusters": clusters[qmgr],
-            "repository_of": [name for name in clusters[qmgr] if objects.members[name][qmgr]],
-            "suspended_in": sorted(
-                {row[c.CLUSTER] for row in objects.receivers[qmgr] if row[c.SUSPENDED]}
-            ),
-            **positions[qmgr],
-        }
-        for qmgr in sorted(drawn)
-    ]
+    outlined = {qmgr: _clusters_to_outline(objects, qmgr, centre) for qmgr in drawn}
+    positions, outlines = layout_clusters(outlined, centre)
+    nodes = [_describe_qmgr(objects, qmgr) | positions[qmgr] for qmgr in sorted(drawn)]
     channels = _channels_between(objects, sent, [centre] if centre else drawn, drawn)
     return ClusterMap(
         objects.snapshot_id, len(objects.receivers), centre, nodes, outlines, channels
     )
+
+
+def _clusters_of(objects: Inventory, qmgr: str) -> list[str]:
+    return [name for name, members in objects.members.items() if qmgr in members]
+
+
+def _clusters_to_outline(objects: Inventory, qmgr: str, centre: str | None) -> list[str]:
+    """Return the clusters that a queue manager shares with `centre`, or else all of its own.
+
+    In a neighbourhood, the neighbours' other clusters would only split the picture.
+    """
+    clusters = _clusters_of(objects, qmgr)
+    shared = [name for name in clusters if centre in objects.members[name]]
+    return shared or clusters
+
+
+def _describe_qmgr(objects: Inventory, qmgr: str) -> Row:
+    clusters = _clusters_of(objects, qmgr)
+    suspended_in = {row[c.CLUSTER] for row in objects.receivers[qmgr] if row[c.SUSPENDED]}
+    return {
+        c.QMGR: qmgr,
+        "clusters": clusters,
+        "repository_of": [name for name in clusters if objects.members[name][qmgr]],
+        "suspended_in": sorted(suspended_in),
+    }
 
 
 def _choose_centre(objects: Inventory, sent: _Sent, cluster: str | None) -> str:
@@ -116,22 +125,23 @@ def _neighbourhood(objects: Inventory, sent: _Sent, around: Sequence[str]) -> li
     """
     centre = around[0]
     # Each cluster is a mapping from its members' names to whether they are full repositories.
-    centre_clusters = [cluster for cluster in objects.members.values() if centre in cluster]
-    repositories = [name for cluster in centre_clusters for name in cluster if cluster[name]]
-    neighbours: list[str] = []
+    clusters = [cluster for cluster in objects.members.values() if centre in cluster]
+    drawn = list(around)
+    drawn += [name for cluster in clusters for name in cluster if cluster[name]]
     if len(around) == 1:
-        channels = _channels_between(objects, sent, [centre], objects.receivers)
-        channels.sort(
-            key=lambda channel: (-STATUS_TIERS.get(channel[c.STATUS], 1), -channel["messages"])
-        )
-        ends = (channel[end] for channel in channels for end in (c.QMGR, c.DEST_QMGR))
-        neighbours = list(
-            dict.fromkeys(
-                [centre, *ends, *(member for cluster in centre_clusters for member in cluster)]
-            )
-        )
-    drawn = list(dict.fromkeys([*around, *repositories, *neighbours[: _NEIGHBOURS + 1]]))
-    return drawn[:_MAX_DRAWN]
+        partners = _channel_partners(objects, sent, centre)
+        nearest_first = dict.fromkeys(chain([centre], partners, *clusters))
+        drawn += list(nearest_first)[: _NEIGHBOURS + 1]
+    return list(dict.fromkeys(drawn))[:_MAX_DRAWN]
+
+
+def _channel_partners(objects: Inventory, sent: _Sent, qmgr: str) -> list[str]:
+    """Return both ends of a queue manager's channels, the least healthy and busiest first."""
+    channels = _channels_between(objects, sent, [qmgr], objects.receivers)
+    channels.sort(
+        key=lambda channel: (-STATUS_TIERS.get(channel[c.STATUS], 1), -channel["messages"])
+    )
+    return [channel[end] for channel in channels for end in (c.QMGR, c.DEST_QMGR)]
 
 
 def _channels_between(
@@ -145,33 +155,50 @@ def _channels_between(
     """
     near = set(these)
     far = set(others)
-    names = pa.array(near, pa.string())
+    statuses = _sender_statuses(objects, near)
+
+    def is_between(link: _Link) -> bool:
+        qmgr, _, dest = link
+        has_near_end = qmgr in near or dest in near
+        return has_near_end and qmgr in far and dest in far and qmgr != dest
+
+    known = {*statuses, *sent, *_defined_links(objects, far)}
+    links = sorted(filter(is_between, known))
+    return [_channel_row(link, statuses.get(link, {}), sent[link]) for link in links]
+
+
+def _sender_statuses(objects: Inventory, qmgrs: set[str]) -> dict[_Link, Row]:
+    """Return the status of each cluster sender from or to one of some queue managers."""
+    names = pa.array(qmgrs, pa.string())
     touches = pc.field(c.QMGR).isin(names) | pc.field(c.REMOTE_QMGR).isin(names)
-    statuses = {
+    return {
         (row[c.QMGR], row[c.CHANNEL], row[c.REMOTE_QMGR]): row
         for row in objects.rows(CHANNEL_STATUS, IS_SENDER & touches)
     }
-    # A CLUSSDR leads to the queue manager that has the CLUSRCVR of the same name.
+
+
+def _defined_links(objects: Inventory, destinations: set[str]) -> list[_Link]:
+    """Return the defined CLUSSDRs to some queue managers. Each leads to its namesake CLUSRCVR."""
     owners = {
-        receiver[c.CHANNEL]: qmgr for qmgr in sorted(far) for receiver in objects.receivers[qmgr]
+        receiver[c.CHANNEL]: qmgr
+        for qmgr in sorted(destinations)
+        for receiver in objects.receivers[qmgr]
     }
-    senders = objects.table(CLUSTER_SENDERS).select([c.QMGR, c.CHANNEL]).to_pydict().values()
-    defined = [
+    senders = objects.table(CLUSTER_SENDERS).select([c.QMGR, c.CHANNEL]).to_pydict()
+    return [
         (qmgr, channel, owners[channel])
-        for qmgr, channel in zip(*senders, strict=True)
+        for qmgr, channel in zip(senders[c.QMGR], senders[c.CHANNEL], strict=True)
         if channel in owners
     ]
-    keys = {
-        (qmgr, channel, dest)
-        for qmgr, channel, dest in (*statuses, *sent, *defined)
-        if (qmgr in near or dest in near) and qmgr in far and dest in far and qmgr != dest
+
+
+def _channel_row(link: _Link, status: Row, messages: int) -> Row:
+    qmgr, channel, dest = link
+    return {
+        c.QMGR: qmgr,
+        c.CHANNEL: channel,
+        c.DEST_QMGR: dest,
+        c.STATUS: status.get(c.STATUS),
+        c.BACKLOG: status.get(c.BACKLOG),
+        "messages": messages,
     }
-    return [
-        {
-            **dict(zip((c.QMGR, c.CHANNEL, c.DEST_QMGR), key, strict=True)),
-            c.STATUS: statuses.get(key, {}).get(c.STATUS),
-            c.BACKLOG: statuses.get(key, {}).get(c.BACKLOG),
-            "messages": sent[key],
-        }
-        for key in sorted(keys)
-    ]

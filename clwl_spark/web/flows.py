@@ -7,7 +7,7 @@ the definitions allow.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, Generic, TypeVar
 
@@ -24,11 +24,13 @@ from clwl_spark.commands.trace import TraceOptions
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.paths.changes.apply import NO_EFFECT
+from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.operations import NothingHitError
 from clwl_spark.paths.changes.outages import Outage, OutageKind, list_components, paths_during
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
+from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ARRIVED, Put, rank_endings
 from clwl_spark.paths.verdicts import assess
@@ -110,28 +112,26 @@ def put_path(context: Context, options: TraceOptions, changes: Sequence[str] = (
     stored = snapshot_paths(context, options.snapshot)
     paths = snapshot_paths(context, options.snapshot, changes) if changes else stored
     check_qmgr(put.qmgr, paths.network.defined, paths.network.snapshot_id)
-    # Variants are the recorded puts that differ from this one only in their bind option or length.
-    variants = [
-        other
-        for other in recorded_puts(context)
-        if other.qmgr == put.qmgr and replace(put, bind=other.bind, length=other.length) == other
-    ]
-    flows = paths.flows([put, *variants])
+    flows = paths.flows([put, *_recorded_variants(context, put)])
     flow = flows[put]
     reply_queues = _reply_queues(context, stored, put.qmgr, flow)
     failing = [
         variant for variant in flows.values() if variant.problems.keys() - flow.problems.keys()
     ]
-    return PutPath(
-        paths,
-        flow,
-        before=stored.flow(put) if changes else None,
-        replies=paths.replies(flow, options.reply_to, options.reply_to_qmgr)
-        if options.reply_to
-        else [],
-        reply_queues=reply_queues,
-        failing_variants=failing,
-    )
+    before = stored.flow(put) if changes else None
+    replies: Sequence[tuple[Flow, float]] = []
+    if options.reply_to:
+        replies = paths.replies(flow, options.reply_to, options.reply_to_qmgr)
+    return PutPath(paths, flow, before, replies, reply_queues, failing_variants=failing)
+
+
+def _recorded_variants(context: Context, put: Put) -> list[Put]:
+    """Return the recorded puts that differ from this one only in their bind option or length."""
+    return [
+        other
+        for other in recorded_puts(context)
+        if other.qmgr == put.qmgr and replace(put, bind=other.bind, length=other.length) == other
+    ]
 
 
 def _reply_queues(context: Context, paths: Paths, sender: str, flow: Flow) -> list[tuple[str, str]]:
@@ -254,9 +254,8 @@ def find_dependents(
 def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> dict[Put, str]:
     """Classify what an outage does to each put's messages, such as `stops` or `rerouted`."""
     # The outage of an object that the snapshot does not have cannot be simulated.
-    if all(
-        known.name != outage.name for known in list_components(paths.network).outages([outage.part])
-    ):
+    known_outages = list_components(paths.network).outages([outage.part])
+    if all(known.name != outage.name for known in known_outages):
         return dict.fromkeys(flows, "unknown")
     # The puts on a queue manager that is down keep this effect. All others are followed again.
     effects = dict.fromkeys(flows, "not_put")
@@ -264,17 +263,19 @@ def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> 
     outages = (outage,)
     during = paths_during(paths, {outages: puts})[outages]
     for put, after in during.flows(puts).items():
-        change = FlowChange(flows[put], after)
-        # The first effect that applies wins. A flow stops only if some of its messages arrived
-        # before.
-        applies = {
-            "stops": change.new_harm and change.before.share(*ARRIVED),
-            "unread": change.newly_unread,
-            "failing": change.new_harm or change.old_problems,
-            "unknown": change.unknowns,
-        }
-        effects[put] = next((effect for effect, is_met in applies.items() if is_met), "rerouted")
+        effects[put] = _worst_effect(FlowChange(flows[put], after))
     return effects
+
+
+def _worst_effect(change: FlowChange) -> str:
+    # A flow stops only if some of its messages arrived before.
+    applies = {
+        "stops": change.new_harm and change.before.share(*ARRIVED),
+        "unread": change.newly_unread,
+        "failing": change.new_harm or change.old_problems,
+        "unknown": change.unknowns,
+    }
+    return next((effect for effect, is_met in applies.items() if is_met), "rerouted")
 
 
 def _flow_row(paths: Paths, flow: Flow) -> Row:
@@ -352,53 +353,74 @@ def draw_flows(
         change: draw the flows after these changes; without a `kind`, only those that differ.
         unfold: name more nodes, rather than combining them by cluster.
     """
-    snapshot_id = context.snapshot(snapshot)
     max_nodes = _MAX_UNFOLDED if unfold else MAX_NODES
-    queue = name if kind == c.QUEUE else ""
-
-    def draw() -> FlowMap:
-        paths = snapshot_paths(context, snapshot_id)
-        if not change:
-            traffic = paths.merged_by_persistence(
-                recorded_puts(context, paths, by_persistence=True)
-            )
-            selection = _select_flows(context, paths, traffic, kind, name)
-            return FlowMap.of(paths, selection, (), queue, max_nodes)
-        # Merge the recorded puts that are routed alike, except for names that the change tells
-        # apart.
-        _, effect = apply_proposal(context, Proposal(change, snapshot=snapshot_id))
-        named = recorded_puts(context, by_persistence=True)
-        traffic = paths.merged_by_persistence(
-            merged_by_class(named, paths, effect.changed.snapshot)
-        )
-        # With a selection, compare its flows. Otherwise compare all puts, and draw only those that
-        # change. Without traffic, those are a sample of the possible puts that the change can
-        # affect.
-        if kind:
-            selection = _select_flows(context, paths, traffic, kind, name)
-            weights = {flow.put: messages for flow, messages in selection.flows}
-            left_out = selection.not_followed
-            changes = effect.comparison(weights).changes
-            is_recorded = selection.is_recorded
-        else:
-            weights, left_out = sample_puts(effect.possible_puts()) if not traffic else (traffic, 0)
-            changes = [
-                compared for compared in effect.comparison(weights).changes if compared.is_changed
-            ]
-            is_recorded = bool(traffic)
-        after = Selection(
-            [(compared.after, compared.messages) for compared in changes], is_recorded, left_out
-        )
-        before = [(compared.before, compared.messages) for compared in changes]
-        drawn = FlowMap.of(paths, after, before, queue, max_nodes)
-        return FlowMap(drawn.document | {"effect": change_effect(changes)})
-
+    request = _MapRequest(context.snapshot(snapshot), kind, name, max_nodes)
+    if change:
+        return _draw_change(context, request, change)
+    if kind:
+        return _draw_snapshot(context, request)
     # Only the map of all flows is cached.
-    if kind or change:
-        return draw()
     settings = context.settings
-    key = ("flows", snapshot_id, unfold, settings.exit, settings.algorithm)
-    return context.cached(key, TRAFFIC_TABLES, draw)
+    key = ("flows", request.snapshot_id, unfold, settings.exit, settings.algorithm)
+    return context.cached(key, TRAFFIC_TABLES, lambda: _draw_snapshot(context, request))
+
+
+@dataclass(frozen=True, slots=True)
+class _MapRequest:
+    """What a flow map shows. `kind` and `name` are as in `draw_flows`."""
+
+    snapshot_id: str
+    kind: str
+    name: str
+    max_nodes: int
+
+    @property
+    def queue(self) -> str:
+        """The queue whose split among its instances is shown too, if any."""
+        return self.name if self.kind == c.QUEUE else ""
+
+
+def _draw_snapshot(context: Context, request: _MapRequest) -> FlowMap:
+    paths = snapshot_paths(context, request.snapshot_id)
+    traffic = paths.merged_by_persistence(recorded_puts(context, paths, by_persistence=True))
+    selection = _select_flows(context, paths, traffic, request.kind, request.name)
+    return FlowMap.of(paths, selection, (), request.queue, request.max_nodes)
+
+
+def _draw_change(context: Context, request: _MapRequest, change: Sequence[str]) -> FlowMap:
+    """Draw the selected flows before and after a change, or without a selection those it alters."""
+    paths = snapshot_paths(context, request.snapshot_id)
+    _, effect = apply_proposal(context, Proposal(change, snapshot=request.snapshot_id))
+    # Merge the recorded puts that are routed alike, except for names that the change tells apart.
+    named = recorded_puts(context, by_persistence=True)
+    traffic = paths.merged_by_persistence(merged_by_class(named, paths, effect.changed.snapshot))
+
+    if request.kind:
+        selection = _select_flows(context, paths, traffic, request.kind, request.name)
+        weights = {flow.put: messages for flow, messages in selection.flows}
+        changes = effect.comparison(weights).changes
+    else:
+        changes, left_out = _altered_flows(effect, traffic)
+        selection = Selection((), is_recorded=bool(traffic), not_followed=left_out)
+
+    before = [(compared.before, compared.messages) for compared in changes]
+    after = [(compared.after, compared.messages) for compared in changes]
+    drawn = FlowMap.of(
+        paths, replace(selection, flows=after), before, request.queue, request.max_nodes
+    )
+    return FlowMap(drawn.document | {"effect": change_effect(changes)})
+
+
+def _altered_flows(
+    effect: Effect, traffic: Mapping[Put, float]
+) -> tuple[Sequence[FlowChange], int]:
+    """Return the flows that a change alters, and the number of puts that were not compared.
+
+    Without traffic, a sample of the possible puts that the change can affect is compared.
+    """
+    weights, left_out = (traffic, 0) if traffic else sample_puts(effect.possible_puts())
+    changes = effect.comparison(weights).changes
+    return [change for change in changes if change.is_changed], left_out
 
 
 def _select_flows(
@@ -408,39 +430,56 @@ def _select_flows(
 
     `kind` and `name` are as in `draw_flows`. `traffic` has the messages of each recorded put.
     """
-    network = paths.network
+    if not kind:
+        return all_flows(paths, traffic)
     if kind == "cause":
-        causes = diagnose_snapshot(context, network.snapshot_id).causes
-        by_number = {str(number): finding for number, finding in enumerate(causes, 1)}
-        if name not in by_number:
-            raise UsageError(f"snapshot {network.snapshot_id} has no cause number {name}")
-        return flows_of_cause(paths, traffic, by_number[name])
+        cause = _cause_by_number(context, paths.network.snapshot_id, name)
+        return flows_of_cause(paths, traffic, cause)
     if kind == c.TOPIC:
-        topic = (ObjectType.TOPIC.value, name)
-        puts = [put for put in traffic if (put.object_type, put.object_name) == topic]
-
-        # This narrows the possible puts to the topic's. They are drawn if none is recorded.
-        def senders_of_topic(
-            object_type: str, object_name: str, _object_qmgr: str, senders: Iterable[str]
-        ) -> Iterable[str]:
-            return senders if (object_type, object_name) == topic else ()
-
-        possible = entry_points(network, select=senders_of_topic)
-        return Selection.of(paths.flows(puts or possible), traffic)
+        return _flows_of_topic(paths, traffic, name)
     if kind in (c.QUEUE, c.CHANNEL, c.QMGR):
         flows, _, left_out = flows_through(paths, traffic, kind, name)
         return Selection.of(flows, traffic, left_out)
+    if kind == c.REASON:
+        return _flows_where(paths, traffic, lambda flow: _fails_with(flow, name))
+    return _flows_where(paths, traffic, lambda flow: _starts_or_ends_in(paths, flow, name))
+
+
+def _cause_by_number(context: Context, snapshot_id: str, wanted: str) -> Finding:
+    """Return the cause that `clwl diagnose` lists under a number, or raise `UsageError`."""
+    causes = diagnose_snapshot(context, snapshot_id).causes
+    for number, finding in enumerate(causes, 1):
+        if str(number) == wanted:
+            return finding
+    raise UsageError(f"snapshot {snapshot_id} has no cause number {wanted}")
+
+
+def _flows_of_topic(paths: Paths, traffic: Mapping[Put, float], name: str) -> Selection:
+    """Return the recorded publications to a topic, or the possible ones if none is recorded."""
+    topic = (ObjectType.TOPIC.value, name)
+    recorded = [put for put in traffic if (put.object_type, put.object_name) == topic]
+
+    def senders_of_topic(
+        object_type: str, object_name: str, _object_qmgr: str, senders: Iterable[str]
+    ) -> Iterable[str]:
+        return senders if (object_type, object_name) == topic else ()
+
+    possible = entry_points(paths.network, select=senders_of_topic)
+    return Selection.of(paths.flows(recorded or possible), traffic)
+
+
+def _flows_where(
+    paths: Paths, traffic: Mapping[Put, float], is_wanted: Callable[[Flow], bool]
+) -> Selection:
     every = all_flows(paths, traffic)
-    if not kind:
-        return every
+    wanted = [(flow, weight) for flow, weight in every.flows if is_wanted(flow)]
+    return replace(every, flows=wanted)
 
-    # What remains is a reason code or a cluster. A flow is in a cluster if it starts or ends there.
-    def is_selected(flow: Flow) -> bool:
-        if kind == c.REASON:
-            return any(str(ending.reason) == name for ending in flow.problems)
-        qmgrs = {flow.put.qmgr, *(ending.qmgr for ending in flow.endings)}
-        return any(name in network.snapshot.clusters(qmgr) for qmgr in qmgrs)
 
-    return replace(
-        every, flows=[(flow, weight) for flow, weight in every.flows if is_selected(flow)]
-    )
+def _fails_with(flow: Flow, reason_code: str) -> bool:
+    return any(str(ending.reason) == reason_code for ending in flow.problems)
+
+
+def _starts_or_ends_in(paths: Paths, flow: Flow, cluster: str) -> bool:
+    qmgrs = {flow.put.qmgr, *(ending.qmgr for ending in flow.endings)}
+    return any(cluster in paths.network.snapshot.clusters(qmgr) for qmgr in qmgrs)

@@ -136,12 +136,19 @@ class Guard:
         bearer = request.headers.get("authorization", "").removeprefix("Bearer ")
         presented = in_url or bearer or request.cookies.get(cookie, "")
         if not secrets.compare_digest(presented.encode(), token.encode()):
-            message = "missing or wrong token; open the URL that clwl serve printed"
-            response = error_response(HTTPStatus.UNAUTHORIZED, message)
-            response.headers["WWW-Authenticate"] = "Bearer"
-            return response
-        if not in_url:
-            return None
+            return self._unauthorized()
+        return self._move_token_to_cookie(request, cookie, token) if in_url else None
+
+    @staticmethod
+    def _unauthorized() -> Response:
+        message = "missing or wrong token; open the URL that clwl serve printed"
+        response = error_response(HTTPStatus.UNAUTHORIZED, message)
+        response.headers["WWW-Authenticate"] = "Bearer"
+        return response
+
+    @staticmethod
+    def _move_token_to_cookie(request: Request, cookie: str, token: str) -> Response:
+        """Redirect to the same page without the token in its URL, and set the cookie."""
         query = request.url.remove_query_params("token").query
         redirect = RedirectResponse(f"./?{query}" if query else "./", HTTPStatus.SEE_OTHER)
         redirect.set_cookie(cookie, token, httponly=True, samesite="lax")

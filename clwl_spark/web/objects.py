@@ -114,20 +114,16 @@ def lake_contents(context: Context) -> LakeContents:
     version = (states or time.time() // 60, heads)
     return LakeContents(
         hashlib.sha256(repr(version).encode()).hexdigest()[:16],
-        [
-            {
-                c.SNAPSHOT_ID: head.snapshot_id,
-                c.VALID_FROM: None
-                if head.valid_from is None
-                else format_timestamp(from_epoch_micros(head.valid_from)),
-                c.STATUS: head.status,
-            }
-            for head in heads
-        ],
+        [_snapshot_row(head.snapshot_id, head.valid_from, head.status) for head in heads],
         usable[-1].snapshot_id if usable else None,
         lake.exists(MESSAGES.name),
         lake.exists(OUTCOMES.name),
     )
+
+
+def _snapshot_row(snapshot_id: str, valid_from: int | None, status: str | None) -> Row:
+    start = None if valid_from is None else format_timestamp(from_epoch_micros(valid_from))
+    return {c.SNAPSHOT_ID: snapshot_id, c.VALID_FROM: start, c.STATUS: status}
 
 
 @dataclass(frozen=True)
@@ -153,27 +149,34 @@ class Overview(Document):
 def snapshot_overview(context: Context, snapshot: str | None = None) -> Overview:
     """List a snapshot's unhealthy channels, suspended qmgrs, and put-disabled or unread queues."""
     objects = snapshot_inventory(context, snapshot)
+    problems = _problem_lists(context, objects)
+    totals = {"queue_managers": len(objects.receivers)}
+    totals |= {name: len(rows) for name, rows in problems.items()}
+    first_rows = {name: rows[:_MAX_ROWS] for name, rows in problems.items()}
+    clusters = [_cluster_row(name, members) for name, members in objects.members.items()]
+    verdict = diagnose_snapshot(context, objects.snapshot_id).assessment.to_json()
+    return Overview(
+        snapshot_id=objects.snapshot_id, clusters=clusters, totals=totals, **verdict | first_rows
+    )
+
+
+def _problem_lists(context: Context, objects: Inventory) -> dict[str, list[Row]]:
+    """Return the overview's whole lists, by the names of their fields."""
     channels = _unhealthy_channels(context, objects)
     without_reader = _cluster_queues_without_reader(objects)
     suspended = [row for rows in objects.receivers.values() for row in rows if row[c.SUSPENDED]]
     disabled = objects.rows(QUEUES, (pc.field(c.CLUSTER) != "") & ~pc.field(c.PUT_ENABLED))
-    lists = {
+    return {
         "channels": channels,
         "suspended": _distinct_per_qmgr(suspended, c.CLUSTER),
         "put_disabled": _distinct_per_qmgr(disabled, c.QUEUE),
         "without_reader": without_reader,
     }
-    clusters = [
-        {c.CLUSTER: name, "members": len(members), "repositories": [*filter(members.get, members)]}
-        for name, members in objects.members.items()
-    ]
-    totals = {"queue_managers": len(objects.receivers)}
-    totals |= {name: len(rows) for name, rows in lists.items()}
-    first_rows = {name: rows[:_MAX_ROWS] for name, rows in lists.items()}
-    verdict = diagnose_snapshot(context, objects.snapshot_id).assessment.to_json()
-    return Overview(
-        snapshot_id=objects.snapshot_id, clusters=clusters, totals=totals, **verdict | first_rows
-    )
+
+
+def _cluster_row(name: str, members: dict[str, bool]) -> Row:
+    repositories = [qmgr for qmgr, is_repository in members.items() if is_repository]
+    return {c.CLUSTER: name, "members": len(members), "repositories": repositories}
 
 
 def _unhealthy_channels(context: Context, objects: Inventory) -> list[Row]:
@@ -257,18 +260,28 @@ def describe_object(context: Context, name: str, snapshot: str | None = None) ->
     objects = snapshot_inventory(context, snapshot)
     queues = objects.with_status(objects.rows(QUEUES, pc.field(c.QUEUE) == name))
     topics = objects.rows(TOPICS, pc.field(c.TOPICSTR) == name)
-    senders: Counter[str] = Counter()
-    for put in (put for put in first_hop_traffic(context).puts if put[c.OBJECT_NAME] == name):
-        senders[put[c.QMGR]] += put["messages"]
-    # The members of its clusters and its own hosts could put to it too, so list them with 0
-    # messages.
-    for cluster in sorted({row[c.CLUSTER] for row in (*queues, *topics)}):
-        senders.update(dict.fromkeys(objects.members.get(cluster, ()), 0))
-    senders.update({row[c.QMGR]: 0 for row in (*queues, *topics)})
+    senders = _messages_by_sender(context, name)
+    senders.update(dict.fromkeys(_possible_senders(objects, [*queues, *topics]), 0))
     likely = [
         {c.QMGR: qmgr, "messages": messages} for qmgr, messages in senders.most_common(_MAX_MATCHES)
     ]
     return ObjectDetails(name, queues, topics, likely)
+
+
+def _messages_by_sender(context: Context, name: str) -> Counter[str]:
+    senders: Counter[str] = Counter()
+    for put in first_hop_traffic(context).puts:
+        if put[c.OBJECT_NAME] == name:
+            senders[put[c.QMGR]] += put["messages"]
+    return senders
+
+
+def _possible_senders(objects: Inventory, definitions: list[Row]) -> list[str]:
+    """Return the members of an object's clusters, and then its own hosts."""
+    qmgrs: list[str] = []
+    for cluster in sorted({row[c.CLUSTER] for row in definitions}):
+        qmgrs += objects.members.get(cluster, ())
+    return qmgrs + [row[c.QMGR] for row in definitions]
 
 
 @dataclass(frozen=True)

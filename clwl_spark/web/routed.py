@@ -177,18 +177,20 @@ def draw_subject(context: Context, subject: Subject, max_nodes: int) -> FlowMap:
     # unknown.
     unconfirmed = {flow.names for flow in history.routed.flows if flow.is_unconfirmed}
     flows = [_as_flow(row, unconfirmed) for row in rows]
-    met = {flow.cause for flow in flows}
     selection = {
         "messages": round(sum(flow.messages for flow in flows), 6),
         "is_expected": any(row[IS_EXPECTED] for row in rows),
         "ends": _sums(rows, flows, (_FINAL_QMGR, _FINAL_QUEUE)),
         "senders": _sums(rows, flows, (c.QMGR, *_NAMES)),
         "totals": _sums(rows, flows, ()),
-        "causes": [
-            cause.id for cause in history.causes if any(flow.cause in met for flow in cause.flows)
-        ],
+        "causes": _ids_of_causes_met(history, flows),
     }
     return FlowMap(history.map_flows(flows, max_nodes).document | {"selection": selection})
+
+
+def _ids_of_causes_met(history: History, flows: Sequence[RoutedFlow]) -> list[str]:
+    met = {flow.cause for flow in flows}
+    return [cause.id for cause in history.causes if any(flow.cause in met for flow in cause.flows)]
 
 
 def _sum_ends(context: Context, history: History, subject: Subject) -> list[Row]:
@@ -285,23 +287,33 @@ def list_messages(context: Context, cause_id: str, limit: int) -> CauseMessages:
     # Single messages are read, so narrow the period to the puts that met the cause.
     lake = context.lake
     if not history.routed.counts.is_expected:  # An estimate depends on the period's snapshots.
-        since = from_epoch_micros(min(flow.first_put for flow in flows))
-        until = from_epoch_micros(max(flow.last_put for flow in flows) + 1)
-        lake = lake.during(TimeSpan(since, until))
+        lake = lake.during(_span_of_puts(flows))
     completed = _completed_hops(context, Counts.of_detail(lake))
-    endings = {
-        (flow.disposition, flow.cause.kind, flow.cause.qmgr, flow.cause.object) for flow in flows
-    }
-    has_met = reduce(Column.__or__, map(_ends_with, endings))
-    put = (c.PUT_TIME, c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
-    result = (*_NAMES, DISPOSITION, _FINAL_QMGR, _FINAL_QUEUE, _FINAL_REASON, SUBSCRIPTION, COPIES)
-    ends = _with_ends(completed.hops, completed).where(has_met).select(*put, *result)
-    rows = to_arrow(ends.orderBy(*put, _FINAL_QMGR, SUBSCRIPTION).limit(limit + 1)).to_pylist()
+    rows = _first_ends_like(flows, completed, limit + 1)
 
     listed = rows[:limit]
     kept = read_kept_values(lake, [PutKey.of(row) for row in listed])
     messages = [_message_json(row, values) for row, values in zip(listed, kept, strict=True)]
-    return CauseMessages(messages, len(rows) <= limit, kept_columns)
+    return CauseMessages(messages, is_complete=len(rows) <= limit, kept_columns=kept_columns)
+
+
+def _span_of_puts(flows: Sequence[RoutedFlow]) -> TimeSpan:
+    first = min(flow.first_put for flow in flows)
+    last = max(flow.last_put for flow in flows)
+    return TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))
+
+
+def _first_ends_like(
+    flows: Sequence[RoutedFlow], completed: CompletedHops, limit: int
+) -> list[Row]:
+    """Return the first ends that have the disposition and root cause of one of `flows`."""
+    endings = {(flow.disposition, *flow.cause.stored) for flow in flows}
+    has_met = reduce(Column.__or__, map(_ends_with, endings))
+    put = (c.PUT_TIME, c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
+    result = (*_NAMES, DISPOSITION, _FINAL_QMGR, _FINAL_QUEUE, _FINAL_REASON, SUBSCRIPTION, COPIES)
+    ends = _with_ends(completed.hops, completed).where(has_met).select(*put, *result)
+    first = ends.orderBy(*put, _FINAL_QMGR, SUBSCRIPTION).limit(limit)
+    return list(to_arrow(first).to_pylist())
 
 
 def _ends_with(ending: Sequence[str]) -> Column:

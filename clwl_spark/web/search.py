@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import chain
 from typing import Final
 
 import pyarrow.compute as pc
@@ -40,56 +41,63 @@ def search(context: Context, text: str, snapshot: str | None = None, kind: str =
     """
     objects = snapshot_inventory(context, snapshot)
     upper = text.upper()
-    # Applications log AMQ9202E, and the catalog has no severity letters.
-    log_id = _LOG_ID.fullmatch(upper)
-    codes = {log_id[1]: upper} if log_id else catalog.searchable_codes()
-    rows = (
-        *_searchable_names(context, objects),
-        *({"kind": "code", "name": code} for code in codes.values()),
-    )
-
-    def rank(row: Row) -> tuple[object, ...]:
-        name = row["name"].upper()
-        is_object = row["kind"] not in ("host", "code")
-        # A code's entry has its number and its name, and either one is an exact match.
-        is_exact = upper == name or (not is_object and upper in name.split())
-        order = (not is_object, not name.startswith(upper), _KINDS.index(row["kind"]))
-        return not is_exact, *order, row["name"]
-
+    rows = (*_searchable_names(context, objects), *_searchable_codes(upper))
     matches = [row for row in rows if kind in ("", row["kind"]) and upper in row["name"].upper()]
     # Looking for a value reads the messages, so it is not done while the text is part of a name.
     has_name = any(row["kind"] != "code" for row in matches)
     if kind in ("", "message") and _is_message(context, objects, text, reads_puts=not has_name):
         matches.append({"kind": "message", "name": text})
-    return Matches(sorted(matches, key=rank)[:_MAX_MATCHES])
+    matches.sort(key=lambda row: _rank_match(row, upper))
+    return Matches(matches[:_MAX_MATCHES])
+
+
+def _rank_match(row: Row, upper: str) -> tuple[object, ...]:
+    """Sort exact matches first, then objects before hosts and codes, then matches at the start."""
+    name = row["name"].upper()
+    is_host_or_code = row["kind"] in ("host", "code")
+    # A code's entry has its number and its name, and either one is an exact match.
+    is_exact = upper == name or (is_host_or_code and upper in name.split())
+    is_prefix = name.startswith(upper)
+    return not is_exact, is_host_or_code, not is_prefix, _KINDS.index(row["kind"]), row["name"]
+
+
+def _searchable_codes(upper: str) -> list[Row]:
+    """Return the catalog's codes, or only the search text if it is the ID of a log message."""
+    # Applications log AMQ9202E, and the catalog has no severity letters.
+    codes = [upper] if _LOG_ID.fullmatch(upper) else catalog.searchable_codes().values()
+    return [{"kind": "code", "name": code} for code in codes]
 
 
 def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
     """Yield the name and kind of each object and host in a snapshot."""
-    published = (
-        put for put in first_hop_traffic(context).puts if put[c.OBJECT_TYPE] == ObjectType.TOPIC
-    )
-    topics = objects.table(TOPICS)[c.TOPICSTR].to_pylist()
-    # `receivers` is keyed by queue manager, and `members` by cluster. A topic string that was
-    # published to is listed even if no topic object defines it.
-    names = {
+    # `receivers` is keyed by queue manager, and `members` by cluster.
+    names_by_kind = {
         c.QMGR: objects.receivers,
         c.QUEUE: pc.unique(objects.table(QUEUES)[c.QUEUE]).to_pylist(),
-        c.TOPIC: {*topics, *(put[c.OBJECT_NAME] for put in published)},
+        c.TOPIC: _topic_strings(context, objects),
         c.CLUSTER: objects.members,
     }
-    yield from (
-        {"kind": kind, "name": name} for kind, members in names.items() for name in members if name
-    )
+    for kind, names in names_by_kind.items():
+        yield from ({"kind": kind, "name": name} for name in names if name)
     others = objects.table(MESSAGE_CHANNELS).select([c.CHANNEL, c.QMGR, c.CONNAME]).to_pylist()
-    receivers = [receiver for rows in objects.receivers.values() for receiver in rows]
-    owners = {row[c.CHANNEL]: row[c.QMGR] for row in (*others, *receivers)}
-    yield from (
-        {"kind": c.CHANNEL, "name": channel, c.QMGR: qmgr}
-        for channel, qmgr in owners.items()
-        if channel
-    )
+    receivers = list(chain.from_iterable(objects.receivers.values()))
+    yield from _searchable_channels([*others, *receivers])
     yield from _searchable_hosts(receivers, others)
+
+
+def _topic_strings(context: Context, objects: Inventory) -> set[str]:
+    """Return the topic strings that a topic object defines, or that were published to."""
+    puts = first_hop_traffic(context).puts
+    published = [put[c.OBJECT_NAME] for put in puts if put[c.OBJECT_TYPE] == ObjectType.TOPIC]
+    return {*objects.table(TOPICS)[c.TOPICSTR].to_pylist(), *published}
+
+
+def _searchable_channels(definitions: list[Row]) -> Iterator[Row]:
+    """Yield each channel name once, with the queue manager of its last definition."""
+    owners = {row[c.CHANNEL]: row[c.QMGR] for row in definitions}
+    for channel, qmgr in owners.items():
+        if channel:
+            yield {"kind": c.CHANNEL, "name": channel, c.QMGR: qmgr}
 
 
 def _searchable_hosts(receivers: list[Row], other_channels: list[Row]) -> Iterator[Row]:

@@ -26,6 +26,7 @@ from clwl_spark.render.host_chart.summary import (
     RESULTS,
     Change,
     Episode,
+    Move,
     QueueHistory,
     results_of,
 )
@@ -37,6 +38,7 @@ _WIDTH: Final = 760
 _LEFT: Final = 112
 _RIGHT: Final = _WIDTH - 8
 _LINE: Final = 13
+_TRACK_HEIGHT: Final = 2 * _LINE + 2
 _FONT_SIZE: Final = 11
 _NARROW_CHARACTER: Final = 4.5
 _MAX_LANES: Final = 6
@@ -280,26 +282,30 @@ class _Chart:
         """Draw a lane's name, episodes and bars, and move `top` below it."""
         top = self.top
         tracks = _tracks(lane.episodes)
-        track_height = 2 * _LINE + 2
         names = self._lane_names(lane)
         bar_height = 44 if self.is_roomy else 26
-        drawing_height = max(1, len(tracks)) * track_height + bar_height
+        drawing_height = max(1, len(tracks)) * _TRACK_HEIGHT + bar_height
         bottom = top + max(drawing_height, len(names) * _LINE) + 4
 
         for number, name in enumerate(names, 1):
             yield _text(0, top + number * _LINE, name)
-        for number, track in enumerate(tracks):
-            for episode in track:
-                track_top = top + number * track_height
-                # Where no queue manager chose the host, its bars leave room for more text.
-                is_empty = len(tracks) == 1 and not episode.share
-                lines = int((bottom - track_top) / _LINE) if is_empty else 2
-                yield self._episode(episode, track_top, bottom, lines)
+        yield from self._episode_tracks(tracks, top, bottom)
         if lane.hosts > 1:
             yield _text(_LEFT + 3, top + _LINE, "Their average", opacity=0.75)
         yield from self._bars(lane, bottom, bar_height)
         yield _element("path", d=f"M0 {bottom:g}H{_RIGHT}", stroke=_GREY, stroke_width=0.7)
         self.top = bottom + 1
+
+    def _episode_tracks(
+        self, tracks: Sequence[Sequence[Episode]], top: float, bottom: float
+    ) -> Iterator[Element]:
+        for number, track in enumerate(tracks):
+            track_top = top + number * _TRACK_HEIGHT
+            for episode in track:
+                # Where no queue manager chose the host, its bars leave room for more text.
+                is_empty = len(tracks) == 1 and not episode.share
+                lines = int((bottom - track_top) / _LINE) if is_empty else 2
+                yield self._episode(episode, track_top, bottom, lines)
 
     def _lane_names(self, lane: _Lane) -> list[Element | str]:
         """Return the lines at a lane's left: its name, and its totals as `traffic` has them."""
@@ -322,20 +328,14 @@ class _Chart:
         text = f"{share} {episode.main.reason}"
         if episode.choosers != self.choosers:
             text += f" (on {_names_or_count(episode.choosers)})"
-        # Troubled means that messages failed or waited, and excluded that the rules gave the host
-        # no share. Any other episode gets a transparent area, which still shows the tooltip.
-        colour = _COLOURS["failed"] if episode.is_troubled else _COLOURS["waiting"]
-        opacity = 0.16 if episode.is_troubled or episode.is_excluded else 0
         area = {"x": left, "y": top, "width": width, "height": bottom - top}
         parts = [
             _element("title", f"{_time(episode.starts_at)} to {_time(episode.ends_at)}: {text}"),
-            _element("rect", fill=colour, opacity=opacity, **area),
+            _element("rect", **_shading(episode), **area),
         ]
         if width >= _measure(share):
-            first, *others = _label_lines(text, width - 4, lines) or [share]
-            parts.append(_text(left + 3, top + _LINE, _bold(share), first.removeprefix(share)))
-            for number, line in enumerate(others, 2):
-                parts.append(_text(left + 3, top + number * _LINE, line))
+            label = _label_lines(text, width - 4, lines) or [share]
+            parts += _episode_label(label, share, left + 3, top)
         return _element("g", *parts)
 
     def _bars(self, lane: _Lane, bottom: float, height: float) -> Iterator[Element]:
@@ -378,24 +378,17 @@ class _Chart:
     def _axis(self) -> Iterator[Element]:
         """Draw the time axis. Its ticks are at round times, and the first of a day has the date."""
         history = self.history
-        steps = (timedelta(minutes=minutes) for minutes in _TICK_MINUTES)
-        length = history.end - history.start
-        step = next((step for step in steps if length / step <= _MAX_TICKS), length / _MAX_TICKS)
-        epoch = datetime(1970, 1, 1, tzinfo=UTC)
-        # The first tick is at the next multiple of the step, or at midnight if the step is longer
-        # than a day.
-        tick = history.start + (epoch - history.start) % min(step, timedelta(days=1))
-        day = None
+        step = _tick_step(history.end - history.start)
+        tick = _first_tick(history.start, step)
+        previous_day = None
         while tick < history.end:
             left = self._place(tick)
             yield _element("path", d=f"M{left:.1f} {self.top:g}v4", stroke=_GREY)
-            labels = [f"{tick:%H:%M}"] if step < timedelta(days=1) else []
-            if tick.date() != day:
-                labels.append(f"{tick:%a} {tick.day} {tick:%b}" if labels else f"{tick:%d %b}")
-            day = tick.date()
+            labels = _tick_labels(tick, step, is_new_day=tick.date() != previous_day)
             for number, label in enumerate(labels, 1):
                 centre = min(left, _WIDTH - _measure(label) / 2)
                 yield _text(centre, self.top + 2 + number * _LINE, label, text_anchor="middle")
+            previous_day = tick.date()
             tick += step
         self.top += 2 * _LINE + 8
 
@@ -404,14 +397,7 @@ class _Chart:
         indent = 2 * _MARK_RADIUS + 6
         for number, change in enumerate(self.changes, 1):
             yield _number(number, _MARK_RADIUS + 1, self.top + _MARK_RADIUS + 1)
-            # `after` has the hosts' rows from the change on. Its choosers are named unless all saw
-            # it.
-            choosers = {row.qmgr for row in change.after}
-            where = "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
-            heading = _wrapped(f"{_time(change.at)} · {change.text}{where}", _WIDTH - 80, 2)
-            lines: list[Element | str] = [*map(_bold, heading)]
-            lines += _wrapped(_effect(change), _WIDTH - indent, 3)
-            for line in lines:
+            for line in self._change_lines(change, _WIDTH - indent):
                 self.top += _LINE
                 yield _text(indent, self.top, line)
             self.top += 5
@@ -420,6 +406,49 @@ class _Chart:
             self.top += _LINE
             note = f"{counted(smaller, 'smaller change')} not marked. Select a shorter period."
             yield _text(indent, self.top, note, opacity=0.75)
+
+    def _change_lines(self, change: Change, width: float) -> list[Element | str]:
+        """Return a change's heading and effect. Its choosers are named unless all saw it."""
+        choosers = {row.qmgr for row in change.after}
+        where = "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
+        heading = _wrapped(f"{_time(change.at)} · {change.text}{where}", _WIDTH - 80, 2)
+        return [*map(_bold, heading), *_wrapped(_effect(change), width, 3)]
+
+
+def _shading(episode: Episode) -> dict[str, str | float]:
+    """Return an episode's fill: red if messages failed or waited, orange if it had no share."""
+    colour = _COLOURS["failed"] if episode.is_troubled else _COLOURS["waiting"]
+    # Any other episode gets a transparent area, which still shows the tooltip.
+    is_shaded = episode.is_troubled or episode.is_excluded
+    return {"fill": colour, "opacity": 0.16 if is_shaded else 0}
+
+
+def _episode_label(lines: Sequence[str], share: str, left: float, top: float) -> Iterator[Element]:
+    """Draw the lines of a label that begins with `share`, which is written in bold."""
+    first, *others = lines
+    yield _text(left, top + _LINE, _bold(share), first.removeprefix(share))
+    for number, line in enumerate(others, 2):
+        yield _text(left, top + number * _LINE, line)
+
+
+def _tick_step(axis_length: timedelta) -> timedelta:
+    """Return the shortest round step that does not give too many ticks."""
+    steps = (timedelta(minutes=minutes) for minutes in _TICK_MINUTES)
+    fitting = (step for step in steps if axis_length / step <= _MAX_TICKS)
+    return next(fitting, axis_length / _MAX_TICKS)
+
+
+def _first_tick(start: datetime, step: timedelta) -> datetime:
+    """Return the next multiple of the step, or the next midnight if it is longer than a day."""
+    epoch = datetime(1970, 1, 1, tzinfo=UTC)
+    return start + (epoch - start) % min(step, timedelta(days=1))
+
+
+def _tick_labels(tick: datetime, step: timedelta, *, is_new_day: bool) -> list[str]:
+    if step >= timedelta(days=1):
+        return [f"{tick:%d %b}"]
+    time = f"{tick:%H:%M}"
+    return [time, f"{tick:%a} {tick.day} {tick:%b}"] if is_new_day else [time]
 
 
 def _tracks(episodes: Sequence[Episode]) -> list[list[Episode]]:
@@ -464,26 +493,32 @@ def _number(number: int, centre: float, middle: float) -> Element:
 
 def _effect(change: Change) -> str:
     """Describe the shares after a change, and the messages that then waited or failed."""
-    shares = []
-    # A move is a host's share before and after, the most notable first. If there are too many,
-    # those that hardly moved are dropped.
-    first, *others = change.moves()
-    if len(others) >= _MAX_MOVES:
-        others = [move for move in others if move.distance >= _LEAST_MOVE]
-    for host, before, after in [first, *others][:_MAX_MOVES]:
-        is_same = before is None or _percent(before) == _percent(after)
-        earlier = "" if is_same else f"{_percent(before or 0)} → "
-        shares.append(f"{host or 'no host'} {earlier}{_percent(after)}")
-    text = f"{', '.join(shares)}."
-
+    shares = ", ".join(map(_move_text, _notable_moves(change)))
     results = results_of(change.after)
     troubles = [
         f"{format_amount(results[result])} {_WORDS[result]}"
         for result in ("delayed", "waiting", "failed")
         if results[result]
     ]
-    if troubles:
-        worst = max(change.after, key=lambda row: row.failed + row.waiting)
-        detail = f": {worst.detail}" if worst.detail else ""
-        text += f" {', '.join(troubles)}{detail}."
-    return text
+    if not troubles:
+        return f"{shares}."
+    worst = max(change.after, key=lambda row: row.failed + row.waiting)
+    detail = f": {worst.detail}" if worst.detail else ""
+    return f"{shares}. {', '.join(troubles)}{detail}."
+
+
+def _notable_moves(change: Change) -> list[Move]:
+    """Return a change's first moves. If there are too many, those that hardly moved are dropped."""
+    first, *others = change.moves()
+    if len(others) >= _MAX_MOVES:
+        others = [move for move in others if move.distance >= _LEAST_MOVE]
+    return [first, *others][:_MAX_MOVES]
+
+
+def _move_text(move: Move) -> str:
+    """Return a host and its new share, after its earlier share if that reads differently."""
+    host = move.host or "no host"
+    after = _percent(move.after)
+    if move.before is None or _percent(move.before) == after:
+        return f"{host} {after}"
+    return f"{host} {_percent(move.before)} → {after}"

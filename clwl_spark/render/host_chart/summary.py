@@ -201,20 +201,9 @@ def summarize_queue(name: str, shares: HostShares, width: timedelta) -> QueueHis
     `shares` must have been read for this `name`, and `width` is the length of their intervals.
     """
     # Applications can reach the queue under other names, such as an alias.
-    names = {
-        row.object_name
-        for row in shares.rows
-        if name in (row.object_name, row.at_object_name, row.queue)
-    }
+    names = {row.object_name for row in shares.rows if _is_put_to(row, name)}
     related = HostShares([row for row in shares.rows if row.object_name in names]).stretches()
-    # Chart the choosers that put to this queue itself, and the earlier ones that held messages up.
-    choosers = {
-        stretch[0].chooser
-        for stretch in related
-        if name in (stretch[0].object_name, stretch[0].at_object_name, stretch[0].queue)
-        and not _only_passes_on(stretch)
-    }
-    choosers |= _troubled_feeders(related, choosers)
+    choosers = _charted_choosers(related, name)
     stretches = [stretch for stretch in related if stretch[0].chooser in choosers]
     intervals = [
         interval
@@ -224,14 +213,37 @@ def summarize_queue(name: str, shares: HostShares, width: timedelta) -> QueueHis
     if not intervals:
         return None
 
-    start = min(interval.starts_at for interval in intervals)
-    end = max(interval.starts_at for interval in intervals) + width
     changes = _changes(stretches, width)
-    # A change shortly before the first put, such as the morning's capture, is drawn at its time.
-    if changes and changes[0].at > start - (end - start) / _LEAD_IN:
-        start = min(start, changes[0].at)
+    start, end = _axis_bounds(intervals, width, changes)
     episodes = _episodes(stretches, start, end)
     return QueueHistory(name, start, end, width, intervals, _ranked(episodes, changes), changes)
+
+
+def _is_put_to(row: HostShare, name: str) -> bool:
+    return name in (row.object_name, row.at_object_name, row.queue)
+
+
+def _charted_choosers(stretches: Sequence[Stretch], name: str) -> set[Chooser]:
+    """Return the choosers that put to a queue itself, and earlier ones that held messages up."""
+    choosers = {
+        stretch[0].chooser
+        for stretch in stretches
+        if _is_put_to(stretch[0], name) and not _only_passes_on(stretch)
+    }
+    return choosers | _troubled_feeders(stretches, choosers)
+
+
+def _axis_bounds(
+    intervals: Sequence[HostInterval], width: timedelta, changes: Sequence[Change]
+) -> tuple[datetime, datetime]:
+    starts = [interval.starts_at for interval in intervals]
+    start = min(starts)
+    end = max(starts) + width
+    # A change shortly before the first put, such as the morning's capture, is drawn at its time.
+    earliest_start = start - (end - start) / _LEAD_IN
+    if changes and changes[0].at > earliest_start:
+        start = min(start, changes[0].at)
+    return start, end
 
 
 def _troubled_feeders(stretches: Sequence[Stretch], choosers: set[Chooser]) -> set[Chooser]:
@@ -272,9 +284,7 @@ def _episodes(stretches: Sequence[Stretch], start: datetime, end: datetime) -> l
         for row in stretch:
             starts_at = max(row.starts_at, start)
             ends_at = min(row.ends_at or end, end)
-            # Later clauses can cite a queue manager's own counts.
-            first_clause = row.reason.partition(";")[0]
-            key = (row.host, row.reason_kind, first_clause, row.expected_share, _is_troubled(row))
+            key = _episode_key(row)
             episode = latest.get(key)
             if episode is None or not _continues(episode, row):
                 episode = Episode(starts_at, ends_at)
@@ -284,6 +294,12 @@ def _episodes(stretches: Sequence[Stretch], start: datetime, end: datetime) -> l
             episode.total += total
             episode.ends_at = max(episode.ends_at, ends_at)
     return episodes
+
+
+def _episode_key(row: HostShare) -> tuple[object, ...]:
+    # Later clauses of the reason can cite a queue manager's own counts.
+    first_clause, _, _ = row.reason.partition(";")
+    return row.host, row.reason_kind, first_clause, row.expected_share, _is_troubled(row)
 
 
 def _continues(episode: Episode, row: HostShare) -> bool:
@@ -329,15 +345,22 @@ def _ranked(
     by_host: dict[str | None, list[Episode]] = defaultdict(list)
     for episode in episodes:
         by_host[episode.rows[0].host].append(episode)
-    changed: dict[str | None, float] = defaultdict(float)
-    for change in changes:
-        size = change.size
-        for host in {row.host for row in change.after if row.has_changed}:
-            changed[host] += size
+    changed = _change_sizes_by_host(changes)
 
     def rank(host: str | None) -> tuple[float, float, int, str]:
         rows = [row for episode in by_host[host] for row in episode.rows]
         harmed = sum(row.failed + row.waiting for row in rows)
-        return -harmed, -changed[host], -sum(row.messages for row in rows), host or ""
+        messages = sum(row.messages for row in rows)
+        return -harmed, -changed[host], -messages, host or ""
 
     return {host: by_host[host] for host in sorted(by_host, key=rank)}
+
+
+def _change_sizes_by_host(changes: Sequence[Change]) -> defaultdict[str | None, float]:
+    """Sum, for each host, the sizes of the changes that concern the host itself."""
+    sizes: defaultdict[str | None, float] = defaultdict(float)
+    for change in changes:
+        size = change.size
+        for host in {row.host for row in change.after if row.has_changed}:
+            sizes[host] += size
+    return sizes
