@@ -5,7 +5,7 @@ a queue manager's first message that did not go where predicted. A *split* is ho
 divide among its hosts: by the weights, as routed, and as MQ recorded.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from html import escape
 from typing import Any, Final
 
@@ -189,23 +189,34 @@ def _escaped(value: str) -> str:
 def render_conformity(conformity: Conformity, limit: int) -> list[RenderableType]:
     """Render the comparison of predicted and observed routes for a terminal."""
     parts: list[RenderableType] = [Text(verdict_summary(conformity), style="bold")]
-    previous: list[str] = []
-    for title, text, *causes, advice in map(difference_lines, conformity.differences[:limit]):
-        is_repeated = len(causes) > 1 and causes == previous
-        shown_causes = ["possible causes: as above"] if is_repeated else causes
-        lines = [text, *shown_causes, advice]
-        previous = causes
-        parts += [Text(), Text(title, style="bold"), *(Text(f"  {line}") for line in lines)]
-    rows = _share_rows(conformity.shares[:limit])
-    if rows:
-        headings = tuple(rows[0])
-        cells = [tuple(row.values()) for row in rows]
-        numbers = ("choices", "weights", "routed", "recorded")
-        parts += [Text(), Listing(headings, cells, numbers, "Shares")]
+    parts += _difference_paragraphs(conformity, limit)
+    parts += _shares_table(conformity.shares[:limit])
     if conformity.differences[limit:] or conformity.shares[limit:]:
         parts.append(Text("There are more: raise --limit, or use --json."))
     parts += [*_not_compared_table(conformity), *_counts_table(conformity, limit)]
     return [*parts, Text(), Text(conformity_summary(conformity), style="dim")]
+
+
+def _difference_paragraphs(conformity: Conformity, limit: int) -> Iterator[Text]:
+    """Yield a paragraph for each difference. A list of causes is not repeated from the last."""
+    previous_causes: list[str] = []
+    for difference in conformity.differences[:limit]:
+        title, text, *causes, advice = difference_lines(difference)
+        is_repeated = len(causes) > 1 and causes == previous_causes
+        shown_causes = ["possible causes: as above"] if is_repeated else causes
+        yield from (Text(), Text(title, style="bold"))
+        yield from (Text(f"  {line}") for line in (text, *shown_causes, advice))
+        previous_causes = causes
+
+
+def _shares_table(shares: Rows) -> list[RenderableType]:
+    rows = _share_rows(shares)
+    if not rows:
+        return []
+    headings = tuple(rows[0])
+    cells = [tuple(row.values()) for row in rows]
+    numbers = ("choices", "weights", "routed", "recorded")
+    return [Text(), Listing(headings, cells, numbers, "Shares")]
 
 
 def _share_rows(shares: Rows) -> list[dict[str, str]]:

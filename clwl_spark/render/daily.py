@@ -18,6 +18,7 @@ from clwl_spark.render.questions.answers import format_cell
 from clwl_spark.render.questions.running import QueryResult
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.wording import counted
+from clwl_spark.rows import Row
 from clwl_spark.text.lists import join_names
 from clwl_spark.traffic.summary import LoadSummary
 
@@ -35,38 +36,48 @@ def causes_table(causes: QueryResult, order: Sequence[StoredCause]) -> Listing:
 
     `causes` is the result of the built-in query of that name.
     """
-    by_cause = {}
-    for values in causes.rows:
-        row = dict(zip(causes.columns, values, strict=True))
-        by_cause[StoredCause(*(row[name] or "" for name in StoredCause._fields))] = row
-    rows = [by_cause[cause] for cause in order if cause in by_cause]
-    cells = []
-    for row in rows:
-        applications = f"Applications: {row['applications']}. " if row["applications"] else ""
-        text = f"{row['detail']}. {applications}Fix: {row['fix']}"
-        cells.append((f"{row['waiting']:,}", f"{row['failed']:,}", row["cause_qmgr"] or "", text))
+    by_cause = {_stored_cause(row): row for row in _rows_by_column(causes)}
+    cells = [_cause_cells(by_cause[cause]) for cause in order if cause in by_cause]
     return Listing(("waiting", "failed", "on", "cause"), cells, ("waiting", "failed"))
+
+
+def _rows_by_column(result: QueryResult) -> list[Row]:
+    return [dict(zip(result.columns, values, strict=True)) for values in result.rows]
+
+
+def _stored_cause(row: Row) -> StoredCause:
+    return StoredCause(*(row[name] or "" for name in StoredCause._fields))
+
+
+def _cause_cells(row: Row) -> tuple[str, ...]:
+    applications = f"Applications: {row['applications']}. " if row["applications"] else ""
+    text = f"{row['detail']}. {applications}Fix: {row['fix']}"
+    return f"{row['waiting']:,}", f"{row['failed']:,}", row["cause_qmgr"] or "", text
 
 
 def outage_lines(outages: QueryResult) -> Iterator[str]:
     """Describe the rows of the query `outages` that cost the most messages."""
-    rows = [dict(zip(outages.columns, values, strict=True)) for values in outages.rows]
+    rows = _rows_by_column(outages)
     rows.sort(key=lambda row: (-row["failed"] - row["waiting"], -row["peak_backlog"]))
     for outage in rows[:SHOWN_CAUSES]:
-        start = format_cell("started_at", outage["started_at"])
-        end = format_cell("ended_at", outage["ended_at"])
-        period = f"from {start} to {end}" if end else f"since {start}, with no end recorded"
-        counts = ", ".join(
-            f"{format_amount(outage[column])} {text}"
-            for column, text in _FATES.items()
-            if outage[column]
-        )
-        yield f"Outage of {outage['outage']} {period}: {counts}."
+        yield _outage_sentence(outage)
         # This column says why MQ could not send the messages to another host.
         if outage["no_other_route"]:
             yield f"Why no other route: {outage['no_other_route']}"
     if rows[SHOWN_CAUSES:]:
         yield "`clwl ask outages` lists the other outages."
+
+
+def _outage_sentence(outage: Row) -> str:
+    start = format_cell("started_at", outage["started_at"])
+    end = format_cell("ended_at", outage["ended_at"])
+    period = f"from {start} to {end}" if end else f"since {start}, with no end recorded"
+    counts = [
+        f"{format_amount(outage[column])} {text}"
+        for column, text in _FATES.items()
+        if outage[column]
+    ]
+    return f"Outage of {outage['outage']} {period}: {', '.join(counts)}."
 
 
 def gates_text(report: ValidationReport) -> str:

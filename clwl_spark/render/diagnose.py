@@ -1,6 +1,6 @@
 """A diagnosis, and ranked findings, for a terminal."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from rich.text import Text
@@ -40,28 +40,36 @@ def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text | Listi
     if isinstance(diagnosis, PutDiagnosis):
         lines += _split_lines(diagnosis.split, diagnosis.causes, limit)
     lines += [*cause_lines(diagnosis.causes, limit), Text()]
-    # The `folded` findings are too minor to be causes. They are counted, with a few examples.
     for impact, findings in diagnosis.folded.items():
-        if impact == Impact.UNCLEAR:
-            lines.append(Text(f"{_LABELS[impact]}: {len(findings):,}"))
-            lines += [
-                Text(f"   {finding.summary} {finding.fix}") for finding in findings[:_MAX_EXAMPLES]
-            ]
-        else:
-            names = _examples([finding.name for finding in findings], len(findings))
-            lines.append(Text(f"{_LABELS[impact]}: {len(findings):,} ({names})"))
+        lines += _minor_finding_lines(impact, findings)
+    return [*lines, *_input_lines(diagnosis, limit)]
 
+
+def _minor_finding_lines(impact: Impact, findings: Sequence[Finding]) -> Iterator[Text]:
+    """Yield a count of findings that are too minor to be causes, with a few examples."""
+    heading = f"{_LABELS[impact]}: {len(findings):,}"
+    if impact == Impact.UNCLEAR:
+        yield Text(heading)
+        for finding in findings[:_MAX_EXAMPLES]:
+            yield Text(f"   {finding.summary} {finding.fix}")
+    else:
+        names = _examples([finding.name for finding in findings], len(findings))
+        yield Text(f"{heading} ({names})")
+
+
+def _input_lines(diagnosis: Diagnosis, limit: int) -> Iterator[Text]:
+    """Yield the problems in the input, the files that were skipped, and what was examined."""
     damage = diagnosis.damage
     if damage.count:
-        lines.append(Text(f"Problems in the input: {damage.count:,}", "yellow"))
-        lines += [Text(f"   {problem}") for problem in damage.listed[: limit or None]]
+        yield Text(f"Problems in the input: {damage.count:,}", "yellow")
+        yield from (Text(f"   {problem}") for problem in damage.listed[: limit or None])
     skipped = diagnosis.skipped
     if skipped.count:
         names = _examples([source.file for source in skipped.listed], skipped.count)
-        lines.append(Text(f"Other files, which were skipped: {skipped.count:,} ({names})", "dim"))
+        yield Text(f"Other files, which were skipped: {skipped.count:,} ({names})", "dim")
     if diagnosis.scope:
-        lines.append(Text(diagnosis.scope))
-    return [*lines, Text(diagnosis.examined.text, "dim")]
+        yield Text(diagnosis.scope)
+    yield Text(diagnosis.examined.text, "dim")
 
 
 def _examples(names: Sequence[str], total: int) -> str:
@@ -80,24 +88,7 @@ def _split_lines(
     A last line says how many of the diagnosed faults affect this put, unless all do.
     """
     yield Text(f"\n{split.text}", "bold")
-    destinations = split.destinations[: limit or None]
-    # The share that the weights imply is always shown. The routed shares, those that MQ recorded
-    # and those after the fix get a column if they are known.
-    optional = {"routed": split.routed, "recorded": split.recorded, "after fix": split.after_fix}
-    columns = {heading: shares for heading, shares in optional.items() if shares}
-    if columns:
-        heads = "".join(f"{heading:>11}" for heading in columns)
-        yield Text(f"  weights{heads}  ({split.messages:,} messages)", "dim")
-    for destination in destinations:
-        cells = "".join(
-            f"{percent(shares.get(destination.qmgr, 0)):>11}" for shares in columns.values()
-        )
-        why = f" ({destination.why})" if destination.why else ""
-        place = f"{destination.queue} on {destination.qmgr}"
-        yield Text(f"   {percent(destination.share):>6}{cells}  {place}{why}")
-    more = len(split.destinations) - len(destinations)
-    if more:
-        yield Text(f"   {more:,} more: use --json to list all destinations.")
+    yield from _destination_lines(split, limit)
     yield from (Text(note, "dim") for note in split.notes)
     if split.fix_commands:
         yield Text("Commands of the simulated fix:")
@@ -106,12 +97,37 @@ def _split_lines(
     if split.shares and any(row.change for row in split.shares.rows):
         yield from share_parts(split.shares, limit)
         yield Text()
-    # The causes that affect this put are sorted first.
+    yield from _relevance_note(split, causes)
+
+
+def _destination_lines(split: PutSplit, limit: int) -> Iterator[Text]:
+    """Yield each destination's share by the weights, and its other shares if they are known."""
+    optional = {"routed": split.routed, "recorded": split.recorded, "after fix": split.after_fix}
+    columns = {heading: shares for heading, shares in optional.items() if shares}
+    if columns:
+        yield Text(f"  weights{_aligned(columns)}  ({split.messages:,} messages)", "dim")
+    destinations = split.destinations[: limit or None]
+    for destination in destinations:
+        cells = _aligned(percent(shares.get(destination.qmgr, 0)) for shares in columns.values())
+        why = f" ({destination.why})" if destination.why else ""
+        place = f"{destination.queue} on {destination.qmgr}"
+        yield Text(f"   {percent(destination.share):>6}{cells}  {place}{why}")
+    more = len(split.destinations) - len(destinations)
+    if more:
+        yield Text(f"   {more:,} more: use --json to list all destinations.")
+
+
+def _aligned(cells: Iterable[str]) -> str:
+    return "".join(f"{cell:>11}" for cell in cells)
+
+
+def _relevance_note(split: PutSplit, causes: Sequence[Finding]) -> Iterator[Text]:
+    """Say how many of the causes affect the put, unless all do. Those are sorted first."""
     relevant = sum(cause.concerns(split.put) for cause in causes)
-    if not relevant:
-        yield Text(
-            "None of the causes below affects this put." if causes else "No cause was found."
-        )
+    if not causes:
+        yield Text("No cause was found.")
+    elif not relevant:
+        yield Text("None of the causes below affects this put.")
     elif relevant < len(causes):
         first = "cause below affects" if relevant == 1 else f"{relevant:,} causes below affect"
         yield Text(f"Only the first {first} this put.")
@@ -126,26 +142,38 @@ def cause_lines(
     """
     listed = causes[: limit or None]
     for number, cause in enumerate(listed, 1):
-        notes = ["established" if cause.established else "likely", *cause.sizes]
-        # `is_estimate` means that no message has met the fault yet.
-        is_potential = cause.impact == Impact.HARM and cause.is_estimate
-        label = "messages would not arrive" if is_potential else _LABELS[cause.impact]
-        title = (f"{number}. {cause.name}: {label}", "bold")
-        yield Text.assemble("\n", title, f" ({', '.join(notes)})")
+        yield _cause_heading(number, cause)
         yield Text(f"   {cause.summary}")
         if cause.applications:
             yield Text(f"   Applications: {join_names(cause.applications)}")
-        parts: list[tuple[str, object]] = [("Fix", cause.fix), ("Check", cause.confirm)]
-        evidence = cause.evidence if has_evidence else ()
-        # Show each line of a file only once, however many observations it has.
-        by_source: dict[object, object] = {}
-        for observation in evidence:
-            source = (observation.file, observation.line) if observation.line else observation
-            by_source.setdefault(source, observation)
-        examples = list(by_source.values())[:_MAX_EXAMPLES]
-        parts += [("Seen", example) for example in examples]
-        for heading, text in parts:
-            if text:
-                yield Text.assemble((f"   {heading + ':':7}", "dim"), str(text))
+        yield from _labelled_lines("Fix", [cause.fix])
+        yield from _labelled_lines("Check", [cause.confirm])
+        if has_evidence:
+            yield from _labelled_lines("Seen", _first_observations(cause))
     if len(causes) > len(listed):
         yield Text(f"\n{len(causes) - len(listed):,} more: use --json to list all causes.")
+
+
+def _cause_heading(number: int, cause: Finding) -> Text:
+    notes = ["established" if cause.established else "likely", *cause.sizes]
+    # `is_estimate` means that no message has met the fault yet.
+    is_potential = cause.impact == Impact.HARM and cause.is_estimate
+    label = "messages would not arrive" if is_potential else _LABELS[cause.impact]
+    title = (f"{number}. {cause.name}: {label}", "bold")
+    return Text.assemble("\n", title, f" ({', '.join(notes)})")
+
+
+def _labelled_lines(label: str, texts: Iterable[object]) -> Iterator[Text]:
+    """Yield a line with the label for each text that is not blank."""
+    for text in texts:
+        if text:
+            yield Text.assemble((f"   {label + ':':7}", "dim"), str(text))
+
+
+def _first_observations(cause: Finding) -> list[object]:
+    """Return some of a cause's evidence, with at most one observation for each line of a file."""
+    by_source: dict[object, object] = {}
+    for observation in cause.evidence:
+        source = (observation.file, observation.line) if observation.line else observation
+        by_source.setdefault(source, observation)
+    return list(by_source.values())[:_MAX_EXAMPLES]

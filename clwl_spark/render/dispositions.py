@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from rich.console import RenderableType
 from rich.text import Text
 
+from clwl_spark.paths.model import Ending
 from clwl_spark.pipeline.counts.dispositions import DispositionCounts, format_amount
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.wording import counted
@@ -17,6 +18,16 @@ def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[Ren
     """
     if not counts.totals:
         return
+    yield from (Text(), _totals_table(counts))
+    problems = [_problem_row(ending, messages) for ending, messages in counts.problems[:limit]]
+    if problems and len(counts.problems) > 1:  # The verdict describes a single one.
+        yield from (Text(), Listing(("messages", "problem"), problems, {"messages"}))
+    more = counts.problems[limit:]
+    if limit and more:
+        yield Text(f"and {counted(len(more), 'more problem')}", style="dim")
+
+
+def _totals_table(counts: DispositionCounts) -> Listing:
     heading = "expected messages" if counts.is_expected else "messages"
     rows = [
         (disposition.value.replace("_", " "), format_amount(messages))
@@ -24,15 +35,11 @@ def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[Ren
     ]
     if counts.delays.messages:
         rows.append(("(arrived late)", format_amount(counts.delays.messages)))
-    yield from (Text(), Listing(("final disposition", heading), rows, {heading}))
-    problems = []
-    for ending, messages in counts.problems[:limit]:
-        # A problem with 0 messages is only a doubt about their path.
-        amount = format_amount(messages) if messages else ""
-        result = ending.phrase if messages else "not confirmed"
-        problems.append((amount, ": ".join(filter(None, (result, ending.detail)))))
-    if problems and len(counts.problems) > 1:  # The verdict describes a single one.
-        yield from (Text(), Listing(("messages", "problem"), problems, {"messages"}))
-    more = counts.problems[limit:]
-    if limit and more:
-        yield Text(f"and {counted(len(more), 'more problem')}", style="dim")
+    return Listing(("final disposition", heading), rows, {heading})
+
+
+def _problem_row(ending: Ending, messages: float) -> tuple[str, str]:
+    # A problem with 0 messages is only a doubt about their path.
+    amount = format_amount(messages) if messages else ""
+    result = ending.phrase if messages else "not confirmed"
+    return amount, ": ".join(filter(None, (result, ending.detail)))

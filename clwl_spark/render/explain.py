@@ -49,12 +49,7 @@ def render_explanation(explanation: Explanation) -> RenderableType:
     parts += [Text(line) for line in explanation_cause_lines(explanation)]
     parts.append(Text(_resolution_note(plan), style="dim"))
     parts += [Text(text, style="dim") for text in explanation.notes]
-    # A warning about a harmful ending is left out, because the problems below describe it.
-    details = tuple(
-        ending.detail for ending in explanation.flow.endings if ending.is_harm
-    )  # shown below
-    warnings = (warning for warning in explanation.warnings if not warning.endswith(details))
-    parts += [Text(f"warning: {text}", style="yellow") for text in warnings]
+    parts += [Text(f"warning: {text}", style="yellow") for text in _other_warnings(explanation)]
     if explanation.candidates:
         parts += [Text(), _candidates_table(explanation), Text(_LEGEND, "dim")]
     if explanation.routes:
@@ -66,6 +61,12 @@ def render_explanation(explanation: Explanation) -> RenderableType:
     if explanation.fix_check:
         parts += [Text(), Text(explanation.fix_check.text)]
     return Group(*parts)
+
+
+def _other_warnings(explanation: Explanation) -> list[str]:
+    """Return the warnings, except those on a harmful ending, which is listed as a problem."""
+    details = tuple(ending.detail for ending in explanation.flow.endings if ending.is_harm)
+    return [warning for warning in explanation.warnings if not warning.endswith(details)]
 
 
 def _ends_elsewhere(explanation: Explanation) -> bool:
@@ -111,11 +112,19 @@ def _describe_destination(explanation: Explanation) -> str:
     if plan[c.KIND] == PlanKind.XMITQ:
         end = f" for {name} on {qmgr}" if qmgr else f" for {name}"
         return f"transmission queue {plan[c.XMITQ]}{end}; no workload balancing"
-    count = len(explanation.routes)
-    routes = "1 route" if count == 1 else f"{count} routes"
     # A publication has one choice for each copy.
     if plan[c.KIND] == PlanKind.TOPIC and plan["choices"] > 1:
         return f"topic {name}, a copy to each of {plan['choices']} queue managers"
+    return _describe_balanced_destination(explanation)
+
+
+def _describe_balanced_destination(explanation: Explanation) -> str:
+    """Describe a destination that the workload algorithm chooses a route to, with its counts."""
+    plan = explanation.plan
+    name = plan[c.RESOLVED_OBJECT]
+    qmgr = plan[c.RESOLVED_QMGR]
+    count = len(explanation.routes)
+    routes = "1 route" if count == 1 else f"{count} routes"
     kind = {PlanKind.QUEUE: "cluster queue", PlanKind.TOPIC: "topic"}.get(plan[c.KIND])
     what = f"{kind} {name}" if kind else f"{name} on queue manager {qmgr}"
     return f"{what}, {routes} from {len(explanation.candidates)} candidates"

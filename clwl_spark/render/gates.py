@@ -256,11 +256,7 @@ def explain_failed_gates(report: ValidationReport, *, brief: bool = False) -> li
     """
     parts: list[RenderableType] = [_headline(report)]
     if report.causes:
-        names = ", ".join(cause.name for cause in report.causes[:_MAX_CAUSES])
-        parts.append(
-            f"clwl diagnose explains {counted(len(report.causes), 'cause')} that can stop or "
-            f"divert messages, starting with {names}."
-        )
+        parts.append(_diagnose_hint(report))
     gates = [line for result in _not_passed(report) for line in _explain_gate(result, brief=brief)]
     if gates:
         parts += ["", *gates]
@@ -271,6 +267,14 @@ def explain_failed_gates(report: ValidationReport, *, brief: bool = False) -> li
         if other.failed or other.broken:
             parts += ["", *explain_failed_gates(other)]
     return [*parts, *_notes(report)]
+
+
+def _diagnose_hint(report: ValidationReport) -> str:
+    names = ", ".join(cause.name for cause in report.causes[:_MAX_CAUSES])
+    return (
+        f"clwl diagnose explains {counted(len(report.causes), 'cause')} that can stop or "
+        f"divert messages, starting with {names}."
+    )
 
 
 def rule_list(rules: Iterable[Gate]) -> RenderableType:

@@ -103,21 +103,25 @@ def _stretch_rows(of_each_chooser: Stretches, limit: int) -> Iterator[tuple[str,
         key=lambda rows: (not rows[0].has_changed, -rows[0].expected_share),
     )
     shown = hosts[: limit or None]
-    start = f"{hosts[0][0].starts_at:%Y-%m-%dT%H:%M:%SZ}"
     for position, rows in enumerate(shown):
-        messages = sum(row.messages for row in rows)
-        failed = sum(row.failed for row in rows)
-        waiting = sum(row.waiting for row in rows)
-        yield (
-            "" if position else start,
-            rows[0].host or "(none)",
-            format_count(messages),
-            format_count(failed) if failed else "",
-            format_count(waiting) if waiting else "",
-            format_share(messages / total),
-            format_share(rows[0].expected_share),
-            rows[0].reason,
-        )
+        start = f"{rows[0].starts_at:%Y-%m-%dT%H:%M:%SZ}" if position == 0 else ""
+        yield start, *_host_cells(rows, total)
     more = len(hosts) - len(shown)
     if more:
         yield "", f"{more:,} more", "", "", "", "", "", ""
+
+
+def _host_cells(rows: Sequence[HostShare], total: int) -> tuple[str, ...]:
+    """Return the cells for one host, with the sums of its rows and its share of `total`."""
+    messages = sum(row.messages for row in rows)
+    failed = sum(row.failed for row in rows)
+    waiting = sum(row.waiting for row in rows)
+    return (
+        rows[0].host or "(none)",
+        format_count(messages),
+        format_count(failed) if failed else "",
+        format_count(waiting) if waiting else "",
+        format_share(messages / total),
+        format_share(rows[0].expected_share),
+        rows[0].reason,
+    )

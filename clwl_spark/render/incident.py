@@ -110,33 +110,44 @@ def _headline(study: Incident, lost: int) -> str:
 
     `lost` is the number of routes that the puts have lost.
     """
-    waits = sum(queue.of_object for queue in study.waiting if queue.is_down)
-    start = f"{study.object_name} since {study.since}: "
-    # These are the reason codes with which puts fail at the end of the period; 0 is success.
-    failing = {put.reason_after for put in study.puts} - {0}
-    if failing:
-        start += "" if all(put.reason_after for put in study.puts) else "some "
-        start += f"puts fail with {' or '.join(map(reason_text, sorted(failing)))}; "
+    facts = _losses_and_waits(study, lost)
+    conclusion = ", and ".join(facts) or _conclusion_without_losses(study)
+    return f"{study.object_name} since {study.since}: {_failure_clause(study)}{conclusion}"
+
+
+def _failure_clause(study: Incident) -> str:
+    """Name the reason codes with which puts fail at the end of the period; "" if none does."""
+    reasons = {put.reason_after for put in study.puts} - {0}
+    if not reasons:
+        return ""
+    subject = "puts" if all(put.reason_after for put in study.puts) else "some puts"
+    return f"{subject} fail with {' or '.join(map(reason_text, sorted(reasons)))}; "
+
+
+def _losses_and_waits(study: Incident, lost: int) -> list[str]:
+    """Return phrases on the changed choices, or else the `lost` routes, and on waiting messages."""
     facts = []
     changes = _changes_of_choice(study)
     if changes:
         facts.append(f"{counted(len(changes), 'change')} in the choice of hosts")
     elif lost:
         facts.append(f"{counted(lost, 'route')} lost on the first hop")
+    waits = sum(queue.of_object for queue in study.waiting if queue.is_down)
     if waits:
         facts.append(f"{counted(waits, 'message')} waiting for a channel that is down")
-    if facts:
-        return start + ", and ".join(facts)
+    return facts
 
-    # Nothing was lost and nothing waits, so say what can be concluded instead.
+
+def _conclusion_without_losses(study: Incident) -> str:
+    """Say what can be concluded if no route was lost and no message waits."""
     if study.changes:
-        return f"{start}the configuration changed, but no message shows another choice of hosts"
+        return "the configuration changed, but no message shows another choice of hosts"
     idle = _eliminated_hosts(study)
     if idle:
-        return f"{start}the choice of hosts was steady, and the rules left out {join_names(idle)}"
+        return f"the choice of hosts was steady, and the rules left out {join_names(idle)}"
     if study.assessment.verdict != Verdict.OK:
-        return f"{start}no message shows a change in the choice of hosts"
-    return f"{start}no routes were lost, and no messages are waiting for a channel that is down"
+        return "no message shows a change in the choice of hosts"
+    return "no routes were lost, and no messages are waiting for a channel that is down"
 
 
 def _eliminated_hosts(study: Incident) -> list[str]:
@@ -188,25 +199,29 @@ def _changed_routes(
 
     The routes' counts are from before any reallocation, so they must not stand beside the shares.
     """
-    alike: dict[object, list[IncidentPut]] = {}
-    for put in filter(_has_changed, puts):
-        # Puts are alike if they differ only in their senders, counts and remedies.
-        routes = (replace(way, messages_before=0, messages_after=0, remedy="") for way in put.ways)
-        key = (_describe_target(put), *routes)
-        alike.setdefault(key, []).append(put)
-    groups = [*alike.values()][:limit]
+    changed = list(filter(_has_changed, puts))
+    groups = _group_alike_puts(changed)[:limit]
     for group in groups:
         yield from ("", _routes_table(group, with_counts=with_counts))
     if groups and with_counts:
         yield Text("'messages before' covers an equally long period", "dim")
-    changed = sum(map(len, alike.values()))
-    others = {
-        "with other changes": changed - sum(map(len, groups)),
-        "with unchanged routes": len(puts) - changed,
+    not_shown = {
+        "with other changes": len(changed) - sum(map(len, groups)),
+        "with unchanged routes": len(puts) - len(changed),
     }
-    counts = [f"{counted(count, 'put')} {label}" for label, count in others.items() if count]
+    counts = [f"{counted(count, 'put')} {label}" for label, count in not_shown.items() if count]
     if counts:
         yield Text(f"\nUse --json to see {' and '.join(counts)}", "dim")
+
+
+def _group_alike_puts(puts: Sequence[IncidentPut]) -> list[list[IncidentPut]]:
+    """Group the puts that differ only in their senders, counts and remedies."""
+    alike: dict[object, list[IncidentPut]] = {}
+    for put in puts:
+        routes = (replace(way, messages_before=0, messages_after=0, remedy="") for way in put.ways)
+        key = (_describe_target(put), *routes)
+        alike.setdefault(key, []).append(put)
+    return list(alike.values())
 
 
 def _has_changed(put: IncidentPut) -> bool:
@@ -241,25 +256,22 @@ def _routes_table(puts: Sequence[IncidentPut], *, with_counts: bool) -> Listing:
     if with_counts:
         numbers += ["messages before", "since"]
 
-    rows = []
-    for index, route in enumerate(puts[0].ways):
-        figures = [f"{route.expected_before:.1%}", f"{route.expected_after:.1%}"]
-        if with_counts:
-            before = sum(put.ways[index].messages_before for put in puts)
-            after = sum(put.ways[index].messages_after for put in puts)
-            figures += [f"{before:,}", f"{after:,}"]
-        rows.append(
-            (
-                route.dest_qmgr or "(failed)",
-                route.channel or "-",
-                *figures,
-                _route_change_text(route),
-            )
-        )
-
+    same_routes = zip(*(put.ways for put in puts), strict=True)
+    rows = [_route_row(of_each_put, with_counts=with_counts) for of_each_put in same_routes]
     verb = "put" if len(puts) > 1 else "puts"
     title = f"{join_names(put.qmgr for put in puts)} {verb} to {_describe_target(puts[0])}"
     return Listing(("to", "channel", *numbers, "why"), rows, numbers, title)
+
+
+def _route_row(of_each_put: Sequence[IncidentWay], *, with_counts: bool) -> tuple[str, ...]:
+    """Return the cells for a route that several puts have, with the sums of their messages."""
+    route = of_each_put[0]
+    figures = [f"{route.expected_before:.1%}", f"{route.expected_after:.1%}"]
+    if with_counts:
+        before = sum(way.messages_before for way in of_each_put)
+        after = sum(way.messages_after for way in of_each_put)
+        figures += [f"{before:,}", f"{after:,}"]
+    return route.dest_qmgr or "(failed)", route.channel or "-", *figures, _route_change_text(route)
 
 
 def _route_change_text(route: IncidentWay) -> str:

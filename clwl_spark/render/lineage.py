@@ -163,19 +163,27 @@ def _dataset_name(lake: Lake, table: str, server: str = "") -> tuple[str, str]:
     `server` is the host and port of the lake's catalog, if it has one and they are known.
     """
     if lake.in_catalog:
-        catalog, _, schema = lake.root.partition(".")
-        if catalog == BUILT_IN_CATALOG:
-            kind = "hive"
-            within = schema
-        else:
-            kind = "unitycatalog"
-            within = lake.root
-        namespace = f"{kind}://{server}" if server else kind
-        return namespace, f"{within}.{table}"
-    location = lake.path(table)
+        return _name_in_catalog(lake.root, table, server)
+    return _name_of_location(lake.path(table))
+
+
+def _name_in_catalog(root: str, table: str, server: str) -> tuple[str, str]:
+    catalog, _, schema = root.partition(".")
+    if catalog == BUILT_IN_CATALOG:
+        kind = "hive"
+        within = schema
+    else:
+        kind = "unitycatalog"
+        within = root
+    namespace = f"{kind}://{server}" if server else kind
+    return namespace, f"{within}.{table}"
+
+
+def _name_of_location(location: str) -> tuple[str, str]:
     if not is_uri(location):
         return "file", location
     parts = urlsplit(location)
     scheme = _SCHEMES.get(parts.scheme, parts.scheme)
     namespace = f"{scheme}://{parts.netloc}" if parts.netloc else scheme
-    return namespace, parts.path.strip("/") if scheme in _BUCKETS else parts.path
+    name = parts.path.strip("/") if scheme in _BUCKETS else parts.path
+    return namespace, name

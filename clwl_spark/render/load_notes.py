@@ -19,27 +19,38 @@ _AFTER_REJECTS: Final = (
 
 def load_notes(summary: LoadSummary) -> Iterator[str]:
     """Yield a line for each rejected record, skipped file and assumption of a load."""
-    for reject in summary.rejects[:MAX_LISTED_FILES]:
-        record = f": {reject.text}" if reject.text else ""
-        yield f"{reject.file}:{reject.line}: {reject.reason}{record}"
-    if len(summary.rejects) > MAX_LISTED_FILES:
-        yield (
-            f"and {len(summary.rejects) - MAX_LISTED_FILES:,} more rejected records; see the "
-            "load_rejects table"
-        )
-    # A reason that ends with WHEN_WHOLE is that of an incomplete record. It is loaded once it is
-    # complete, and so needs no correction.
-    if any(not reject.reason.endswith(WHEN_WHOLE) for reject in summary.rejects):
-        yield _AFTER_REJECTS
+    yield from _reject_notes(summary)
     for skipped in summary.passed:
         yield f"{skipped.file} was skipped: {skipped.why}"
     yield from _repeat_notes(summary)
     yield from _table_notes(summary)
     yield from _counter_notes(summary)
+    yield from _put_time_notes(summary)
+    yield from _trace_notes(summary.trace)
+    yield from _link_notes(summary.links)
+    if summary.not_synthesized:
+        yield f"--synthesize generated no messages: {summary.not_synthesized}"
+    if summary.timeline is not None:
+        yield from _timeline_notes(summary.timeline)
+
+
+def _reject_notes(summary: LoadSummary) -> Iterator[str]:
+    for reject in summary.rejects[:MAX_LISTED_FILES]:
+        record = f": {reject.text}" if reject.text else ""
+        yield f"{reject.file}:{reject.line}: {reject.reason}{record}"
+    more = len(summary.rejects) - MAX_LISTED_FILES
+    if more > 0:
+        yield f"and {more:,} more rejected records; see the load_rejects table"
+    # A reason that ends with WHEN_WHOLE is that of an incomplete record. It is loaded once it is
+    # complete, and so needs no correction.
+    if any(not reject.reason.endswith(WHEN_WHOLE) for reject in summary.rejects):
+        yield _AFTER_REJECTS
+
+
+def _put_time_notes(summary: LoadSummary) -> Iterator[str]:
+    """Yield notes on the puts that are outside the period, share a timestamp, or come late."""
     if summary.outside:
-        yield (
-            f"{summary.outside:,} rows were skipped because they are outside --since and --until"
-        )
+        yield f"{summary.outside:,} rows were skipped because they are outside --since and --until"
     if summary.guessed:
         yield (
             f"{summary.guessed:,} messages have the same timestamp as the previous one; they "
@@ -50,12 +61,6 @@ def load_notes(summary: LoadSummary) -> Iterator[str]:
             f"{summary.late:,} messages are older than messages already in the lake; they "
             "will be routed after them, until `clwl restate` puts them in order"
         )
-    yield from _trace_notes(summary.trace)
-    yield from _link_notes(summary.links)
-    if summary.not_synthesized:
-        yield f"--synthesize generated no messages: {summary.not_synthesized}"
-    if summary.timeline is not None:
-        yield from _timeline_notes(summary.timeline)
 
 
 def _repeat_notes(summary: LoadSummary) -> Iterator[str]:
@@ -90,17 +95,7 @@ def _table_notes(summary: LoadSummary) -> Iterator[str]:
         yield (
             f"and {len(summary.warnings) - MAX_LISTED_FILES:,} more warnings: --json lists them all"
         )
-    # Of the files with the same unused fields, the first stands for all.
-    files = {tuple(fields): file for file, fields in reversed(list(summary.unused.items()))}
-    listed = list(reversed(files.items()))[:MAX_LISTED_FILES]
-    for fields, file in listed:
-        more = (
-            f" and {len(fields) - MAX_LISTED_FILES:,} more"
-            if len(fields) > MAX_LISTED_FILES
-            else ""
-        )
-        names = ", ".join(fields[:MAX_LISTED_FILES])
-        yield f"{file}: unused fields: {names}{more}. --keep-columns stores those that you name"
+    yield from _unused_field_notes(summary)
     if summary.renumbered:
         yield (
             f"the sequence numbers of {first_names(summary.renumbered)} restart, so put_seq is "
@@ -111,6 +106,17 @@ def _table_notes(summary: LoadSummary) -> Iterator[str]:
             f"{summary.reused:,} puts have a put_seq that is not above their queue manager's last "
             "one in the lake, so keys may repeat; --map put_seq= numbers puts by time instead"
         )
+
+
+def _unused_field_notes(summary: LoadSummary) -> Iterator[str]:
+    # Of the files with the same unused fields, the first stands for all.
+    files = {tuple(fields): file for file, fields in reversed(list(summary.unused.items()))}
+    listed = list(reversed(files.items()))[:MAX_LISTED_FILES]
+    for fields, file in listed:
+        names = ", ".join(fields[:MAX_LISTED_FILES])
+        if len(fields) > MAX_LISTED_FILES:
+            names += f" and {len(fields) - MAX_LISTED_FILES:,} more"
+        yield f"{file}: unused fields: {names}. --keep-columns stores those that you name"
 
 
 def _timeline_notes(timeline: TimelineSummary) -> Iterator[str]:

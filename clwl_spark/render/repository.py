@@ -1,6 +1,6 @@
 """A queue manager's cluster repository, a simulation of it and refresh costs, for a terminal."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Final
 
@@ -24,12 +24,33 @@ MAX_TABLE_ROWS: Final = 40
 
 
 _TABLES: Final = {kind.value: table for table, kind, *_ in OBJECT_TABLES}
+_ALWAYS_SHOWN: Final = (c.QTYPE, c.DEFBIND, c.CLROUTE)
 _BOOLEANS: Final = {"true": True, "false": False}
 
 
 def render_repository_view(view: RepositoryView) -> RenderableType:
     """Render the cluster objects that a queue manager sees, misses or has out of date."""
     roles = ", ".join(f"{role.lower()} in {name}" for name, role in view.repositories.items())
+    headline = (
+        f"{view.qmgr} ({roles or 'in no cluster'}) sees {len(view.known)} objects at "
+        f"{format_timestamp(view.at, 'seconds')}"
+    )
+    parts: list[RenderableType] = [
+        Text(headline, style="bold"),
+        Text(_basis_text(view), style="dim"),
+    ]
+    for headings, rows in (
+        ("kind, name, queue manager, cluster, seen as", map(_visible_row, view.known)),
+        ("not seen, name, queue manager, cluster, why", map(_missing_row, view.missing)),
+        ("out of date, name, queue manager, cluster, differs, since", map(_stale_row, view.stale)),
+    ):
+        parts += _table_with_overflow(headings, list(rows))
+    parts += [Text(_refresh_cost_text(row), style="dim") for row in view.refresh]
+    return Group(*parts)
+
+
+def _basis_text(view: RepositoryView) -> str:
+    """Name the snapshot, and whose views show the objects of other queue managers."""
     # A row's observer is the queue manager whose view it came from, or `*` for the full
     # repositories.
     observers = {row["observer"] for row in view.known if row["qmgr"] != view.qmgr}
@@ -38,31 +59,17 @@ def render_repository_view(view: RepositoryView) -> RenderableType:
         sources.append("its own view")
     if observers - {view.qmgr}:
         sources.append("the full repositories' view")
-    source = " and ".join(sources)
-    headline = (
-        f"{view.qmgr} ({roles or 'in no cluster'}) sees {len(view.known)} objects at "
-        f"{format_timestamp(view.at, 'seconds')}"
+    basis = f", based on {' and '.join(sources)}" if sources else ""
+    return f"snapshot {view.snapshot_id}{basis}"
+
+
+def _refresh_cost_text(row: Row) -> str:
+    # If the cluster is not known, `...` is written as a placeholder for the reader to fill in.
+    command = commands.command("REFRESH", "CLUSTER", row["cluster"] or ...)
+    return (
+        f"{command} would send at most {row['at_once']:,} messages immediately, and "
+        f"{row['total']:,} in total to rebuild the repository"
     )
-    basis = f", based on {source}" if source else ""
-    parts: list[RenderableType] = [
-        Text(headline, style="bold"),
-        Text(f"snapshot {view.snapshot_id}{basis}", style="dim"),
-    ]
-    for headings, rows in (
-        ("kind, name, queue manager, cluster, seen as", map(_visible_row, view.known)),
-        ("not seen, name, queue manager, cluster, why", map(_missing_row, view.missing)),
-        ("out of date, name, queue manager, cluster, differs, since", map(_stale_row, view.stale)),
-    ):
-        parts += _table_with_overflow(headings, list(rows))
-    for row in view.refresh:
-        # If the cluster is not known, `...` is written as a placeholder for the reader to fill in.
-        command = commands.command("REFRESH", "CLUSTER", row["cluster"] or ...)
-        cost = (
-            f"{command} would send at most {row['at_once']:,} messages immediately, and "
-            f"{row['total']:,} in total to rebuild the repository"
-        )
-        parts.append(Text(cost, style="dim"))
-    return Group(*parts)
 
 
 def render_simulation(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType:
@@ -139,19 +146,20 @@ def _table_with_overflow(headings: str, rows: Sequence[Sequence[str]]) -> list[R
 def _visible_row(row: Row) -> tuple[str, ...]:
     """Return table cells for a cluster object that a queue manager sees, with MQSC attributes."""
     table = _TABLES[row["kind"]]
-    parameters = []
-    for name, text in row["attributes"].items():
-        default = column_default(table, name)
-        # The attributes are text here. The type of the default says how to convert them back.
-        value = _BOOLEANS[text] if isinstance(default, bool) and text else text
-        # Show the attributes that differ from MQ's defaults, and always the type, DEFBIND and
-        # CLROUTE.
-        if text and (str(value) != str(default) or name in (c.QTYPE, c.DEFBIND, c.CLROUTE)):
-            parameters.append(
-                attribute_text(table, name, int(text) if type(default) is int else value)
-            )
-    attributes = " ".join(parameters)
+    attributes = " ".join(_notable_attributes(table, row["attributes"]))
     return row["kind"], row["name"], row["qmgr"], row["cluster"], attributes
+
+
+def _notable_attributes(table: str, attributes: Mapping[str, str]) -> Iterator[str]:
+    """Yield as MQSC the attributes that are not at MQ's default, and those always shown."""
+    for name, text in attributes.items():
+        default = column_default(table, name)
+        if not text:
+            continue
+        # The attributes are text here. The type of the default says how to convert them back.
+        value = _BOOLEANS[text] if isinstance(default, bool) else text
+        if name in _ALWAYS_SHOWN or str(value) != str(default):
+            yield attribute_text(table, name, int(text) if type(default) is int else value)
 
 
 def _missing_row(row: Row) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ fails. `limit` is the value of --limit: how many items a section describes in fu
 
 import re
 import textwrap
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Final
 from xml.etree import ElementTree as ET
@@ -61,18 +61,24 @@ def review_lines(review: Review, limit: int = LIMIT) -> Iterator[Text]:
     """Yield the review of an MQSC change for a terminal: its verdict, findings and totals."""
     yield from verdict_lines(review.assessment)
     sections = [*_terminal_sections(review, limit)]
-    # Only the default limit, or a lower one, lets a long report be shortened to fit the screen.
-    has_many = limit <= LIMIT < len(review.concerns)
-    height = sum(len(lines) + 2 for _, lines in sections)  # with a blank line and a heading
-    is_crowded = has_many and height > _SCREEN
+    is_crowded = _is_crowded(review, sections, limit)
     if is_crowded:
         sections = [*_terminal_sections(review, limit, is_crowded=True)]
-    for at, (heading, lines) in enumerate(sections):
+    for position, (heading, lines) in enumerate(sections):
+        # A crowded report has a blank line only before its first heading.
+        gap = "" if is_crowded and position > 1 else "\n"
         if heading:
-            yield Text(heading if is_crowded and at > 1 else f"\n{heading}", style="bold")
+            yield Text(gap + heading, style="bold")
         yield from (Text(f"  {printable(line)}") for line in lines)
     hint = f" For details, add --limit {len(review.concerns)}." if is_crowded else ""
     yield Text(f"\n{review_totals(review)}{hint}", style="dim")
+
+
+def _is_crowded(review: Review, sections: Sequence[tuple[str, list[str]]], limit: int) -> bool:
+    """Return whether a report must be shortened to fit the screen. A raised limit prevents that."""
+    has_many = limit <= LIMIT < len(review.concerns)
+    height = sum(len(lines) + 2 for _, lines in sections)  # with a blank line and a heading
+    return has_many and height > _SCREEN
 
 
 def review_junit(review: Review) -> str:
@@ -165,36 +171,9 @@ def _terminal_sections(
 
     If the report `is_crowded`, all findings but the worst get only one line.
     """
-    worst = review.worst
-    # Across all sections, `printed` records the safe orders that were shown, and `mentioned` the
-    # commands that were cited.
-    printed: set[object] = set()
-    mentioned = {*worst.causes} if worst else set()
-    yield "", [*_detail_lines(worst, limit, printed)] if worst else []
-    # Group the other findings by heading, with the problems before the harmless ones.
-    groups: dict[str, list[Finding]] = {}
-    for concern in sorted(review.concerns, key=lambda concern: concern.verdict == Verdict.OK):
-        if concern is not worst:
-            groups.setdefault(
-                "Accepted" if concern.accepted else _HEADINGS[concern.kind], []
-            ).append(concern)
-    for heading, concerns in groups.items():
-        # Leave most of the screen to the findings that fail the review.
-        is_secondary = review.failed and concerns[0].verdict == Verdict.OK
-        full_count = max(limit // LIMIT, 1) if is_secondary else limit
-        in_full = [] if is_crowded else concerns[:full_count]
-        lines = []
-        for concern in in_full:
-            lines.append(concern.summary)
-            lines += [f"  {line}" for line in _detail_lines(concern, limit, printed)]
-        briefs = _one_line_each(concerns[len(in_full) :], mentioned)
-        brief_limit = BRIEF_PER_FULL * limit if is_crowded else BRIEF_PER_FULL * full_count
-        yield heading, [*lines, *first_lines(briefs, brief_limit)]
-    # If there is no problem to report, list the changes that no finding has cited.
-    cited = {cause for concern in review.concerns for cause in concern.causes}
-    rest = [change for change in review.changes if change not in cited]
-    if not worst and rest:
-        yield "Other changes" if cited else "What changed", first_lines(_cause_lines(rest), limit)
+    yield from _finding_sections(review, limit, is_crowded=is_crowded)
+    if not review.worst:
+        yield from _uncited_changes_section(review, limit)
     yield "Notes", [*review.notes]
     if review.back_out:
         yield "Back-out", back_out_lines(review.back_out, limit * BRIEF_PER_FULL)
@@ -202,6 +181,64 @@ def _terminal_sections(
     if keys:
         heading = f"If this is intended, add these options, or list the keys in {ACCEPT_FILE}"
         yield heading, [" ".join(f"--accept {key}" for key in keys)]
+
+
+def _finding_sections(
+    review: Review, limit: int, *, is_crowded: bool
+) -> Iterator[tuple[str, list[str]]]:
+    """Yield the details of the worst finding, and then a section for each kind of the others."""
+    worst = review.worst
+    # Across all sections, these record the safe orders that were shown and the commands cited.
+    printed: set[object] = set()
+    mentioned = {*worst.causes} if worst else set()
+    yield "", [*_detail_lines(worst, limit, printed)] if worst else []
+
+    for heading, concerns in _others_by_heading(review).items():
+        if is_crowded:
+            full_count = 0
+            brief_count = BRIEF_PER_FULL * limit
+        else:
+            full_count = _section_limit(review, concerns, limit)
+            brief_count = BRIEF_PER_FULL * full_count
+        in_full = concerns[:full_count]
+        lines = [*_described_in_full(in_full, limit, printed)]
+        briefs = _one_line_each(concerns[len(in_full) :], mentioned)
+        yield heading, [*lines, *first_lines(briefs, brief_count)]
+
+
+def _others_by_heading(review: Review) -> dict[str, list[Finding]]:
+    """Group all findings but the worst by heading, with the problems before the harmless ones."""
+    worst = review.worst
+    groups: dict[str, list[Finding]] = {}
+    for concern in sorted(review.concerns, key=lambda concern: concern.verdict == Verdict.OK):
+        if concern is not worst:
+            heading = "Accepted" if concern.accepted else _HEADINGS[concern.kind]
+            groups.setdefault(heading, []).append(concern)
+    return groups
+
+
+def _section_limit(review: Review, concerns: Sequence[Finding], limit: int) -> int:
+    """Return how many of a section's findings to describe in full."""
+    # Leave most of the screen to the findings that fail the review.
+    is_secondary = review.failed and concerns[0].verdict == Verdict.OK
+    return max(limit // LIMIT, 1) if is_secondary else limit
+
+
+def _described_in_full(
+    concerns: Sequence[Finding], limit: int, printed: set[object]
+) -> Iterator[str]:
+    for concern in concerns:
+        yield concern.summary
+        yield from (f"  {line}" for line in _detail_lines(concern, limit, printed))
+
+
+def _uncited_changes_section(review: Review, limit: int) -> Iterator[tuple[str, list[str]]]:
+    """Yield a section with the changes that no finding has cited, if there are any."""
+    cited = {cause for concern in review.concerns for cause in concern.causes}
+    rest = [change for change in review.changes if change not in cited]
+    if rest:
+        heading = "Other changes" if cited else "What changed"
+        yield heading, first_lines(_cause_lines(rest), limit)
 
 
 def back_out_lines(undo: BackOut, limit: int) -> list[str]:
@@ -230,24 +267,29 @@ def _one_line_each(concerns: Sequence[Finding], mentioned: set[Cause]) -> list[s
     for concern in concerns:
         new = [cause for cause in concern.causes if cause not in mentioned]
         mentioned.update(new)
-        if concern.causes and not new and concern.verdict == Verdict.OK:
+        only_repeats_commands = concern.causes and not new
+        if only_repeats_commands and concern.verdict == Verdict.OK:
             repeats.append(concern.summary)
-        elif concern.flows and concern.causes:
-            first, *others = _cause_lines(new or concern.causes)
-            more = f" and {len(others):,} more" if others else ""
-            count = counted(len(concern.flows), "flow")
-            # Drop the old value from a text such as "X has NEW instead of OLD".
-            change, _, _ = first.partition(" instead of ")
-            lines.append(f"{change}{more} ({count})")
-        elif concern.causes and concern.causes[0].file:
-            lines.append(f"{concern.causes[0].location}: {concern.summary}")
         else:
-            lines.append(concern.summary)
+            lines.append(_brief_line(concern, new or concern.causes))
 
     if repeats:
         more = f" (and {len(repeats) - 1:,} more)" if len(repeats) > 1 else ""
         lines.append(repeats[0] + more)
     return lines
+
+
+def _brief_line(concern: Finding, commands: Sequence[Cause]) -> str:
+    """Return a finding as the `commands` that affect its flows, or else as its located summary."""
+    if concern.flows and commands:
+        first, *others = _cause_lines(commands)
+        more = f" and {len(others):,} more" if others else ""
+        # Drop the old value from a text such as "X has NEW instead of OLD".
+        change, _, _ = first.partition(" instead of ")
+        return f"{change}{more} ({counted(len(concern.flows), 'flow')})"
+    if concern.causes and concern.causes[0].file:
+        return f"{concern.causes[0].location}: {concern.summary}"
+    return concern.summary
 
 
 def _detail_lines(concern: Finding, limit: int, printed: set[object]) -> Iterator[str]:
@@ -271,18 +313,25 @@ def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str,
     `printed` records the safe command orders that findings share, so that each fix appears once.
     """
     # The sentence of a shift names only one of its flows.
-    if concern.flows and (concern.verdict != Verdict.OK or concern.kind == Kind.SHIFTED):
-        names = join_names(opened_name(flow.put) for flow in concern.flows)
-        sizes = ", ".join(concern.sizes)
-        if len(concern.flows) > 1 or concern.messages:
-            yield "affects", f"puts on {join_names(concern.senders)} to {names} ({sizes})"
-        if len(concern.path) > 1:
-            yield "path", " > ".join(concern.path)
+    needs_flows = concern.verdict != Verdict.OK or concern.kind == Kind.SHIFTED
+    if concern.flows and needs_flows:
+        yield from _flow_facts(concern)
     order = ("order", concern.safe_order)
-    if concern.fix and not concern.accepted and order not in printed:
+    needs_fix = concern.fix and not concern.accepted
+    if needs_fix and order not in printed:
         yield "fix", concern.fix
     if concern.safe_order:
         printed.add(order)
+
+
+def _flow_facts(concern: Finding) -> Iterator[tuple[str, str]]:
+    """Yield a finding's puts if they are several or have messages, and its path if it has hops."""
+    if len(concern.flows) > 1 or concern.messages:
+        names = join_names(opened_name(flow.put) for flow in concern.flows)
+        sizes = ", ".join(concern.sizes)
+        yield "affects", f"puts on {join_names(concern.senders)} to {names} ({sizes})"
+    if len(concern.path) > 1:
+        yield "path", " > ".join(concern.path)
 
 
 def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
@@ -358,45 +407,67 @@ def _markdown_blocks(review: Review, limit: int, rows: int, links: SourceLinks) 
 
     `rows` limits the findings in each table, and `limit` the commands that are quoted for each.
     """
-    assessment = review.assessment
     problems = [concern for concern in review.concerns if concern.verdict != Verdict.OK]
-    others = [concern for concern in review.concerns if concern.verdict == Verdict.OK]
-    yield f"### MQ change review: {assessment.verdict.upper()}"
-    if not problems:
-        yield _markdown_text(assessment.summary[0].upper() + assessment.summary[1:])
-    # The table shows the problems, or the harmless findings if there are no problems.
-    main = problems or others
-    if main:
-        yield from _markdown_table(main, 1, rows, links)
-    details = [*_markdown_details(main[:rows], 1, limit, links)]
-    if problems or not details:
-        yield from details
+    harmless = [concern for concern in review.concerns if concern.verdict == Verdict.OK]
+    yield f"### MQ change review: {review.assessment.verdict.upper()}"
+    if problems:
+        yield from _markdown_findings(problems, 1, limit, rows, links)
     else:
+        yield from _markdown_without_problems(review, limit, rows, links)
+    if review.back_out:
+        headline, *_ = back_out_lines(review.back_out, rows)
+        yield f"**Back-out:** {_markdown_text(headline)}"
+    yield from _markdown_keys(_failing_keys(review), rows * _KEYS_PER_ROW)
+    if problems and harmless:
+        next_number = len(problems[:rows]) + 1
+        blocks = _markdown_findings(harmless, next_number, limit, rows, links)
+        yield from _collapsed_section(f"For information ({len(harmless):,})", *blocks)
+    yield from _collapsed_section("Notes", _markdown_notes(review, rows))
+
+
+def _markdown_findings(
+    findings: Sequence[Finding], first: int, limit: int, rows: int, links: SourceLinks
+) -> Iterator[str]:
+    """Yield a table of up to `rows` findings, numbered from `first`, and then their details."""
+    yield from _markdown_table(findings, first, rows, links)
+    yield from _markdown_details(findings[:rows], first, limit, links)
+
+
+def _markdown_without_problems(
+    review: Review, limit: int, rows: int, links: SourceLinks
+) -> Iterator[str]:
+    """Yield the summary, the harmless findings with collapsed details, and what changed."""
+    summary = review.assessment.summary
+    yield _markdown_text(summary[0].upper() + summary[1:])
+    if review.concerns:
+        yield from _markdown_table(review.concerns, 1, rows, links)
+    details = [*_markdown_details(review.concerns[:rows], 1, limit, links)]
+    if details:
         yield from _collapsed_section("Details", *details)
-    if not problems and review.changes:
+    if review.changes:
         changes = [_markdown_cause(cause, links) for cause in distinct_causes(review.changes)]
         yield "**What changed**"
-        yield "\n".join(f"- {line}" for line in first_lines(changes, rows))
-    if review.back_out:
-        yield f"**Back-out:** {_markdown_text(back_out_lines(review.back_out, rows)[0])}"
-    keys = _failing_keys(review)
-    if keys:
-        shown = keys[: rows * _KEYS_PER_ROW]
-        more = " The other keys are in the output of `--json`." if len(shown) < len(keys) else ""
-        yield f"If this is intended, add these lines to `{ACCEPT_FILE}`.{more}"
-        yield "\n".join(["```text", *shown, "```"])
-    # The harmless findings follow in a collapsed section, and continue the numbering.
-    if problems and others:
-        first = len(problems[:rows]) + 1
-        yield from _collapsed_section(
-            f"For information ({len(others):,})",
-            *_markdown_table(others, first, rows, links),
-            *_markdown_details(others[:rows], first, limit, links),
-        )
-    # The back-out's first line is above. Its other lines say what it does not restore.
-    back_out_limits = back_out_lines(review.back_out, rows)[1:] if review.back_out else []
-    notes = [*first_lines(review.notes, rows * 2), *back_out_limits, review_totals(review)]
-    yield from _collapsed_section("Notes", "\n".join(f"- {_markdown_text(note)}" for note in notes))
+        yield _bullet_list(first_lines(changes, rows))
+
+
+def _markdown_keys(keys: Sequence[str], most: int) -> Iterator[str]:
+    """Yield the advice to accept a failed review, with at most `most` of the keys that do so."""
+    if not keys:
+        return
+    more = " The other keys are in the output of `--json`." if len(keys) > most else ""
+    yield f"If this is intended, add these lines to `{ACCEPT_FILE}`.{more}"
+    yield "\n".join(["```text", *keys[:most], "```"])
+
+
+def _markdown_notes(review: Review, rows: int) -> str:
+    """Return a list of a review's notes, what its back-out does not restore, and its totals."""
+    not_restored = first_lines(review.back_out.limits, rows) if review.back_out else []
+    notes = [*first_lines(review.notes, rows * 2), *not_restored, review_totals(review)]
+    return _bullet_list(map(_markdown_text, notes))
+
+
+def _bullet_list(items: Iterable[str]) -> str:
+    return "\n".join(f"- {item}" for item in items)
 
 
 def _collapsed_section(title: str, *parts: str) -> list[str]:
@@ -410,22 +481,30 @@ def _markdown_table(
     """Yield a Markdown table of up to `rows` findings, numbered from `first`."""
     lines = ["| | Result | Where | Finding |", "|--:|---|---|---|"]
     for number, finding in enumerate(findings[:rows], first):
-        result: str = "note" if finding.verdict == Verdict.OK else finding.verdict
-        if finding.accepted:
-            result = "accepted"
-        causes = distinct_causes(finding.causes)
-        locations = list(dict.fromkeys(_markdown_location(cause, links) for cause in causes))
-        where = "".join(locations[:1])
-        if len(locations) > 1:
-            where += f" and {len(locations) - 1:,} more"
         # A summary has the form "what happens: why". The reason goes in the details.
         headline, _, _ = finding.summary.partition(": ")
-        cells = (str(number), f"**{result}**", where, _markdown_text(headline))
+        result = f"**{_result_word(finding)}**"
+        cells = (str(number), result, _first_location(finding, links), _markdown_text(headline))
         lines.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
     yield "\n".join(lines)
     rest = len(findings[rows:])
     if rest:
         yield f"There are {rest:,} more. Use `--limit` or `--json` to see them."
+
+
+def _result_word(finding: Finding) -> str:
+    if finding.accepted:
+        return "accepted"
+    return "note" if finding.verdict == Verdict.OK else finding.verdict
+
+
+def _first_location(finding: Finding, links: SourceLinks) -> str:
+    """Return a link to the first command behind a finding, and how many other places it has."""
+    causes = distinct_causes(finding.causes)
+    locations = list(dict.fromkeys(_markdown_location(cause, links) for cause in causes))
+    if len(locations) > 1:
+        return f"{locations[0]} and {len(locations) - 1:,} more"
+    return "".join(locations)
 
 
 def _markdown_details(
@@ -436,22 +515,22 @@ def _markdown_details(
     for number, finding in enumerate(findings, first):
         # A summary has the form "what happens: why". The first part is in the table.
         _, _, why = finding.summary.partition(": ")
-        causes = distinct_causes(finding.causes)
         lines = [f"Why: {_markdown_text(why)}"] if why else []
-        lines += (
-            _markdown_cause(cause, links)
-            for cause in causes[: limit + 1]
-            if cause.written or cause.difference
-        )
-        if len(causes) > limit + 1:
-            lines.append(f"and {len(causes) - limit - 1:,} more")
-        lines += (
-            f"{label.capitalize()}: {_markdown_text(text)}"
-            for label, text in finding_facts(finding, printed)
-        )
+        lines += _markdown_causes(distinct_causes(finding.causes), limit + 1, links)
+        for label, text in finding_facts(finding, printed):
+            lines.append(f"{label.capitalize()}: {_markdown_text(text)}")
         if lines:
             yield f"**Finding {number}**"
-            yield "\n".join(f"- {line}" for line in lines)
+            yield _bullet_list(lines)
+
+
+def _markdown_causes(causes: Sequence[Cause], most: int, links: SourceLinks) -> Iterator[str]:
+    """Yield a line for each of the first commands that has a text, and a count of the rest."""
+    for cause in causes[:most]:
+        if cause.written or cause.difference:
+            yield _markdown_cause(cause, links)
+    if len(causes) > most:
+        yield f"and {len(causes) - most:,} more"
 
 
 def _markdown_cause(cause: Cause, links: SourceLinks) -> str:

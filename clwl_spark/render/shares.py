@@ -27,28 +27,39 @@ _MAX_ROWS: Final = 40
 def render_shares(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]:
     """Render the long-run share of each object's routes, and the totals if there are several."""
     several = len(shares.requests) > 1
-    rows = []
-    parts = []
-    for request in shares.requests:
-        name = str(request[c.OBJECT_NAME])
-        if request[c.REASON] != 0:
-            text = REASON_TEXTS.get(request[c.REASON], "")
-            parts.append(f"{name} fails with {request[c.REASON]} {text}".rstrip())
-        elif not request["routes"]:
-            parts.append(f"{name} is not workload balanced: it resolves to kind {request[c.KIND]}")
-        rows += [_route_row(name, route, several=several) for route in request["routes"]]
-    headings = ["object", "route", "channel", "weight", "step", "share"]
-    if several:
-        headings.append("if alone")
-    numbers = {"weight", "step", "share", "if alone"}
     title = f"{qmgr}, snapshot {snapshot_id}: long-run shares, starting with no previous puts"
-    lines: list[RenderableType] = [title, *parts]
-    if rows:
-        lines += ["", Listing(headings, rows, numbers)]
+    lines: list[RenderableType] = [title, *_unbalanced_objects(shares)]
+    lines += _routes_table(shares, several=several)
     if several:
         lines += ["", _totals_table(shares.queue_managers, "queue manager")]
         lines += ["", _totals_table(shares.channels, "channel")]
     return [*lines, *_share_notes(shares)]
+
+
+def _unbalanced_objects(shares: Balance) -> Iterator[str]:
+    """Yield a line for each object whose puts fail, or are not workload balanced."""
+    for request in shares.requests:
+        name = request[c.OBJECT_NAME]
+        reason = request[c.REASON]
+        if reason != 0:
+            yield f"{name} fails with {reason} {REASON_TEXTS.get(reason, '')}".rstrip()
+        elif not request["routes"]:
+            yield f"{name} is not workload balanced: it resolves to kind {request[c.KIND]}"
+
+
+def _routes_table(shares: Balance, *, several: bool) -> list[RenderableType]:
+    """Render the routes' shares. With `several` objects, each also has its share if used alone."""
+    rows = [
+        _route_row(str(request[c.OBJECT_NAME]), route, several=several)
+        for request in shares.requests
+        for route in request["routes"]
+    ]
+    if not rows:
+        return []
+    headings = ["object", "route", "channel", "weight", "step", "share"]
+    if several:
+        headings.append("if alone")
+    return ["", Listing(headings, rows, {"weight", "step", "share", "if alone"})]
 
 
 def render_traffic(

@@ -133,16 +133,22 @@ def render_diff(difference: diff.SnapshotDiff) -> Iterator[Text]:
     if not objects:
         yield Text(f"{names} have the same topology")
         return
-    kinds = Counter(changes[0][diff.CHANGE] for changes in objects)
-    counts = ", ".join(f"{kinds[kind]:,} {kind.lower()}" for kind in _STYLES if kinds[kind])
+    counts = _counts_by_kind(objects)
     yield Text(f"{names} differ in {counted(len(objects), 'object')}: {counts}", "bold")
     by_location = _group_by_location(objects[:MAX_DIFF_OBJECTS])
-    for at, (location, located) in enumerate(by_location.items()):
-        yield Text(location if at else f"\n{location}", "bold")
+    for position, (location, located) in enumerate(by_location.items()):
+        gap = "\n" if position == 0 else ""
+        yield Text(gap + location, "bold")
         yield from (Text("  ") + object_line(changes) for changes in located)
     more = len(objects[MAX_DIFF_OBJECTS:])
     if more:
         yield Text(f"and {more:,} more; --json lists them all")
+
+
+def _counts_by_kind(objects: Iterable[list[Change]]) -> str:
+    """Return a text such as "2 added, 1 changed"."""
+    kinds = Counter(changes[0][diff.CHANGE] for changes in objects)
+    return ", ".join(f"{kinds[kind]:,} {kind.lower()}" for kind in _STYLES if kinds[kind])
 
 
 def group_changes_by_object(changes: Iterable[Change]) -> list[list[Change]]:
@@ -219,28 +225,30 @@ def object_line(changes: Sequence[Change], where: str = "") -> Text:
     table = changes[0][diff.TABLE]
     key = changes[0][diff.KEY]
     kind = changes[0][diff.CHANGE]
-    side = diff.OLD if kind == diff.REMOVED else diff.NEW
-    # An added or removed object lists its attributes that differ from the defaults. A changed one
-    # lists its old and new values at the end instead.
-    values = (
-        {} if kind == diff.CHANGED else {change[diff.ATTRIBUTE]: change[side] for change in changes}
-    )
+    if kind == diff.CHANGED:
+        transitions = ", ".join(_transition_text(table, change) for change in changes)
+        text = f"{_object_text(table, key, {})}{where}: {transitions}"
+    else:
+        side = diff.OLD if kind == diff.REMOVED else diff.NEW
+        values = {change[diff.ATTRIBUTE]: change[side] for change in changes}
+        text = _object_text(table, key, values) + where
+    return Text.assemble((f"{kind.lower() + ':':9}", _STYLES[kind]), text)
+
+
+def _object_text(table: str, key: Mapping[str, Any], values: Mapping[str, Any]) -> str:
+    """Write an object in MQSC's style: its name, its other keys, and non-default `values`."""
+    attributes = dict(values)
     # A queue is named by its type, as in QLOCAL(ORDERS). QUEUE stands in if that is not listed.
-    qtype = values.pop(c.QTYPE, "QUEUE")
+    qtype = attributes.pop(c.QTYPE, "QUEUE")
     names = {column: name or "' '" for column, name in {**key, c.QTYPE: qtype}.items()}
     parts = [_SUBJECTS[table].format_map(names)]
-    parts += (
-        parameter(keyword, key[column])
-        for column, keyword in _KEY_KEYWORDS.items()
-        if key.get(column)
-    )
-    for column, value in values.items():
+    for column, keyword in _KEY_KEYWORDS.items():
+        if key.get(column):
+            parts.append(parameter(keyword, key[column]))
+    for column, value in attributes.items():
         if column and value not in ("", effective_value(table, column, None)):
             parts.append(attribute_text(table, column, value))
-    text = " ".join(parts) + where
-    if kind == diff.CHANGED:
-        text += ": " + ", ".join(_transition_text(table, change) for change in changes)
-    return Text.assemble((f"{kind.lower() + ':':9}", _STYLES[kind]), text)
+    return " ".join(parts)
 
 
 def _transition_text(table: str, change: Change) -> str:

@@ -71,21 +71,24 @@ def _wrap_line(line: Text, width: int) -> Iterator[Text]:
     plain = line.plain
     marker = _INDENT.match(plain)
     indent = marker.end() if marker else 0
-    # Find the positions at which a new line begins. `used` is the width of the current line, and
-    # `end` the position after the previous word. The first word never moves to a new line.
-    breaks = []
-    used = indent
-    end = indent
-    for word in _WORD.finditer(plain, indent):
-        used += cell_len(plain[end : word.end()])
-        if used > width and end > indent:
-            breaks.append(word.start())
-            used = indent + cell_len(word[0])
-        end = word.end()
-    for at, part in enumerate(line.divide(breaks)):
+    for position, part in enumerate(line.divide(_line_breaks(plain, indent, width))):
         part.rstrip()
-        part.pad_left(indent if at else 0)
+        part.pad_left(indent if position else 0)
         yield part
+
+
+def _line_breaks(plain: str, indent: int, width: int) -> list[int]:
+    """Return the positions at which a new line begins. The first word never moves to one."""
+    breaks = []
+    line_width = indent
+    previous_end = indent
+    for word in _WORD.finditer(plain, indent):
+        line_width += cell_len(plain[previous_end : word.end()])
+        if line_width > width and previous_end > indent:
+            breaks.append(word.start())
+            line_width = indent + cell_len(word[0])
+        previous_end = word.end()
+    return breaks
 
 
 Cell = str | Text
@@ -151,13 +154,7 @@ class Listing:
         minimum_sizes = {}
         sizes = {}
         for column in columns:
-            widths = (word_and_line_widths(row[column]) for row in self.rows)
-            word_widths, line_widths = zip(*widths, strict=True)
-            longest_word = max(word_widths)
-            longest_line = max(line_widths)
-            heading_word, heading = word_and_line_widths(self.headings[column])
-            minimum_sizes[column] = max(longest_word, heading_word, min(longest_line, _READABLE))
-            sizes[column] = max(longest_line, heading)
+            minimum_sizes[column], sizes[column] = self._least_and_full_width(column)
         room = width - len(_GAP) * (len(columns) - 1)
         if sum(minimum_sizes.values()) > room:
             return {}
@@ -168,6 +165,15 @@ class Listing:
             widest = max(shrinkable, key=lambda column: (self._is_number(column), sizes[column]))
             sizes[widest] -= 1
         return sizes
+
+    def _least_and_full_width(self, column: int) -> tuple[int, int]:
+        """Return the width that a column needs to be readable, and that at which nothing wraps."""
+        widths = (word_and_line_widths(row[column]) for row in self.rows)
+        word_widths, line_widths = zip(*widths, strict=True)
+        longest_line = max(line_widths)
+        heading_word, heading = word_and_line_widths(self.headings[column])
+        least = max(*word_widths, heading_word, min(longest_line, _READABLE))
+        return least, max(longest_line, heading)
 
     def _grid_lines(
         self, sizes: Mapping[int, int], width: int, below: int | None = None
@@ -198,13 +204,16 @@ class Listing:
             for column, parts in cells.items():
                 has_part = -len(parts) <= position < len(parts)
                 part = parts[position] if has_part else Text()
-                blanks = " " * (sizes[column] - part.cell_len)
-                padded = (blanks, part) if self._is_number(column) else (part, blanks)
-                for text in padded:
-                    line.append(text)
-                line.append(_GAP)
+                self._append_cell(line, part, column, sizes[column])
             line.rstrip()
             yield line
+
+    def _append_cell(self, line: Text, part: Text, column: int, size: int) -> None:
+        """Add one line of a cell, padded to its column's size, and the gap after it."""
+        blanks = " " * (size - part.cell_len)
+        padded = (blanks, part) if self._is_number(column) else (part, blanks)
+        for text in (*padded, _GAP):
+            line.append(text)
 
     def _labelled_cell(self, row: Sequence[Cell], column: int) -> Text:
         """Return a cell as "heading: value"."""
@@ -312,38 +321,43 @@ def flatten_document(document: object, path: str = "") -> Iterator[tuple[str, An
     if not isinstance(document, dict):
         yield path or _ROWS, document
         return
-    # A member's shape is its keys, or None if it is not an object.
-    shapes = {tuple(member) if isinstance(member, dict) else None for member in document.values()}
-    if path and len(shapes) == 1 and None not in shapes:
+    if path and _are_alike_objects(document.values()):
         yield path, [{"name": name, **row} for name, row in document.items()]
         return
     for key, value in document.items():
         yield from flatten_document(value, f"{path}.{key}" if path else key)
 
 
+def _are_alike_objects(values: Collection[Any]) -> bool:
+    """Return whether there are values, and all are objects with the same keys in the same order."""
+    all_objects = all(isinstance(value, dict) for value in values)
+    return all_objects and len(set(map(tuple, values))) == 1
+
+
 def document_parts(document: object) -> Iterator[RenderableType]:
     """Yield terminal text for any JSON: "key: value" lines, then lists as shortened tables."""
     entries = [(key, value) for key, value in flatten_document(document) if value not in (None, "")]
-    tables = {
-        key: value
-        for key, value in entries
-        if value and isinstance(value, list) and isinstance(value[0], dict)
-    }
-    yield from (
-        f"{key}: {_json_value_text(value) or 'none'}" for key, value in entries if key not in tables
-    )
+    tables = {key: value for key, value in entries if _is_list_of_objects(value)}
+    for key, value in entries:
+        if key not in tables:
+            yield f"{key}: {_json_value_text(value) or 'none'}"
     for name, rows in tables.items():
         first = rows[:MAX_DOCUMENT_ROWS]
-        columns = list(
-            dict.fromkeys(key for row in first for key in row if _json_value_text(row[key]))
-        )
         more = f" (the first {len(first)} of {len(rows):,})" if len(rows) > len(first) else ""
         yield f"{name}{more}:"
-        cells = []
-        for row in first:
-            texts = [_json_value_text(row.get(column)) for column in columns]
-            cells.append(texts)
-        yield Listing(columns, cells)
+        yield _objects_table(first)
+
+
+def _is_list_of_objects(value: object) -> bool:
+    return isinstance(value, list) and bool(value) and isinstance(value[0], dict)
+
+
+def _objects_table(rows: Sequence[Mapping[str, object]]) -> Listing:
+    """Return a table of JSON objects, with a column for each key that has a value in some row."""
+    used_keys = (key for row in rows for key in row if _json_value_text(row[key]))
+    columns = list(dict.fromkeys(used_keys))
+    cells = [[_json_value_text(row.get(column)) for column in columns] for row in rows]
+    return Listing(columns, cells)
 
 
 def _json_value_text(value: object) -> str:

@@ -44,17 +44,22 @@ def trace_headline(trace: Trace) -> str:
     return text
 
 
-def _ends_text(trace: Trace) -> str:
-    """Return a phrase that counts a traced put's final queues and subscribing queue managers."""
-    queues = {(ending.qmgr, ending.object_name) for ending in trace.ends if ending.end == End.QUEUE}
+def _subscribing_qmgrs(trace: Trace) -> set[str]:
     # A copy is sent to another queue manager only if that one asked for it. A copy that stays may
     # have no subscriber.
-    qmgrs = {subscription.qmgr for subscription in trace.subscriptions} | {
+    sent_to = {
         ending.qmgr
         for hop in trace.hops
         for ending, _ in hop.endings
         if _is_remote_copy(ending, hop)
     }
+    return sent_to | {subscription.qmgr for subscription in trace.subscriptions}
+
+
+def _ends_text(trace: Trace) -> str:
+    """Return a phrase that counts a traced put's final queues and subscribing queue managers."""
+    queues = {(ending.qmgr, ending.object_name) for ending in trace.ends if ending.end == End.QUEUE}
+    qmgrs = _subscribing_qmgrs(trace)
     parts = []
     if queues or not _is_published(trace):
         parts.append(counted_or_no(len(queues), "final queue"))

@@ -3,7 +3,7 @@
 These are the results of `where`, `xmitq`, `reallocate`, `explain-reallocation` and `separation`.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from rich.console import Group, RenderableType
@@ -44,41 +44,57 @@ def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
     values = [f"{name} {value}" for name, value in identifiers.items() if value is not None]
     if values:
         parts.append(Text(f"  {', '.join(values)}"))
-    recorded = message.get(c.RECORDED_ROUTE)
-    if recorded:
-        route = ", ".join(
-            f"put locally on {step[c.QMGR]}"
-            if step[c.QMGR] == step[c.DEST_QMGR]
-            else f"{step[c.QMGR]} to {step[c.DEST_QMGR]}"
-            for step in recorded
-        )
-        note = ""
-        if message["differs_from_record"]:
-            note = " The rest of this answer is for a different, simulated route."
-        parts.append(Text(f"  MQ recorded: {route}.{note}", style="yellow" if note else ""))
-    # At a topic host, a publication's object queue manager is the one that sent it.
-    word = "from" if message["object_type"] == ObjectType.TOPIC else "on"
+    if message.get(c.RECORDED_ROUTE):
+        parts.append(_recorded_route_line(message))
     for hop in message["hops"]:
-        on = f" {word} {hop['object_qmgr']}" if hop["object_qmgr"] else ""
-        parts.append(Text(f"  {hop['hop']}  {hop['qmgr']}  {hop['object_name']}{on}: {hop['way']}"))
-        parts.append(Text(f"     {hop['state']}: {hop['why']}", style="dim"))
-        parts += [Text(f"     {line}") for line in _candidate_lines(hop.get("candidates", ()))]
-        parts += [Text(f"     fix: {cause['fix']}") for cause in hop["causes"]]
-        parts += [Text(f"     {remark}", style="dim") for remark in hop["notes"]]
-        parts += [Text(f"     warning: {warning}", style="yellow") for warning in hop["warnings"]]
-    # The evidence says whether the ending is only predicted, or whether MQ's records have confirmed
-    # or corrected it.
+        parts.append(_hop_heading(hop, message["object_type"]))
+        parts += _hop_details(hop)
+    return Group(*parts, *_ending_lines(message))
+
+
+def _recorded_route_line(message: Mapping[str, Any]) -> Text:
+    """Return the route that MQ recorded, as a warning if the simulated one differs."""
+    route = ", ".join(map(_recorded_step_text, message[c.RECORDED_ROUTE]))
+    line = f"  MQ recorded: {route}."
+    if not message["differs_from_record"]:
+        return Text(line)
+    note = "The rest of this answer is for a different, simulated route."
+    return Text(f"{line} {note}", style="yellow")
+
+
+def _recorded_step_text(step: Mapping[str, Any]) -> str:
+    if step[c.QMGR] == step[c.DEST_QMGR]:
+        return f"put locally on {step[c.QMGR]}"
+    return f"{step[c.QMGR]} to {step[c.DEST_QMGR]}"
+
+
+def _hop_heading(hop: Mapping[str, Any], object_type: str) -> Text:
+    target = hop["object_name"]
+    if hop["object_qmgr"]:
+        # At a topic host, a publication's object queue manager is the one that sent it.
+        word = "from" if object_type == ObjectType.TOPIC else "on"
+        target = f"{target} {word} {hop['object_qmgr']}"
+    return Text(f"  {hop['hop']}  {hop['qmgr']}  {target}: {hop['way']}")
+
+
+def _hop_details(hop: Mapping[str, Any]) -> Iterator[Text]:
+    yield Text(f"     {hop['state']}: {hop['why']}", style="dim")
+    yield from (Text(f"     {line}") for line in _candidate_lines(hop.get("candidates", ())))
+    yield from (Text(f"     fix: {cause['fix']}") for cause in hop["causes"])
+    yield from (Text(f"     {remark}", style="dim") for remark in hop["notes"])
+    yield from (Text(f"     warning: {warning}", style="yellow") for warning in hop["warnings"])
+
+
+def _ending_lines(message: Mapping[str, Any]) -> Iterator[Text]:
+    """Yield how a message ends, and whether MQ's records confirmed or corrected the prediction."""
     evidence = message.get(EVIDENCE, Evidence.PREDICTED)
     basis = "as of its put" if evidence == Evidence.PREDICTED else f"{evidence} by MQ's records"
     for disposition in message.get("dispositions", ()):
-        label = (
-            f"expected ({disposition['share']:.0%})"
-            if message["dispositions_expected"]
-            else "final"
-        )
+        label = "final"
+        if message["dispositions_expected"]:
+            label = f"expected ({disposition['share']:.0%})"
         text = ": ".join(filter(None, (disposition["text"], disposition["detail"])))
-        parts.append(Text(f"  {label}, {basis}: {text}"))
-    return Group(*parts)
+        yield Text(f"  {label}, {basis}: {text}")
 
 
 def _candidate_lines(candidates: Sequence[Mapping[str, Any]]) -> list[str]:
@@ -163,22 +179,25 @@ def reallocation_notes(summary: ReallocationSummary) -> list[str]:
             *lines[:_MAX_EVENTS],
             f"and notes on {len(lines) - _MAX_EVENTS:,} more events; --json lists them all",
         ]
+    lines += _in_doubt_notes(summary)
+    return ["", *lines] if lines else []
+
+
+def _in_doubt_notes(summary: ReallocationSummary) -> Iterator[str]:
+    """Yield notes on the batches that MQ does not move because they are, or may be, in doubt."""
     in_doubt = {}
     for result in summary.events:
         count = result.reasons.get("IN_DOUBT")
         if count:
             in_doubt[result.event.what.sender] = count
     for (qmgr, channel), count in list(in_doubt.items())[:_MAX_EVENTS]:
-        lines.append(
+        yield (
             f"Channel {channel} on {qmgr} is in doubt. "
             f"Messages that stay until it is resolved: {count:,}."
         )
     # None means that the channel's status did not report whether a batch is in doubt.
     if any(result.event.in_doubt is None for result in summary.events):
-        lines.append(
-            "MQ does not move a batch that is in doubt: check INDOUBT in DISPLAY CHSTATUS."
-        )
-    return ["", *lines] if lines else []
+        yield "MQ does not move a batch that is in doubt: check INDOUBT in DISPLAY CHSTATUS."
 
 
 def render_message_reallocation(message: Mapping[str, Any]) -> RenderableType:

@@ -15,7 +15,7 @@ from rich.text import Text
 from clwl_spark.analyses.new_host import DESIGN_TEXTS, NewHost
 from clwl_spark.analyses.shares.advice import REPLAYED, Advice
 from clwl_spark.analyses.sweep import OutageCost, SweepResult
-from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE
+from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE, Moves
 from clwl_spark.analyses.what_if.on_plans import Basis
 from clwl_spark.analyses.what_if.result import MAX_NEW_HOSTS, OUTAGE_HINT, WhatIf
 from clwl_spark.mq.commands import script
@@ -84,54 +84,56 @@ def _object_label(row: Row) -> str:
 
 def _weight_advice_parts(advice: Advice) -> Iterator[RenderableType]:
     """Render advised CLWLWGHT values, the shares they give, their MQSC and their side effects."""
-    put = advice.put
     if advice.flow and advice.flow.problems:
         yield from verdict_lines(assess(advice.flow))
     yield from (Text(f"warning: {warning}", style="yellow") for warning in advice.warnings)
-    # If the lake's messages were routed with the new weights, their shares get a column too.
-    replayed_column = (REPLAYED,) if advice.replayed else ()
+    put = advice.put
     yield f"{put.object_name} put at {put.qmgr}, snapshot {advice.snapshot_id}"
-    shares = []
-    for row in advice.shares:
-        percentages = [
-            f"{row[name]:.2%}" for name in ("wanted", "before", "after", *replayed_column)
-        ]
-        shares.append((row[c.DEST_QMGR], *percentages))
-    yield ""
-    headings = ("wanted", "now", "after", *replayed_column)
-    yield Listing(("queue manager", *headings), shares, headings)
+    yield from ("", _advised_shares_table(advice))
     if advice.replayed:
         yield f"'replayed' includes all of {put.qmgr}'s loaded traffic; 'now' and 'after' do not"
     # A nonzero error means that no weights give exactly the wanted shares.
     if advice.error:
         yield _closest_weights_note(advice)
-    weights = [
-        (
-            row[c.DEST_QMGR],
-            row[c.CHANNEL],
-            str(row[c.CLWLWGHT]),
-            str(row["advised"]),
-            str(row["step"]),
-        )
-        for row in advice.weights
-    ]
-    numbers = {"now", "CLWLWGHT", "step"}
-    yield ""
-    yield Listing(("queue manager", "channel", "now", "CLWLWGHT", "step"), weights, numbers)
+    yield from ("", _advised_weights_table(advice))
     yield from ("", *(advice.commands or ["No changes are needed"]))
-    # `others` has the other objects whose shares change. `objects` counts the put's own object too.
+    yield from _side_effect_parts(advice)
+
+
+def _advised_shares_table(advice: Advice) -> Listing:
+    # If the lake's messages were routed with the new weights, their shares get a column too.
+    replayed = (REPLAYED,) if advice.replayed else ()
+    headings = ("wanted", "now", "after", *replayed)
+    rows = []
+    for row in advice.shares:
+        percentages = [f"{row[name]:.2%}" for name in ("wanted", "before", "after", *replayed)]
+        rows.append((row[c.DEST_QMGR], *percentages))
+    return Listing(("queue manager", *headings), rows, headings)
+
+
+def _advised_weights_table(advice: Advice) -> Listing:
+    rows = []
+    for row in advice.weights:
+        figures = (row[c.CLWLWGHT], row["advised"], row["step"])
+        rows.append((row[c.DEST_QMGR], row[c.CHANNEL], *map(str, figures)))
+    headings = ("queue manager", "channel", "now", "CLWLWGHT", "step")
+    return Listing(headings, rows, {"now", "CLWLWGHT", "step"})
+
+
+def _side_effect_parts(advice: Advice) -> Iterator[RenderableType]:
+    """Render the other objects whose shares the advised weights change, or say that none does."""
+    other_count = advice.objects - 1  # `objects` includes the put's own.
     if not advice.others:
-        others = advice.objects - 1
-        none = f"None of the {others:,} other objects on these hosts changes its shares"
-        yield none if others > 0 else "No other object uses these hosts"
+        unaffected = f"None of the {other_count:,} other objects on these hosts changes its shares"
+        yield unaffected if other_count > 0 else "No other object uses these hosts"
         return
     moved = [(_object_label(row), f"{row['moved']:.2%}") for row in advice.others[:_MAX_OBJECTS]]
+    title = f"{len(advice.others):,} of {other_count:,} other objects change as well"
     yield ""
-    title = f"{len(advice.others):,} of {advice.objects - 1:,} other objects change as well"
     yield Listing(("object", "messages rerouted"), moved, {"messages rerouted"}, title)
     yield (
         "Weights apply to every object that uses a channel. To change only "
-        f"{put.object_name}, move it to a separate cluster with its own CLUSRCVR channels"
+        f"{advice.put.object_name}, move it to a separate cluster with its own CLUSRCVR channels"
     )
 
 
@@ -186,23 +188,38 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     """Yield terminal text on whether a simulated change harms delivery, and for which puts."""
     flows = answer.flows
     verdict = answer.assessment.summary
+    findings = _findings_beyond_harm(answer)
     yield from verdict_lines(answer.assessment)
-    # A finding about an object that "New harm" or "Unknown" lists is not repeated.
-    harms = (*flows.new_harm, *flows.unknowns)
-    harmed = {(harm.ending.owner, harm.ending.object) for harm in harms}
-    findings = [
-        finding
-        for finding in answer.findings
-        if not (finding.flows and (finding.qmgr, finding.object) in harmed)
-    ]
     # If the verdict already states a finding, only its details follow.
     stated = next((finding for finding in findings if finding.summary.rstrip(".") in verdict), None)
     if stated:
         yield from _finding_details(answer, stated)
+    yield from _scope_lines(answer)
+    yield from _disposition_changes(flows)
+    yield from _impact_lines("New harm", flows.new_harm, limit, verdict)
+    yield from _impact_lines("Unknown", flows.unknowns, limit, verdict)
+    others = [finding for finding in findings if finding is not stated]
+    yield from _other_findings(answer, others, limit)
+    yield from _impact_lines("Repaired", flows.repaired, limit, verdict)
+
+
+def _findings_beyond_harm(answer: WhatIf) -> list[Finding]:
+    """Return the findings, except those on puts to an object that "New harm" or "Unknown" lists."""
+    harms = (*answer.flows.new_harm, *answer.flows.unknowns)
+    harmed = {(harm.ending.owner, harm.ending.object) for harm in harms}
+    return [
+        finding
+        for finding in answer.findings
+        if not (finding.flows and (finding.qmgr, finding.object) in harmed)
+    ]
+
+
+def _scope_lines(answer: WhatIf) -> Iterator[RenderableType]:
+    """Yield what was and was not simulated, on which snapshot and with which puts."""
     summaries = {finding.summary for finding in answer.findings}
-    others = [text for text in answer.not_simulated if text not in summaries]
-    if others:
-        yield f"Not simulated: {'; '.join(others)}."
+    not_simulated = [text for text in answer.not_simulated if text not in summaries]
+    if not_simulated:
+        yield f"Not simulated: {'; '.join(not_simulated)}."
     yield f"What if: {'; '.join(answer.said)}"
     puts = _PUTS[answer.plans.basis if answer.plans else Basis.MESSAGES]
     yield Text(f"Compared on snapshot {answer.snapshot_id}, with {puts}", "dim")
@@ -210,16 +227,16 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     if answer.had_outage:
         yield OUTAGE_HINT
     yield from answer.notes
-    yield from _disposition_changes(flows)
-    yield from _impact_lines("New harm", flows.new_harm, limit, verdict)
-    yield from _impact_lines("Unknown", flows.unknowns, limit, verdict)
-    findings = [finding for finding in findings if finding is not stated]
+
+
+def _other_findings(
+    answer: WhatIf, findings: Sequence[Finding], limit: int
+) -> Iterator[RenderableType]:
     if findings:
         yield _heading("Other findings", len(findings), limit)
     for finding in findings[:limit]:
         yield f"  {finding.summary}"
         yield from (f"  {line}" for line in _finding_details(answer, finding))
-    yield from _impact_lines("Repaired", flows.repaired, limit, verdict)
 
 
 def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
@@ -292,17 +309,8 @@ def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator
 
 def _route_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     """Yield terminal tables of how a simulated change alters the routes at every hop."""
-    # `answer.moves` covers the first hops. Its `all_hops`, if it is known, also counts forwarded
-    # puts.
-    moves = answer.moves.all_hops or answer.moves
-    moved = f"{_count_text(moves.moved)} of {_count_text(moves.before)} puts"
-    yield _heading(f"{moved} ({moves.moved / (moves.before or 1):.1%}) go elsewhere")
-    if (moves.before, moves.after) != (answer.moves.before, answer.moves.after):
-        yield Text("A forwarded message counts on each queue manager that routes it.", "dim")
-    if answer.plans is not None:
-        yield Text("Counts are expected values from long-run shares.", "dim")
-    else:
-        yield Text("Both sides are simulated from an empty balancing history.", "dim")
+    moves = _moves_on_all_hops(answer)
+    yield from _moves_heading(answer, moves)
     destinations = _destination_rows(answer, limit)
     if destinations:
         yield _comparison_table(("to", "cluster channel"), destinations, has_total=True)
@@ -312,6 +320,31 @@ def _route_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     if any(moves.without_reader):
         yield f"Messages to an instance without a reader: {_change_text(moves.without_reader)}"
     yield from _busiest_channel_note(moves.busiest)
+    yield from _changed_count_tables(moves, limit)
+    yield from _stranded_lines(moves.stranded, limit)
+
+
+def _moves_on_all_hops(answer: WhatIf) -> Moves:
+    """Return the moves of all hops, or of the first hops if only those are known."""
+    return answer.moves.all_hops or answer.moves
+
+
+def _moves_heading(answer: WhatIf, moves: Moves) -> Iterator[Text]:
+    """Yield how many puts go elsewhere, and notes on how they were counted."""
+    moved = f"{_count_text(moves.moved)} of {_count_text(moves.before)} puts"
+    share = moves.moved / (moves.before or 1)
+    yield _heading(f"{moved} ({share:.1%}) go elsewhere")
+    has_forwarded = (moves.before, moves.after) != (answer.moves.before, answer.moves.after)
+    if has_forwarded:
+        yield Text("A forwarded message counts on each queue manager that routes it.", "dim")
+    if answer.plans is not None:
+        yield Text("Counts are expected values from long-run shares.", "dim")
+    else:
+        yield Text("Both sides are simulated from an empty balancing history.", "dim")
+
+
+def _changed_count_tables(moves: Moves, limit: int) -> Iterator[RenderableType]:
+    """Yield tables of the counts that change: by put, by failure, and by queue without a reader."""
     put = (c.QMGR, c.OBJECT_NAME)
     tables = {
         "Messages by put": (moves.by_object, (*put, c.DEST_QMGR, c.CHANNEL)),
@@ -323,12 +356,14 @@ def _route_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
         if rows:
             yield _heading(title, len(rows), limit)
             yield _comparison_table([_HEADINGS[key] for key in keys], rows[:limit])
-    if moves.stranded:
-        yield _heading("Puts that lose their last route", len(moves.stranded), limit)
-    for stranded in moves.stranded[:limit]:
-        via = " (received over a cluster channel)" if stranded[c.VIA] == Via.CLUSTER else ""
-        messages = _messages_text(stranded[AFTER])
-        yield f"  - {stranded[c.QMGR]} to {stranded[c.OBJECT_NAME]}{via}: {messages}"
+
+
+def _stranded_lines(puts: Sequence[Row], limit: int) -> Iterator[RenderableType]:
+    if puts:
+        yield _heading("Puts that lose their last route", len(puts), limit)
+    for put in puts[:limit]:
+        via = " (received over a cluster channel)" if put[c.VIA] == Via.CLUSTER else ""
+        yield f"  - {put[c.QMGR]} to {put[c.OBJECT_NAME]}{via}: {_messages_text(put[AFTER])}"
 
 
 def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
@@ -337,32 +372,36 @@ def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
     The list is empty if nothing changes. Every put is in exactly one row, so that the rows add up
     to the totals.
     """
-    # `answer.moves` covers the first hops. Its `all_hops`, if it is known, also counts forwarded
-    # puts.
-    moves = answer.moves.all_hops or answer.moves
+    moves = _moves_on_all_hops(answer)
+    changed = [
+        row
+        for row in _rows_by_route(moves)
+        if not isclose(row.before, row.after, abs_tol=_TOLERANCE)
+    ]
+    largest = sorted(changed, key=lambda row: -abs(row.after - row.before))[:limit]
+    failed = _TableLine(("(the put fails)", ""), *moves.failed)
+    if not largest and failed.before == failed.after:
+        return []
+    others = _remainder_row(("(all others)", ""), moves.before, moves.after, [*largest, failed])
+    rest = (others, failed, _not_put_row(answer))
+    return largest + [row for row in rest if max(row.before, row.after) > _TOLERANCE]
+
+
+def _rows_by_route(moves: Moves) -> list[_TableLine]:
+    """Return a row for each cluster channel, then one for what reaches each host without one."""
     channels = _comparison_rows(moves.by_channel, (c.DEST_QMGR, c.CHANNEL))
     rows = [*channels]
-    # Add a row for the messages that reach each queue manager without a cluster channel.
-    for qmgr_row in _comparison_rows(moves.by_qmgr, (c.DEST_QMGR,)):
-        (qmgr,) = qmgr_row.names
-        to_qmgr = (row for row in channels if row.names[0] == qmgr)
-        rows.append(
-            _remainder_row((*qmgr_row.names, _NONE), qmgr_row.before, qmgr_row.after, to_qmgr)
-        )
-    rows = [row for row in rows if not isclose(row.before, row.after, abs_tol=_TOLERANCE)]
-    rows = sorted(rows, key=lambda row: -abs(row.after - row.before))[:limit]
-    failed = _TableLine(("(the put fails)", ""), *moves.failed)
-    if not rows and failed.before == failed.after:
-        return []
-    others = _remainder_row(("(all others)", ""), moves.before, moves.after, [*rows, failed])
-    # Nothing is put on a queue manager that the change ends (`down`), so there are fewer first hops
-    # afterwards.
+    for total in _comparison_rows(moves.by_qmgr, (c.DEST_QMGR,)):
+        (qmgr,) = total.names
+        over_channels = (row for row in channels if row.names[0] == qmgr)
+        rows.append(_remainder_row((qmgr, _NONE), total.before, total.after, over_channels))
+    return rows
+
+
+def _not_put_row(answer: WhatIf) -> _TableLine:
+    """Return the row of the puts that are not made, as the change ends their queue manager."""
     lost = max(answer.moves.before - answer.moves.after, 0) if answer.down else 0
-    not_put = _TableLine((f"(not put: {join_names(answer.down)} down)", ""), 0, lost)
-    return [
-        *rows,
-        *(row for row in (others, failed, not_put) if max(row.before, row.after) > _TOLERANCE),
-    ]
+    return _TableLine((f"(not put: {join_names(answer.down)} down)", ""), 0, lost)
 
 
 def _mqsc_lines(answer: WhatIf, limit: int) -> list[str]:
@@ -467,43 +506,61 @@ def _comparison_table(
 
     `headings` are those of the label columns. With `has_total`, a last row has the sums.
     """
-    counts = [count for row in rows for count in (row.before, row.after)]
-    # Decimals are shown only if a small count has a fraction.
-    digits = 2 if any(count < _WHOLE_FROM and round(count, 2) % 1 for count in counts) else 0
-
-    def units(count: float) -> int:
-        """Round a count to a whole number of the last printed digit."""
-        return floor(count * 10.0**digits + 0.5)
-
-    def figure(count: int, sign: str = "") -> str:
-        """Format a result of `units` with its decimals and thousands separators."""
-        return f"{count / 10**digits:{sign},.{digits}f}"
-
-    pairs = [(units(row.before), units(row.after)) for row in rows]
+    precision = _Precision.needed_for(rows)
     if has_total:
-        # Rounding the running sums keeps the totals. Unchanged rows go first, and stay unchanged.
-        done: list[_TableLine] = []
-        for index in sorted(range(len(rows)), key=lambda at: rows[at].before != rows[at].after):
-            start = _column_totals(done)
-            done.append(rows[index])
-            end = _column_totals(done)
-            pairs[index] = (
-                units(end.before) - units(start.before),
-                units(end.after) - units(start.after),
-            )
-        blanks = [""] * (len(headings) - 1)
-        rows = [*rows, _TableLine(("total", *blanks), *_column_totals(done))]
-        pairs.append((units(rows[-1].before), units(rows[-1].after)))
-    cells = [
-        (
-            *row.names,
-            figure(before),
-            figure(after),
-            figure(after - before, "+" if after > before else ""),
-        )
-        for row, (before, after) in zip(rows, pairs, strict=True)
-    ]
+        rounded = _rounded_with_total(rows, precision, len(headings))
+    else:
+        rounded = [
+            _TableLine(row.names, precision.units(row.before), precision.units(row.after))
+            for row in rows
+        ]
+    cells = []
+    for names, before, after in rounded:
+        change = precision.text(after - before, sign="+" if after > before else "")
+        cells.append((*names, precision.text(before), precision.text(after), change))
     return Listing((*headings, BEFORE, AFTER, "change"), cells, (BEFORE, AFTER, "change"))
+
+
+class _Precision(NamedTuple):
+    """The number of decimals of a table. A *unit* is one of its last printed digit."""
+
+    digits: int
+
+    @classmethod
+    def needed_for(cls, rows: Sequence[_TableLine]) -> "_Precision":
+        counts = [count for row in rows for count in (row.before, row.after)]
+        has_small_fraction = any(count < _WHOLE_FROM and round(count, 2) % 1 for count in counts)
+        return cls(2 if has_small_fraction else 0)
+
+    def units(self, count: float) -> int:
+        """Round a count to whole units."""
+        return floor(count * 10.0**self.digits + 0.5)
+
+    def text(self, units: float, sign: str = "") -> str:
+        """Format some units as a count, with its decimals and thousands separators."""
+        return f"{units / 10**self.digits:{sign},.{self.digits}f}"
+
+
+def _rounded_with_total(
+    rows: Sequence[_TableLine], precision: _Precision, label_count: int
+) -> list[_TableLine]:
+    """Return the rows in whole units, and a row of totals that they add up to exactly.
+
+    Each row gets the step between two rounded running sums.
+    """
+    units = precision.units
+    rounded = list(rows)
+    total = _Totals(0.0, 0.0)
+    # Unchanged rows go first, so that they stay unchanged.
+    for index in sorted(range(len(rows)), key=lambda at: rows[at].before != rows[at].after):
+        row = rows[index]
+        previous = total
+        total = _Totals(previous.before + row.before, previous.after + row.after)
+        before = units(total.before) - units(previous.before)
+        after = units(total.after) - units(previous.after)
+        rounded[index] = _TableLine(row.names, before, after)
+    blanks = [""] * (label_count - 1)
+    return [*rounded, _TableLine(("total", *blanks), units(total.before), units(total.after))]
 
 
 def sweep_parts(result: SweepResult, limit: int) -> list[RenderableType]:

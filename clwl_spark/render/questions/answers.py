@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from html import escape
+from itertools import chain
 from typing import Any, Final
 
 from rich.console import RenderableType
@@ -35,13 +36,18 @@ def format_cell(column: str, value: object) -> str:
     if isinstance(value, datetime):
         return f"{value:%Y-%m-%d %a}" if column == "day" else format_timestamp(value, "seconds")
     if isinstance(value, float):
-        decimals = 0 if column.endswith("delay_seconds") else 1
-        if column == "arrival_rate" and value < 1:
-            value = min(value, 0.999)  # A day with failures must not read 100.0%.
-        return f"{value:.1%}" if column.endswith(_SHARES) else f"{value:,.{decimals}f}"
+        return _format_float(column, value)
     if isinstance(value, int) and column not in _IDENTIFIER_COLUMNS:
         return f"{value:,}"
     return printable(str(value))
+
+
+def _format_float(column: str, value: float) -> str:
+    if column == "arrival_rate" and value < 1:
+        value = min(value, 0.999)  # A day with failures must not read 100.0%.
+    if column.endswith(_SHARES):
+        return f"{value:.1%}"
+    return f"{value:,.0f}" if column.endswith("delay_seconds") else f"{value:,.1f}"
 
 
 def answer_document(answer: QueryResult) -> dict[str, Any]:
@@ -166,21 +172,25 @@ def _result_html(answer: QueryResult) -> str:
     """Return a query's result rows as an HTML table, with a note if there are more."""
     if not answer.rows:
         return "<p>None.</p>"
-    more = f'<p class="dim">The first {len(answer.rows):,} rows; there are more.</p>'
     # This drops the columns that only mark exceptions, if no row has one.
-    answer = answer.for_readers()
-    # These are the class attributes of the columns, which align numbers to the right.
-    kinds = [' class="number"' if column in answer.numbers else "" for column in answer.columns]
+    table = _table_html(answer.for_readers())
+    if not answer.more:
+        return table
+    return f'{table}<p class="dim">The first {len(answer.rows):,} rows; there are more.</p>'
+
+
+def _table_html(answer: QueryResult) -> str:
+    # The class attribute of a column aligns its numbers to the right.
+    classes = [' class="number"' if column in answer.numbers else "" for column in answer.columns]
     heads = "".join(
-        f'<th scope="col"{kind}>{escape(column.replace("_", " "))}</th>'
-        for column, kind in zip(answer.columns, kinds, strict=True)
+        f'<th scope="col"{css}>{escape(heading)}</th>'
+        for heading, css in zip(_as_headings(answer.columns), classes, strict=True)
     )
     lines = ""
     for row in answer.rows:
-        cells = zip(answer.columns, row, kinds, strict=True)
+        cells = zip(answer.columns, row, classes, strict=True)
         lines += f"<tr>{''.join(_cell_html(*cell) for cell in cells)}</tr>"
-    table = _scrolling_table(heads, lines, answer.question.question)
-    return table + more if answer.more else table
+    return _scrolling_table(heads, lines, answer.question.question)
 
 
 def _cell_html(column: str, value: object, kind: str) -> str:
@@ -221,29 +231,37 @@ def answer_table(answer: QueryResult) -> list[RenderableType]:
     """Render a built-in query's title, result rows and legend for a terminal."""
     # This drops the columns that only mark exceptions, if no row has one.
     answer = answer.for_readers()
-    rows = [dict(zip(answer.columns, row, strict=True)) for row in answer.rows]
-    title = answer.question.question
-    legend = answer.question.answers
-    parts: list[RenderableType] = [Text(f"{title} None.")]
-    # The rows of `failures` and `causes` are shown as paragraphs, and all others as a table.
-    if answer.question.name == "failures":
-        legend = "Messages whose end is unknown are not listed: see `clwl ask arrivals`."
-        parts = [*_failures_report(rows, has_more=answer.more)] if rows else parts
-    elif answer.question.name == "causes" and rows:
-        parts = [Text(title, "bold"), *(line for row in rows for line in _cause_lines(row)), ""]
-    elif rows:
-        headings = [column.replace("_", " ") for column in answer.columns]
-        cells = [list(_formatted(row).values()) for row in rows]
-        parts = [
-            Listing(headings, cells, [column.replace("_", " ") for column in answer.numbers], title)
-        ]
+    parts = _result_parts(answer)
     if answer.more:
-        parts.append(Text(f"Showing the first {len(rows):,} rows; use --limit N for more", "dim"))
+        parts.append(
+            Text(f"Showing the first {len(answer.rows):,} rows; use --limit N for more", "dim")
+        )
     if answer.period:
         parts.append(Text(answer.period.text))
     if answer.note:
         parts.append(Text(f"Note: {answer.note}"))
+    legend = answer.question.answers
+    if answer.question.name == "failures":
+        legend = "Messages whose end is unknown are not listed: see `clwl ask arrivals`."
     return [*parts, Text(legend, "dim")]
+
+
+def _result_parts(answer: QueryResult) -> list[RenderableType]:
+    """Render the rows of `failures` and `causes` as paragraphs, and all others as a table."""
+    title = answer.question.question
+    rows = [dict(zip(answer.columns, row, strict=True)) for row in answer.rows]
+    if not rows:
+        return [Text(f"{title} None.")]
+    if answer.question.name == "failures":
+        return [*_failures_report(rows, has_more=answer.more)]
+    if answer.question.name == "causes":
+        return [Text(title, "bold"), *chain.from_iterable(map(_cause_lines, rows)), ""]
+    cells = [list(_formatted(row).values()) for row in rows]
+    return [Listing(_as_headings(answer.columns), cells, _as_headings(answer.numbers), title)]
+
+
+def _as_headings(columns: Iterable[str]) -> list[str]:
+    return [column.replace("_", " ") for column in columns]
 
 
 def _formatted(row: Mapping[str, Any]) -> dict[str, str]:
@@ -255,6 +273,14 @@ def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[
 
     `has_more` means that the row limit cut the result, so that the total is a lower bound.
     """
+    yield from verdict_lines(Assessment(Verdict.HARM, _failures_sentence(rows, has_more=has_more)))
+    yield ""
+    for row in rows:
+        yield from _failure_lines(row)
+    yield ""
+
+
+def _failures_sentence(rows: list[dict[str, Any]], *, has_more: bool) -> str:
     total = sum(row["failed"] for row in rows)
     singular = "does not arrive"
     plural = "do not arrive"
@@ -268,11 +294,7 @@ def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[
     waiting = sum(row["failed"] for row in rows if row["disposition"] == Disposition.WAITING)
     if waiting:
         text += f" so far: {describe_undelivered(waiting, total - waiting)}"
-    yield from verdict_lines(Assessment(Verdict.HARM, f"{text}."))
-    yield ""
-    for row in rows:
-        yield from _failure_lines(row)
-    yield ""
+    return f"{text}."
 
 
 def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:

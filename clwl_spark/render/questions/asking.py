@@ -91,13 +91,7 @@ def run_questions(context: Context, questions: Sequence[Question], limit: int) -
         raise UsageError(f"the row limit must be at least 1, got {limit}")
     context.lake.expect(OUTCOMES.name)  # A missing table is an error, not an empty result.
     period = covered_period(context.lake)
-    # Some queries can use the stored counts, and others need the single messages. Each source is
-    # opened once, and is keyed by `uses_counts`.
-    counts = {}
-    for uses_counts in {question.uses_counts for question in questions}:
-        counts[uses_counts] = (
-            read_counts(context.lake, HOUR) if uses_counts else Counts.of_detail(context.lake)
-        )
+    counts = _open_sources(context.lake, questions)
     # Only the doubts are needed, so `counts=False` skips the account's own counts.
     doubts = read_account(Inquiry(context, known_counts=counts.get(True)), counts=False).doubts
     results = {}
@@ -108,6 +102,14 @@ def run_questions(context: Context, questions: Sequence[Question], limit: int) -
             results[result.question] = _with_doubts(replace(result, period=period), doubts)
             context.progress("questions", len(results), len(questions))
     return [results[question] for question in questions]
+
+
+def _open_sources(lake: Lake, questions: Sequence[Question]) -> dict[bool, Counts]:
+    """Open what the queries need, by `uses_counts`: the stored counts, or the single messages."""
+    sources = {}
+    for uses_counts in {question.uses_counts for question in questions}:
+        sources[uses_counts] = read_counts(lake, HOUR) if uses_counts else Counts.of_detail(lake)
+    return sources
 
 
 def answer_from_account(

@@ -35,19 +35,37 @@ def run_own_query(
     Raises:
         UsageError: the text is not one query, or the engine rejects it.
     """
+    arguments = _checked_arguments(parameters)
+    query = with_lower_case_tables(_single_query(query))
+    require_lake(context.lake)
+    sources, other_names = _register_sources(context, query)
+
+    spark = context.lake.spark
+    settings = {_LATE_BINDING: "true"} if arguments and has_jvm(spark) else {}
+    try:
+        with with_settings(spark, settings):
+            result = sources.query(query, arguments or None)
+        _ = result.schema  # Spark Connect would report a wrong name only when rows are read.
+    except PySparkException as error:
+        raise UsageError(f"invalid query: {_problem(error, other_names)}") from error
+    return result
+
+
+def _checked_arguments(
+    parameters: Mapping[str, Any] | Sequence[Any] | None,
+) -> dict[str, Any] | list[Any]:
+    """Return a query's parameters as a dict or a list, or raise `UsageError`."""
     if isinstance(parameters, str | bytes) or not isinstance(parameters, Mapping | Sequence | None):
         raise UsageError(
             "invalid parameters: expected a dict for :name markers or a list for ? markers, got "
             f"{type(parameters).__name__}"
         )
-    arguments = dict(parameters) if isinstance(parameters, Mapping) else list(parameters or ())
-    query = with_lower_case_tables(_single_query(query))
-    require_lake(context.lake)
+    return dict(parameters) if isinstance(parameters, Mapping) else list(parameters or ())
 
-    # Register the lake's views and tables that the query names. Any other name is left to the
-    # session, and is kept for the error message.
-    spark = context.lake.spark
-    sources = NamedFrames(spark, is_lasting=True)
+
+def _register_sources(context: Context, query: str) -> tuple[NamedFrames, list[str]]:
+    """Return the lake's views and tables that a query names, and the names left to the session."""
+    sources = NamedFrames(context.lake.spark, is_lasting=True)
     other_names = []
     for name in sorted(table_names(query)):
         if name in all_views():
@@ -56,14 +74,7 @@ def run_own_query(
             sources.add(name, context.lake.read_or_empty(name))
         else:
             other_names.append(name)
-
-    try:
-        with with_settings(spark, {_LATE_BINDING: "true"} if arguments and has_jvm(spark) else {}):
-            result = sources.query(query, arguments or None)
-        _ = result.schema  # Spark Connect would report a wrong name only when rows are read.
-    except PySparkException as error:
-        raise UsageError(f"invalid query: {_problem(error, other_names)}") from error
-    return result
+    return sources, other_names
 
 
 def _single_query(text: str) -> str:
