@@ -383,18 +383,7 @@ class Lake(WritableSource):
 
     def read_times(self, table: str, times: TimeRanges) -> DataFrame:
         """Return a table's rows with some put times, whatever `span` is; empty if it is missing."""
-        rows = None
-        # Files can be skipped only if this process sees their statistics. The hull runs from the
-        # first range to the last. Any file can have null times, so none is skipped for a range
-        # without a start.
-        if times and times.hull.since and (self.uses_delta_rs or self._has_mirror(table)):
-            at_least, before = file_bounds(times.hull)
-            loaded = self._load(table, at_least, before)
-            if loaded is not None:
-                rows = conform_to_table(loaded, TABLES[table])
-        elif times:
-            whole_lake = replace(self, span=ALL_TIME)
-            rows = whole_lake.read_or_empty(table)
+        rows = self._load_around(table, times) if times else None
         if rows is None:  # The table is missing, or no times were asked for.
             return frame_from_rows(self.spark, [], TABLES[table].schema)
         if times == ALWAYS or is_known_empty(rows):
@@ -406,6 +395,19 @@ class Lake(WritableSource):
             return selected
         # The filtered frame gets its rows at hand too, which saves the caller a query.
         return with_rows(selected, at_hand.filter(times.arrow_condition))
+
+    def _load_around(self, table: str, times: TimeRanges) -> DataFrame | None:
+        """Return at least a table's rows with some put times. A missing table may give None."""
+        # The hull runs from the first range to the last. Without a start it includes null times,
+        # which any file can have. Skipping files also needs this process to see their statistics.
+        can_skip_files = times.hull.since and (self.uses_delta_rs or self._has_mirror(table))
+        if not can_skip_files:
+            whole_lake = replace(self, span=ALL_TIME)
+            return whole_lake.read_or_empty(table)
+
+        at_least, before = file_bounds(times.hull)
+        loaded = self._load(table, at_least, before)
+        return None if loaded is None else conform_to_table(loaded, TABLES[table])
 
     def expect(self, table: str) -> None:
         """Raise unless a table exists with its declared columns and types."""
@@ -469,12 +471,7 @@ class Lake(WritableSource):
         """
         selected = self._selected_steps(table, column, values)
         if selected:
-            # A step builds on all earlier steps from its root, so their changes are needed too.
-            last_place = {step.root: 0 for step in selected}
-            for step in selected:
-                last_place[step.root] = max(last_place[step.root], step.place)
-            all_steps = self.steps().values()
-            timeline = [step for step in all_steps if step.place <= last_place.get(step.root, 0)]
+            timeline = _steps_leading_to(selected, self.steps().values())
             snapshot_ids = [step.snapshot_id for step in timeline]
             changes = self.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, snapshot_ids)
             frame = with_steps(frame, TABLES[table], selected, changes, timeline)
@@ -504,29 +501,56 @@ class Lake(WritableSource):
             return None
         if self.memory is not None:
             return self.memory.few_in_memory(table, column, values, most, names=names)
+
         columns = self.declared_schema(table, names).names
-        wanted_values = None
-        if column:
-            column_type = self.declared_schema(table).field(column).type
-            wanted_values = pa.array(values, column_type)
-        selection = (column, wanted_values)
-
-        # delta-rs scans the table's files. Otherwise the rows come from its mirror or its copy.
         if self.uses_delta_rs:
-            dataset = self.dataset(table, column, values)
-            if dataset is None:
-                return None
-            rows = local_reads.scan(self.path(table), dataset, columns, selection, most)
+            rows = self._select_from_files(table, columns, column, values, most)
         else:
-            if self._selected_steps(table, column, values):
-                return None  # Steps are only rebuilt as a DataFrame.
-            unfiltered = self._read_small_or_empty(table, column, values)
-            if unfiltered is None:
-                return None
-            rows = local_reads.select_in_memory(unfiltered, columns, selection)
-
+            rows = self._select_from_cache(table, columns, column, values)
         is_within_limit = rows is not None and (most is None or rows.num_rows <= most)
         return rows if is_within_limit else None
+
+    def _select_from_files(
+        self,
+        table: str,
+        columns: Sequence[str],
+        column: str,
+        values: Sequence[str] | Sequence[int],
+        most: int | None,
+    ) -> pa.Table | None:
+        """Read `columns` of the rows with one of `values` in `column`; None if that needs Spark.
+
+        Reading may stop once there are more than `most` rows.
+        """
+        selection = self._selection(table, column, values)
+        dataset = self.dataset(table, column, values)
+        if dataset is None:
+            return None
+        return local_reads.scan(self.path(table), dataset, columns, selection, most)
+
+    def _select_from_cache(
+        self, table: str, columns: Sequence[str], column: str, values: Sequence[str] | Sequence[int]
+    ) -> pa.Table | None:
+        """Return `columns` of the rows with one of `values` in `column`, from the mirror or copy.
+
+        The result is None if only a DataFrame can read them.
+        """
+        selection = self._selection(table, column, values)
+        if self._selected_steps(table, column, values):
+            return None  # Steps are only rebuilt as a DataFrame.
+        unfiltered = self._read_small_or_empty(table, column, values)
+        if unfiltered is None:
+            return None
+        return local_reads.select_in_memory(unfiltered, columns, selection)
+
+    def _selection(
+        self, table: str, column: str, values: Sequence[str] | Sequence[int]
+    ) -> local_reads.Selection:
+        """Pair a column with its wanted values in its Arrow type; a blank one selects all rows."""
+        if not column:
+            return column, None
+        column_type = self.declared_schema(table).field(column).type
+        return column, pa.array(values, column_type)
 
     def reads_directly(
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
@@ -550,20 +574,28 @@ class Lake(WritableSource):
             return self.declared_schema(table).empty_table()
         else:
             rows = self._copied_rows(table, copy)
-        asks_for_snapshots = column == c.SNAPSHOT_ID and table in _SNAPSHOT_TABLES
-        if rows is not None or not asks_for_snapshots:
-            return rows
 
-        # The table is too large to keep whole, because it grows every day. But a job reads the same
-        # few snapshots again and again, so the rows of those are kept.
-        def read_snapshots(copy: TableCopy) -> pa.Table | None:
+        # A table of snapshots' content grows every day, until it is too large to keep whole. But a
+        # job reads the same few snapshots again and again, so the rows of those are kept.
+        asks_for_snapshots = column == c.SNAPSHOT_ID and table in _SNAPSHOT_TABLES
+        if rows is None and asks_for_snapshots:
+            return self._copied_snapshots(table, copy or self._copy(table), values)
+        return rows
+
+    def _copied_snapshots(
+        self, table: str, copy: TableCopy | None, snapshot_ids: Sequence[str] | Sequence[int]
+    ) -> pa.Table | None:
+        """Return some snapshots' rows, which the table's copy keeps; None if they are too many."""
+        if copy is None:
+            return None
+
+        def read_snapshots() -> pa.Table | None:
             copy.refresh_spark_cache(self.spark)
-            selected = where_in(self._load_by_spark(table), column, values)
+            selected = where_in(self._load_by_spark(table), c.SNAPSHOT_ID, snapshot_ids)
             return collect_if_few(selected)
 
-        copy = copy or self._copy(table)
-        question = (column, *values)
-        rows = None if copy is None else copy.remember(question, partial(read_snapshots, copy))
+        question = (c.SNAPSHOT_ID, *snapshot_ids)
+        rows = copy.remember(question, read_snapshots)
         return self._as_nullable(table, rows)
 
     def dataset(
@@ -583,19 +615,12 @@ class Lake(WritableSource):
             without: a transaction whose files are left out, as far as the log still has them.
         """
         schema = self.declared_schema(table)
-        if (
-            # Only a DataFrame applies the lake's period, or rebuilds steps.
-            not self.uses_delta_rs
-            or self._is_limited(table)
-            or self._selected_steps(table, column, values)
-        ):
+        if not self.uses_delta_rs:
             return None
-        left_out: set[str] = set()
-        if without is not None:
-            file_versions = transactions_of_files(self.path(table), without.application)
-            left_out = {
-                file for file, written_by in file_versions.items() if written_by == without.version
-            }
+        # Only a DataFrame applies the lake's period, or rebuilds steps.
+        if self._is_limited(table) or self._selected_steps(table, column, values):
+            return None
+        left_out = set() if without is None else _files_written_by(self.path(table), without)
         optional = {declared.name for declared in TABLES[table].columns if declared.optional}
         return local_reads.open_dataset(self.path(table), schema, version, left_out, optional)
 
@@ -666,32 +691,31 @@ class Lake(WritableSource):
 
     def rows_as_of(self, table: str, version: int) -> DataFrame | pa.Table:
         """Return the rows of a version of a table; in memory if delta-rs can read it."""
-        # Try the cheapest source first: the mirror or the copy if it has this version and few rows,
-        # then delta-rs, and last a Spark query.
-        mirror = self.backend.mirror(table)
-        if mirror and mirror.delta.version() == version:
-            rows = mirror.rows(TABLES[table], mirror.files(), SMALL_ROWS)
-            if rows is not None:
-                return rows
-
-        copy = None if mirror else self._copy(table)
-        if copy is not None and copy.version.number == version:
-            rows = self._copied_rows(table, copy)
-            # The rows are of that version only if no commit came while they were read.
-            if rows is not None and rows.num_rows <= SMALL_ROWS and self._copy(table) is copy:
-                return rows
-
-        dataset = None
+        # Try the cheapest source first: the mirror or the copy, then delta-rs, and last Spark.
+        rows = self._cached_rows_as_of(table, version)
+        if rows is not None:
+            return rows
         if self.uses_delta_rs:
             dataset = query_version(self.path(table), version, _dataset_if_readable)
-        if dataset is None:
-            return self.frame_as_of(table, version)
+            if dataset is not None:
+                return _read_with_later_columns(dataset, self.declared_schema(table))
+        return self.frame_as_of(table, version)
 
-        # The version may lack columns that were added later. They are read as nulls.
-        schema = self.declared_schema(table)
-        later_columns = [column for column in schema if column.name not in dataset.schema.names]
-        dataset = dataset.replace_schema(pa.schema([*dataset.schema, *later_columns]))
-        return dataset.to_table(schema.names).cast(schema)
+    def _cached_rows_as_of(self, table: str, version: int) -> pa.Table | None:
+        """Return a version's rows if they are few, and the mirror or the copy has that version."""
+        mirror = self.backend.mirror(table)
+        if mirror:
+            if mirror.delta.version() != version:
+                return None
+            return mirror.rows(TABLES[table], mirror.files(), SMALL_ROWS)
+
+        copy = self._copy(table)
+        if copy is None or copy.version.number != version:
+            return None
+        rows = self._copied_rows(table, copy)
+        are_few = rows is not None and rows.num_rows <= SMALL_ROWS
+        # The rows are of that version only if no commit came while they were read.
+        return rows if are_few and self._copy(table) is copy else None
 
     def frame_as_of(self, table: str, version: int) -> DataFrame:
         """Return the rows of a version of a table. This needs Apache Spark."""
@@ -788,13 +812,8 @@ class Lake(WritableSource):
         if self.memory is not None or self._is_limited(table):
             return self._load_in_span(table, at_least={})
 
-        # A step is rebuilt from the rows of its root, so the root's files must not be skipped.
-        steps = self._selected_steps(table, column, values) if column else []
-        if steps and column == c.SNAPSHOT_ID:
-            roots = {step.root for step in steps}
-            values = [*map(str, values), *roots]
-        elif steps:
-            column = ""  # A step can change this column, so all rows are loaded.
+        if column:
+            column, values = self._widen_filter_for_steps(table, column, values)
 
         # Use the mirror, or else the copy of a small table. With delta-rs there is neither.
         mirror = self.backend.mirror(table)
@@ -804,6 +823,19 @@ class Lake(WritableSource):
         if rows is None or rows.num_rows > SMALL_ROWS:
             return self._load(table, column=column, values=values)
         return frame_from_arrow(self.spark, select_rows(rows, column, values))
+
+    def _widen_filter_for_steps(
+        self, table: str, column: str, values: Sequence[str] | Sequence[int]
+    ) -> tuple[str, Sequence[str] | Sequence[int]]:
+        """Return a column and values that also select the rows from which steps are rebuilt."""
+        steps = self._selected_steps(table, column, values)
+        if not steps:
+            return column, values
+        if column != c.SNAPSHOT_ID:
+            return "", values  # A step can change this column, so all rows are needed.
+        # A step is rebuilt from the rows of its root.
+        roots = {step.root for step in steps}
+        return column, [*map(str, values), *roots]
 
     def _load_files(self, table: str, mirror: Mirror, files: pa.Table) -> DataFrame | None:
         """Return the rows of some of a table's files, or else of the whole table."""
@@ -869,32 +901,49 @@ class Lake(WritableSource):
         may be skipped. In a local folder, delta-rs reads few rows for either engine, because Spark
         is slow to open a table.
         """
-        if self.uses_delta_rs:
-            folder = self.path(table)
-            delta = open_table(folder)
-            if delta is None and (self.is_embedded or local_reads.is_absent(folder)):
-                return None
-            unreadable = [] if delta is None else unreadable_features(delta)
-            if delta is not None and not unreadable:
-                files = files_reaching(delta, at_least or {}, before)
-                files = files_with_values(files, column, values)
-                # On Spark, this is None unless the selected files have few rows.
-                frame = local_reads.table_frame(self.spark, delta, folder, files, TABLES.get(table))
-                if frame is not None:
-                    return frame
-            if self.is_embedded:
-                raise EngineError(
-                    f"table '{table}' in lake {self.root} uses Delta features that the embedded "
-                    f"engine cannot read ({', '.join(unreadable)}); use --engine spark"
-                )
+        at_least = at_least or {}
+        leave_to_spark = partial(self._load_without_delta_rs, table, at_least, before)
+        if not self.uses_delta_rs:
+            return leave_to_spark()
 
-        # From here on, Spark reads the table. Its shortcuts fix the rows as they are now, so they
+        folder = self.path(table)
+        delta = open_table(folder)
+        if delta is None:
+            # Spark may be able to read a log that delta-rs cannot open.
+            is_missing = self.is_embedded or local_reads.is_absent(folder)
+            return None if is_missing else leave_to_spark()
+        spark_only_features = unreadable_features(delta)
+        if spark_only_features:
+            self._require_spark_reader(table, spark_only_features)
+            return leave_to_spark()
+
+        files = files_reaching(delta, at_least, before)
+        files = files_with_values(files, column, values)
+        # The embedded engine always gets a frame, and Spark only if the files have few rows.
+        frame = local_reads.table_frame(self.spark, delta, folder, files, TABLES.get(table))
+        return leave_to_spark() if frame is None else frame
+
+    def _require_spark_reader(self, table: str, features: Sequence[str]) -> None:
+        """Raise `EngineError` on the embedded engine, which cannot read these Delta features."""
+        if self.is_embedded:
+            raise EngineError(
+                f"table '{table}' in lake {self.root} uses Delta features that the embedded "
+                f"engine cannot read ({', '.join(features)}); use --engine spark"
+            )
+
+    def _load_without_delta_rs(
+        self, table: str, at_least: AtLeast, before: Mapping[str, int] | None
+    ) -> DataFrame | None:
+        """Return a table through Spark's session; None if it is missing. Files may be skipped."""
+        # The two shortcuts, the mirror and the empty frame, fix the rows as they are now. So they
         # are only for our own frames, which `is_releasing` identifies. A frame that is handed to
         # the user must show later rows.
-        mirror = self.backend.mirror(table) if table in TABLES and is_releasing() else None
+        may_use_mirror = table in TABLES and is_releasing()
+        mirror = self.backend.mirror(table) if may_use_mirror else None
         if mirror:
-            files = files_reaching(mirror.delta, at_least or {}, before)
+            files = files_reaching(mirror.delta, at_least, before)
             return self._load_files(table, mirror, files)
+
         frame = load_if_exists(self, table)
         if frame is not None and is_releasing() and self._is_plainly_empty(table, frame):
             return frame_from_rows(self.spark, [], frame.schema)
@@ -1000,15 +1049,19 @@ class Lake(WritableSource):
 
         self._renew_checks(table)
         absent = _absent_columns(table, existing)
-        # `add_columns` uses delta-rs, and returns False if the table's features need Spark.
+        self._add_columns(table, absent)
+        added = tuple(column.name for column in absent)
+        return Creation(table.name, is_new=False, added=added)
+
+    def _add_columns(self, table: Table, absent: Sequence[Column]) -> None:
+        """Add the optional columns that a table of an earlier release lacks."""
         if self.is_embedded:
+            # This uses delta-rs, and returns False if the table's features need Spark.
             if not add_columns(self.path(table.name), table):
                 self._require_spark(table.name)
         elif absent:
             columns = ", ".join(map(column_definition, absent))
             self.spark.sql(f"ALTER TABLE {self.sql_name(table.name)} ADD COLUMNS ({columns})")
-        added = tuple(column.name for column in absent)
-        return Creation(table.name, is_new=False, added=added)
 
     def _create_by_spark(self, table: Table) -> None:
         """Create a table with Spark's SQL, or raise if there is no Spark."""
@@ -1387,6 +1440,12 @@ def _merge_condition(on: Mapping[str, str], times: TimeRanges) -> str:
     return " AND ".join(conditions)
 
 
+def _files_written_by(folder: str, transaction: Transaction) -> set[str]:
+    """Return the data files that a transaction added to a table, as far as the log still shows."""
+    version_by_file = transactions_of_files(folder, transaction.application)
+    return {file for file, version in version_by_file.items() if version == transaction.version}
+
+
 def _as_tuple(transaction: Transaction | None) -> tuple[str, int] | None:
     """Return an idempotent Delta write's (txnAppId, txnVersion), or None."""
     return (transaction.application, transaction.version) if transaction else None
@@ -1404,11 +1463,28 @@ def _are_few(rows: DataFrame, max_rows: int | None) -> bool:
     return rows_at_hand(rows) is not None or (max_rows is not None and max_rows <= DRIVER_ROWS)
 
 
+def _steps_leading_to(
+    selected: Sequence[StoredChange], all_steps: Iterable[StoredChange]
+) -> list[StoredChange]:
+    """Return the selected steps, and the earlier steps from the same roots, which they build on."""
+    last_place_by_root: dict[str, int] = {}
+    for step in selected:
+        last_place_by_root[step.root] = max(last_place_by_root.get(step.root, 0), step.place)
+    return [step for step in all_steps if step.place <= last_place_by_root.get(step.root, 0)]
+
+
 def _stored_as_changes(snapshots: pa.Table) -> pa.Table:
     """Return the rows of `snapshots` whose snapshots are stored as changes to a base."""
     # `changed_tables` is null for a snapshot that is stored whole.
     columns = [c.SNAPSHOT_ID, c.BASE, c.CHANGED_TABLES]
     return snapshots.select(columns).filter(snapshots[c.CHANGED_TABLES].is_valid())
+
+
+def _read_with_later_columns(dataset: Dataset, schema: pa.Schema) -> pa.Table:
+    """Read an older version of a table in `schema`. Columns that were added later are null."""
+    later_columns = [column for column in schema if column.name not in dataset.schema.names]
+    dataset = dataset.replace_schema(pa.schema([*dataset.schema, *later_columns]))
+    return dataset.to_table(schema.names).cast(schema)
 
 
 def _dataset_if_readable(table: DeltaTable) -> Dataset | None:

@@ -93,16 +93,26 @@ def open_dataset(
     if rows is None:
         return None
 
+    rows = _with_optional_columns(rows, schema, optional)
+    if not _has_columns(rows, schema):
+        return None
+    return _without_files(rows, without) if without else rows
+
+
+def _with_optional_columns(rows: Dataset, schema: pa.Schema, optional: AbstractSet[str]) -> Dataset:
+    """Add the `optional` columns of `schema` that a dataset lacks. They are read as nulls."""
     # A column that is spelled BIND has values, so it must not be read as a missing `bind`.
     present = {name.lower() for name in rows.schema.names}
     lacking = [field for field in schema if field.name in optional and field.name not in present]
-    if lacking:
-        rows = rows.replace_schema(pa.schema([*rows.schema, *lacking]))
+    if not lacking:
+        return rows
+    return rows.replace_schema(pa.schema([*rows.schema, *lacking]))
 
+
+def _has_columns(rows: Dataset, schema: pa.Schema) -> bool:
+    """Return whether a dataset has all columns of `schema`, with the same types."""
     actual_types = {field.name: field.type for field in rows.schema}
-    if any(actual_types.get(field.name) != field.type for field in schema):
-        return None
-    return _without_files(rows, without) if without else rows
+    return all(actual_types.get(field.name) == field.type for field in schema)
 
 
 def _dataset_if_complete(folder: str, table: DeltaTable) -> FileSystemDataset | None:
@@ -209,19 +219,22 @@ def _distinct_hashes(
     cache = _hashes_by_file(folder, column) if folder else {}
     cached = cache.copy()  # Another thread may replace the cache's content.
     hashes_by_file = {file: cached[file] for file in source.files if file in cached}
-
-    chunks_by_new_file: dict[str, list[pa.Array]] = {
-        file: [] for file in source.files if file not in hashes_by_file
-    }
     unread = _without_files(source, hashes_by_file.keys())
-    for batch in unread.scanner(columns=[column]).scan_batches():
-        chunks_by_new_file[batch.fragment.path].append(batch.record_batch[column].unique())
-    for file, chunks in chunks_by_new_file.items():
-        hashes_by_file[file] = pa.chunked_array(chunks, hash_type)
+    hashes_by_file |= _read_distinct_hashes(unread, column, hash_type)
 
     cache.clear()  # Forget the files that the table no longer has.
     cache.update(hashes_by_file)
     return hashes_by_file
+
+
+def _read_distinct_hashes(
+    source: FileSystemDataset, column: str, hash_type: pa.DataType
+) -> dict[str, pa.ChunkedArray]:
+    """Read the values that each file has in a column, without the repeats within a batch."""
+    chunks_by_file: dict[str, list[pa.Array]] = {file: [] for file in source.files}
+    for batch in source.scanner(columns=[column]).scan_batches():
+        chunks_by_file[batch.fragment.path].append(batch.record_batch[column].unique())
+    return {file: pa.chunked_array(chunks, hash_type) for file, chunks in chunks_by_file.items()}
 
 
 @lru_cache(maxsize=8)
@@ -461,19 +474,19 @@ def table_frame(
         files = all_files
     names = files["name"].to_pylist()
 
-    # Few rows are read into memory. More are read by Sail, or are left to Spark's own reader.
+    on_sail = is_embedded(spark)
     rows = None
     try:
         if _is_inlined(spark, table, files, types):
             rows = _read_into_memory(table, folder, names, types, total_files=len(all_files))
     except (DeltaError, OSError, pa.ArrowException):
-        if is_embedded(spark):  # It has no other reader to fall back on.
+        if on_sail:  # It has no other reader to fall back on.
             raise
         return None
 
-    if rows is None:
-        return _read_by_sail(spark, folder, names, types) if is_embedded(spark) else None
-    if is_embedded(spark):
+    if rows is None:  # Many rows are read by Sail, or are left to Spark's own reader.
+        return _read_by_sail(spark, folder, names, types) if on_sail else None
+    if on_sail:
         # Other programs can write invalid UTF-8, which Arrow rejects.
         rows = with_valid_utf8(rows)
     return frame_from_arrow(spark, rows, types)

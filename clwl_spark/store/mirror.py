@@ -171,12 +171,15 @@ class Mirror:
         except _FAULTS:
             return None
 
-        # The cache of files is emptied once it is large, to limit the driver's memory.
+        self._limit_cache()
+        return pa.concat_tables(parts).combine_chunks() if parts else declared.empty_table()
+
+    def _limit_cache(self) -> None:
+        """Empty the cache of files once it is large, to limit the driver's memory."""
         cached_files = list(self._rows_by_file.values())  # Other threads may add to the dict.
         cached_row_count = sum(map(len, cached_files))
         if cached_row_count > 2 * _MAX_ROWS:
             self._rows_by_file.clear()
-        return pa.concat_tables(parts).combine_chunks() if parts else declared.empty_table()
 
     def _read_file(self, name: str, schema: pa.Schema) -> pa.Table:
         """Return the rows of one Parquet file, which is only fetched the first time."""
@@ -294,18 +297,24 @@ def open_mirror(lake: TableNames, table: str) -> Mirror | None:
         location = _location(lake, table)
         if not location:
             return None
-        # A copy of a session shares the mirrors of the session that it was made from.
-        folders = _FOLDERS.setdefault(origin_of(spark), {})
-        folder = folders.get(location)
-        if folder is None:
-            if len(folders) >= MAX_CACHED_TABLES:
-                folders.clear()
-            # A log that may lack commits cannot be mirrored, so its folder gets no path.
-            path = None if _commits_elsewhere(spark, location) else hadoop_path(spark, location)
-            folder = folders.setdefault(location, _TableFolder(path))
+        folder = _table_folder(spark, location)
     except _FAULTS:
         return None
     return folder.newest()
+
+
+def _table_folder(spark: SparkSession, location: str) -> _TableFolder:
+    """Return the session's `_TableFolder` for a location, which is created on first use."""
+    # A copy of a session shares the mirrors of the session that it was made from.
+    folders = _FOLDERS.setdefault(origin_of(spark), {})
+    folder = folders.get(location)
+    if folder is not None:
+        return folder
+    if len(folders) >= MAX_CACHED_TABLES:
+        folders.clear()
+    # A log that may lack commits cannot be mirrored, so its folder gets no path.
+    path = None if _commits_elsewhere(spark, location) else hadoop_path(spark, location)
+    return folders.setdefault(location, _TableFolder(path))
 
 
 def _location(lake: TableNames, table: str) -> str:

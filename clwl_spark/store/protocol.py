@@ -360,13 +360,20 @@ def arrow_dataset(table: DeltaTable) -> FileSystemDataset:
 
     names = files["name"].to_pylist()
     conditions = _file_conditions(files, partition_fields)
-    # Without a file's size, Arrow would ask the store for it on each read.
-    sizes = files["size_bytes"].to_pylist() if is_store(table.table_uri) else [None] * len(files)
+    sizes = _sizes_for_arrow(table, files)
     fragments = [
         parquet.make_fragment(name, file_system, condition, file_size=size)
         for name, condition, size in zip(names, conditions, sizes, strict=True)
     ]
     return FileSystemDataset(fragments, schema, parquet, file_system)
+
+
+def _sizes_for_arrow(table: DeltaTable, files: pa.Table) -> list[int | None]:
+    """Return each file's logged size in an object store, and None for each local file."""
+    if not is_store(table.table_uri):
+        return [None] * len(files)
+    # Without a file's size, Arrow would ask the store for it on each read.
+    return list(files["size_bytes"].to_pylist())
 
 
 def _file_conditions(files: pa.Table, partition_fields: Sequence[pa.Field]) -> list[pc.Expression]:
@@ -402,7 +409,7 @@ def _file_system(table: DeltaTable) -> FileSystem:
 
 def _bounds_of_files(files: pa.Table, column: str) -> Iterator[tuple[int, pc.Expression]]:
     """Yield the position of each file with statistics and no nulls in a column, and its bounds."""
-    if not {f"min.{column}", f"max.{column}", f"null_count.{column}"} <= set(files.column_names):
+    if not _has_usable_bounds(files, column):
         return
 
     least = files[f"min.{column}"]
@@ -410,8 +417,6 @@ def _bounds_of_files(files: pa.Table, column: str) -> Iterator[tuple[int, pc.Exp
     null_counts = files[f"null_count.{column}"].to_pylist()
     if pa.types.is_timestamp(least.type):  # Statistics truncate timestamps.
         greatest = pc.add(greatest, pa.scalar(SECOND, pa.duration("us")))
-    elif not (pa.types.is_integer(least.type) or pa.types.is_string(least.type)):
-        return
 
     cell = pc.field(column)
     statistics = zip(least, greatest, null_counts, strict=True)
@@ -419,6 +424,17 @@ def _bounds_of_files(files: pa.Table, column: str) -> Iterator[tuple[int, pc.Exp
         # Arrow trusts the bounds to hold for every row, and a null is within none.
         if low.is_valid and high.is_valid and null_count == 0:
             yield position, (cell >= low) & (cell <= high)
+
+
+def _has_usable_bounds(files: pa.Table, column: str) -> bool:
+    """Return whether the log has a column's statistics, as timestamps, integers or strings."""
+    statistics = {f"min.{column}", f"max.{column}", f"null_count.{column}"}
+    if not statistics.issubset(files.column_names):
+        return False
+    kind = files[f"min.{column}"].type
+    return bool(
+        pa.types.is_timestamp(kind) or pa.types.is_integer(kind) or pa.types.is_string(kind)
+    )
 
 
 def _partition_condition(

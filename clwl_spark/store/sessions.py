@@ -212,6 +212,9 @@ def lake_from_settings(spark: SparkSession, settings: Settings) -> Lake:
     return lake
 
 
+_PLAN_TABLES: Final = (ROUTE_PLANS.name, ROUTE_CANDIDATES.name)
+
+
 @dataclass(frozen=True, slots=True)
 class _TableSurvey:
     """The rows of some tables by their logs, and why the embedded engine cannot read them."""
@@ -261,10 +264,7 @@ def _survey_tables(
         times = ALWAYS if name == OBSERVED_ROUTES.name else unmarked_times
         survey = _survey_table(join_path(settings.lake, name), times & TimeRanges.during(span))
         # For a part of the traffic, only its plans are looked up, so their total does not count.
-        is_looked_up = unmarked_times != ALWAYS and name in (
-            ROUTE_PLANS.name,
-            ROUTE_CANDIDATES.name,
-        )
+        is_looked_up = unmarked_times != ALWAYS and name in _PLAN_TABLES
         return replace(survey, rows=0) if is_looked_up else survey
 
     with ThreadPoolExecutor() as pool:
@@ -307,13 +307,20 @@ def _survey_table(folder: str, times: TimeRanges) -> _TableSurvey:
             f"({', '.join(features)})"
         )
 
-    rows = count_rows(folder, table)
-    # The embedded engine loads a partitioned table whole, whatever the period.
-    if times != ALWAYS and name in TIMED_TABLES and not partitions_among(table, TABLES[name].names):
-        row_counts = _row_counts_of_files(table, times)
-        if None not in row_counts:
-            rows = sum(row_counts)
+    rows = _count_rows_to_read(folder, table, times)
     return _TableSurvey(rows, why_files_elsewhere(folder))
+
+
+def _count_rows_to_read(folder: str, table: DeltaTable, times: TimeRanges) -> int:
+    """Count the rows in the files that the embedded engine reads to find the puts at `times`."""
+    name = base_name(folder)
+    all_rows = count_rows(folder, table)
+    is_filtered = times != ALWAYS and name in TIMED_TABLES
+    # The embedded engine loads a partitioned table whole, whatever the period.
+    if not is_filtered or partitions_among(table, TABLES[name].names):
+        return all_rows
+    row_counts = _row_counts_of_files(table, times)
+    return all_rows if None in row_counts else sum(row_counts)
 
 
 def _row_counts_of_files(table: DeltaTable, times: TimeRanges) -> list[Any]:

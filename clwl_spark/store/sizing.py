@@ -64,6 +64,11 @@ def _estimate_rows(lake: Lake, table: str, times: TimeRanges) -> float:
     max_rows = total_bytes / _BYTES_PER_ROW
     if max_rows <= ONE_JOB_ROWS:
         return max_rows
+    return _count_up_to_one_job(lake, table, times)
+
+
+def _count_up_to_one_job(lake: Lake, table: str, times: TimeRanges) -> float:
+    """Count a table's rows with put `times` in a query; infinity if that fails."""
 
     def count() -> int:
         rows = lake.read_times(table, times)

@@ -347,9 +347,7 @@ def require_permanent_catalog(schema: str, settings: Mapping[str, str]) -> None:
             f"sql.catalog.{catalog} in the [spark] section of the --config file, or run clwl in a "
             "Spark session that has the catalog"
         )
-    uses_hive = settings.get("spark.sql.catalogImplementation") == "hive"
-    has_metastore = uses_hive and any(name in settings for name in _METASTORES)
-    if catalog == BUILT_IN_CATALOG and not (has_metastore and _WAREHOUSE in settings):
+    if catalog == BUILT_IN_CATALOG and not _has_metastore_and_warehouse(settings):
         raise UsageError(
             f"the catalog {BUILT_IN_CATALOG} has no metastore, so its tables would be lost when "
             "the Spark session ends. Run clwl in a session that has a permanent catalog, or "
@@ -358,6 +356,12 @@ def require_permanent_catalog(schema: str, settings: Mapping[str, str]) -> None:
             '"hive", sql.warehouse.dir, and either hadoop.hive.metastore.uris or '
             "hadoop.javax.jdo.option.ConnectionURL"
         )
+
+
+def _has_metastore_and_warehouse(settings: Mapping[str, str]) -> bool:
+    uses_hive = settings.get("spark.sql.catalogImplementation") == "hive"
+    has_metastore = any(name in settings for name in _METASTORES)
+    return uses_hive and has_metastore and _WAREHOUSE in settings
 
 
 def require_schema(spark: SparkSession, schema: str, *, makes: bool) -> None:

@@ -8,7 +8,7 @@ Such a snapshot is a *step*, and its *place* is its position in the line, from 1
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
@@ -79,7 +79,7 @@ def timeline_steps(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredCh
 def with_steps(
     stored: DataFrame,
     table: Table,
-    selected: Iterable[StoredChange],
+    selected: Sequence[StoredChange],
     changes: pa.Table,
     line: Iterable[StoredChange],
 ) -> DataFrame:
@@ -95,19 +95,23 @@ def with_steps(
     steps = F.broadcast(frame_from_rows(spark, step_rows, _STEPS))
 
     # Each selected snapshot starts as a copy of its root.
-    roots = sorted({root for _, root, _ in step_rows})
+    roots = sorted({step.root for step in selected})
     root_rows = stored.where(F.col(c.SNAPSHOT_ID).isin(roots))
     rows = root_rows.withColumnRenamed(c.SNAPSHOT_ID, _ROOT).join(steps, _ROOT)
 
-    # Then the changes that are in force at its place replace or delete the rows with their keys.
     edits = _changed_rows(table, changes, line)
     if edits.num_rows:
-        in_force = (F.col(_PLACE) >= F.col(_FIRST)) & (F.col(_PLACE) < F.col(_END))
-        changed = frame_from_arrow(spark, edits).join(steps, _ROOT).where(in_force)
-        rows = rows.join(changed.select(*table.keys), list(table.keys), "left_anti")
-        upserts = changed.where(~F.col(_GONE))
-        rows = rows.unionByName(upserts, allowMissingColumns=True)
+        rows = _apply_edits(rows, table, frame_from_arrow(spark, edits), steps)
     return stored.unionByName(rows.select(*stored.columns))
+
+
+def _apply_edits(rows: DataFrame, table: Table, edits: DataFrame, steps: DataFrame) -> DataFrame:
+    """Replace or delete each step's rows, by key, with the edits that are in force at its place."""
+    in_force = (F.col(_PLACE) >= F.col(_FIRST)) & (F.col(_PLACE) < F.col(_END))
+    changed = edits.join(steps, _ROOT).where(in_force)
+    unchanged = rows.join(changed.select(*table.keys), list(table.keys), "left_anti")
+    upserts = changed.where(~F.col(_GONE))
+    return unchanged.unionByName(upserts, allowMissingColumns=True)
 
 
 def _changed_rows(table: Table, changes: pa.Table, line: Iterable[StoredChange]) -> pa.Table:
@@ -118,15 +122,20 @@ def _changed_rows(table: Table, changes: pa.Table, line: Iterable[StoredChange])
     """
     rows = []
     for (root, _), history in _changes_by_row(table, changes, line).items():
-        history.sort(key=lambda change: change.place)
-        # A change holds until the next change of the same row.
-        ends = [change.place for change in history[1:]] + [_NEVER]
-        for change, end in zip(history, ends, strict=True):
-            validity = {_ROOT: root, _FIRST: change.place, _END: end, _GONE: change.is_deleted}
-            rows.append(change.row | validity)
+        rows += _with_validity(root, history)
 
     table_fields = table.arrow([name for name in table.names if name != c.SNAPSHOT_ID])
     return pa.Table.from_pylist(rows, pa.schema([*table_fields, *_VALIDITY_FIELDS]))
+
+
+def _with_validity(root: str, history: Iterable[_RowChange]) -> list[dict[str, Any]]:
+    """Return each change of one row with the places at which it holds: until the next change."""
+    in_order = sorted(history, key=lambda change: change.place)
+    ends = [change.place for change in in_order[1:]] + [_NEVER]
+    return [
+        change.row | {_ROOT: root, _FIRST: change.place, _END: end, _GONE: change.is_deleted}
+        for change, end in zip(in_order, ends, strict=True)
+    ]
 
 
 def _changes_by_row(

@@ -15,7 +15,7 @@ import re
 import threading
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar, cast
 from weakref import WeakKeyDictionary
@@ -226,25 +226,34 @@ def _version_by_sql(spark: SparkSession, name: str, known: TableCopy | None) -> 
     """Return a table's newest version from DESCRIBE DETAIL; None if it cannot be determined.
 
     That statement takes a job for each new version, and does not show the version's number. So the
-    number is asked for separately, unless the details prove that `known` is still the newest. They
-    do if its commit time has milliseconds, or if no later commit can have the same time.
+    number is asked for separately, unless the details prove that `known` is still the newest.
     """
     asked_at = time.monotonic()
     detail = _describe(spark, name)
     if detail is None:
         return None
-    is_alike = known is not None and known.version == detail.numbered(known.version.number)
-    if known is not None and is_alike and (detail.millis % 1000 or known.has_own_time):
+    if known is not None and _proves_unchanged(detail, known):
         return known.version
 
-    version = detail.numbered(table_version(spark, name))
+    number = table_version(spark, name)
+    version = detail.numbered(number)
     if known is not None and known.version == version:
-        # This version was still the newest over a second after it was first seen. So any later
-        # commit has a later time, and DESCRIBE DETAIL is enough from now on.
+        # If this version is still the newest over a second after it was first seen, any later
+        # commit has a later time. DESCRIBE DETAIL is then enough from now on.
         known.has_own_time = asked_at - known.first_seen > _COARSEST_SECONDS
         return version
-    # A commit in between would give the number of one version to the size of another.
-    return version if _describe(spark, name) == detail else None
+
+    # A commit between the two statements would give one version's number to another's details.
+    is_consistent = _describe(spark, name) == detail
+    return version if is_consistent else None
+
+
+def _proves_unchanged(detail: _Detail, copy: TableCopy) -> bool:
+    """Return whether DESCRIBE DETAIL proves that a table has no commit after a copy's version."""
+    has_same_details = detail.numbered(copy.version.number) == copy.version
+    # If a store times commits only to the second, two of them can have the same details.
+    has_milliseconds = detail.millis % 1000 != 0
+    return has_same_details and (has_milliseconds or copy.has_own_time)
 
 
 def table_detail(spark: SparkSession, name: str) -> Row:
@@ -312,6 +321,20 @@ def _read_history(spark: SparkSession, name: str, limit: int) -> list[Row]:
 # Applying our own writes.
 
 
+@dataclass(frozen=True, slots=True)
+class _PendingWrite:
+    """A table's copy and its rows just before a write, and the rows to be written."""
+
+    old_copy: TableCopy
+    old_rows: pa.Table
+    written_rows: pa.Table
+
+    @property
+    def next_version(self) -> int:
+        """The version that the write gets if no other commit comes first."""
+        return self.old_copy.version.number + 1
+
+
 @contextmanager
 def writing_through(
     spark: SparkSession,
@@ -330,32 +353,57 @@ def writing_through(
         remaining: what the write does to the old rows.
         may_be_skipped: the write has a transaction, so the next version may be a rival's.
     """
-    written = rows_at_hand(frame)
-    old_copy = _copies_of(spark).get(name)
-    # This is taken now, because another thread could read the rows after our commit.
-    old_rows = None if old_copy is None else old_copy.known_rows
-    # Delta need not commit a write without rows.
-    has_rows = written is not None and written.num_rows > 0
-    # If Delta may skip the write, only the session's setting _LAST_COMMIT shows that the next
-    # commit is ours. Some sessions do not allow that setting.
-    is_provable = not may_be_skipped or allows_setting(spark, _LAST_COMMIT)
-    if old_copy is None or old_rows is None or not (has_rows and is_provable):
+    write = _pending_write(spark, name, frame, may_be_skipped=may_be_skipped)
+    if write is None:
         yield
         return
 
-    next_version = old_copy.version.number + 1
     # The copy may be of a table that has been replaced since.
-    is_current = current_copy(spark, name) is old_copy
-    # All threads share that setting, so such writes take turns.
-    with _TRANSACTIONS if may_be_skipped else nullcontext():
-        if may_be_skipped:
+    was_copy_current = current_copy(spark, name) is write.old_copy
+    if may_be_skipped:
+        # The session's setting _LAST_COMMIT shows whether it has committed. All threads share that
+        # setting, so such writes take turns.
+        with _TRANSACTIONS:
             spark.conf.unset(_LAST_COMMIT)
+            yield
+            has_committed = setting(spark, _LAST_COMMIT, "") == str(write.next_version)
+    else:
         yield
-        is_ours = not may_be_skipped or setting(spark, _LAST_COMMIT, "") == str(next_version)
-    # Store the resulting rows in the new copy, if that is of the very next version of this table.
-    rows = _rows_after(old_rows, written, remaining) if is_current and is_ours else None
-    new_copy = None if rows is None else current_copy(spark, name)
-    expected = (old_copy.version.table_id, next_version)
+        has_committed = True
+
+    if was_copy_current and has_committed:
+        _fill_next_copy(spark, name, write, remaining)
+
+
+def _pending_write(
+    spark: SparkSession, name: str, frame: DataFrame, *, may_be_skipped: bool
+) -> _PendingWrite | None:
+    """Collect what is needed to apply a write to a table's copy; None if it cannot be applied."""
+    written_rows = rows_at_hand(frame)
+    old_copy = _copies_of(spark).get(name)
+    # This is taken now, because another thread could read the rows after our commit.
+    old_rows = None if old_copy is None else old_copy.known_rows
+    # If Delta may skip the write, only the session's setting _LAST_COMMIT shows that the next
+    # commit is ours. Some sessions do not allow that setting.
+    can_detect_commit = not may_be_skipped or allows_setting(spark, _LAST_COMMIT)
+
+    if old_copy is None or old_rows is None or written_rows is None:
+        return None
+    # Delta need not commit a write without rows.
+    if not written_rows.num_rows or not can_detect_commit:
+        return None
+    return _PendingWrite(old_copy, old_rows, written_rows)
+
+
+def _fill_next_copy(
+    spark: SparkSession, name: str, write: _PendingWrite, remaining: Remaining
+) -> None:
+    """Store the rows after a write in the table's new copy, unless another commit came too."""
+    rows = _rows_after(write.old_rows, write.written_rows, remaining)
+    if rows is None:
+        return
+    new_copy = current_copy(spark, name)
+    expected = (write.old_copy.version.table_id, write.next_version)
     if new_copy is not None and (new_copy.version.table_id, new_copy.version.number) == expected:
         new_copy.remember(_ROWS, lambda: rows)
 
