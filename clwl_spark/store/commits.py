@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+import pyarrow as pa
 from deltalake import DeltaTable
 from deltalake.transaction import AddAction, RemoveAction
 
@@ -88,14 +89,7 @@ def _type_reasons(columns: Sequence[str]) -> list[str]:
 
 def _schema_reasons(delta: DeltaTable, table: Table) -> list[str]:
     """Describe a Delta table's wrong column types and extra NOT NULL columns, for an error."""
-    actual_types = column_types(delta)
-    mistyped = []
-    for column in table.columns:
-        # A table from an earlier release lacks the optional columns, which are added later.
-        may_be_absent = column.optional and column.name not in actual_types
-        if not may_be_absent and actual_types.get(column.name) != column.type:
-            mistyped.append(column.name)
-    reasons = _type_reasons(mistyped)
+    reasons = _type_reasons(_mistyped_columns(delta, table))
 
     # Our files have no values for the columns that a user added.
     fields = delta.schema().fields
@@ -103,6 +97,18 @@ def _schema_reasons(delta: DeltaTable, table: Table) -> list[str]:
     if extra:
         reasons.append(f"has additional NOT NULL columns: {', '.join(extra)}")
     return reasons
+
+
+def _mistyped_columns(delta: DeltaTable, table: Table) -> list[str]:
+    """Return the declared columns that a Delta table has in another type, or lacks but needs."""
+    actual_types = column_types(delta)
+    mistyped = []
+    for column in table.columns:
+        # A table from an earlier release lacks the optional columns, which are added later.
+        may_be_absent = column.optional and column.name not in actual_types
+        if not may_be_absent and actual_types.get(column.name) != column.type:
+            mistyped.append(column.name)
+    return mistyped
 
 
 def _constraint_reasons(delta: DeltaTable, table: Table) -> list[str]:
@@ -203,7 +209,12 @@ def _first_column_with_null(paths: Sequence[str], columns: Sequence[str]) -> str
     for path in paths:
         with parquet_file(path) as parquet:
             for batch in parquet.iter_batches(columns=columns):
-                for column in columns:
-                    if column not in batch.schema.names or batch[column].null_count:
-                        return column
+                with_nulls = [column for column in columns if _has_null(batch, column)]
+                if with_nulls:
+                    return with_nulls[0]
     return None
+
+
+def _has_null(batch: pa.RecordBatch, column: str) -> bool:
+    """Return whether a batch has a null in a column. A column that it lacks is read as nulls."""
+    return column not in batch.schema.names or batch[column].null_count > 0

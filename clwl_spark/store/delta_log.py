@@ -139,17 +139,22 @@ def _classify(info: CommitInfo, *, adds: bool, removes: bool) -> Commit:
     if only_rewrites_old_rows:
         return Commit(changes_rows=True, new_rows=0, edits_rows=edits_rows)
 
-    parameters = info.get("operationParameters") or {}
-    # A batch write records `mode`, and a stream `outputMode`.
-    mode = str(parameters.get("mode", parameters.get("outputMode"))).lower()
     # Anything but a plain append may mix old rows into its new files.
-    may_add_old_rows = removes or operation not in _MAY_APPEND or mode in _REPLACING_MODES
-    if may_add_old_rows:
+    is_plain_append = not removes and _is_appending_operation(info)
+    if not is_plain_append:
         return Commit(changes_rows=True, hides_rows=True, new_rows=inserted, edits_rows=edits_rows)
 
     written = operation_metric(info, "numoutputrows", "numaddedrows")
     # The commit added files, so a reported count of 0 cannot be trusted and becomes "unknown".
     return Commit(changes_rows=True, new_rows=inserted or written or None)
+
+
+def _is_appending_operation(info: CommitInfo) -> bool:
+    """Return whether a commit's operation and write mode are those of an append."""
+    parameters = info.get("operationParameters") or {}
+    # A batch write records `mode`, and a stream `outputMode`.
+    mode = str(parameters.get("mode", parameters.get("outputMode"))).lower()
+    return info.get("operation") in _MAY_APPEND and mode not in _REPLACING_MODES
 
 
 def operation_metric(info: CommitInfo, *names: str) -> int | None:
@@ -224,16 +229,24 @@ def undone_by_restore(folder: str, application: str) -> set[int]:
         # with which a repair writes a batch again.
         first_writes = _transaction_versions(actions, application)
         repeats = _repeated_versions(actions, application)
-        if differing_files or commit_info(actions).get("operation") == "RESTORE":
+        is_restore = commit_info(actions).get("operation") == "RESTORE"
+        is_after_target = bool(differing_files)
+        if is_restore or is_after_target:
             undone |= (first_writes | repeats) - repaired
-            # Going back over a commit toggles each file that it added or removed.
-            for file in (*_actions_of_kind(actions, "add"), *_actions_of_kind(actions, "remove")):
-                differing_files ^= {unquote(file["path"])}
+            differing_files ^= _toggled_files(actions)
         elif first_writes:
             break  # This is the last normal write.
         else:
             repaired |= repeats
     return undone
+
+
+def _toggled_files(actions: Actions) -> set[str]:
+    """Return the files that a commit added or removed. One that it did both to stays as it was."""
+    toggled: set[str] = set()
+    for file in (*_actions_of_kind(actions, "add"), *_actions_of_kind(actions, "remove")):
+        toggled ^= {unquote(file["path"])}
+    return toggled
 
 
 def _commits_newest_first(folder: str) -> Iterator[tuple[int, Actions]]:

@@ -19,6 +19,7 @@ import time
 import uuid
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, TypedDict
 
@@ -86,6 +87,43 @@ class CommitOptions(TypedDict):
     post_commithook_properties: PostCommitHookProperties
 
 
+@dataclass(slots=True)
+class _Attempts:
+    """The attempts so far to make one commit.
+
+    Attributes:
+        token: identifies the commit in the log; blank in a local folder.
+        base_version: the version on which the last attempt was built; None before the first.
+    """
+
+    folder: str
+    token: str
+    max_conflicts: int
+    base_version: int | None = None
+    conflicts: int = 0
+    timeouts: int = 0
+
+    def has_arrived(self) -> bool:
+        """Return whether the last attempt is in the log, although it reported an error."""
+        return _has_commit(self.folder, self.base_version, self.token)
+
+    def require_none_in_flight(self) -> None:
+        """Raise if an attempt has timed out. If Spark took over, it might write the rows twice."""
+        if self.timeouts:
+            timeout = TimeoutError("a Delta commit timed out and may still complete")
+            raise store_error(self.folder, timeout)
+
+    def wait_or_raise(self, error: DeltaError | OSError) -> None:
+        """Count a failed attempt, and wait before the next. Raise if another one cannot help."""
+        self.conflicts += isinstance(error, CommitFailedError)
+        self.timeouts += is_put_timeout(error)
+        conflicts_left = self.max_conflicts - self.conflicts
+        _raise_unless_retryable(
+            self.folder, error, conflicts_left=conflicts_left, timeouts=self.timeouts
+        )
+        _wait(self.conflicts)
+
+
 def commit(
     folder: str,
     newest: Callable[[], DeltaTable | None],
@@ -107,40 +145,30 @@ def commit(
     """
     # Only an object store can leave it in doubt whether a commit was made.
     token = uuid.uuid4().hex if is_store(folder) else ""
-    base_version: int | None = None  # The version on which the last attempt was built.
-    conflict_count = 0
-    timeout_count = 0
+    attempts = _Attempts(folder, token, max_conflicts=conflicts)
     while True:
         # Forget what was seen of the logs, so that each attempt builds on the newest version.
         look_again()
         table = newest()
-        if _has_commit(folder, base_version, token):  # The last attempt arrived late.
+        if attempts.has_arrived():  # An attempt that timed out can arrive late.
             return True
         if table is None:
-            if timeout_count:  # if Spark took over, it might write the rows a second time
-                raise store_error(
-                    folder, TimeoutError("a Delta commit timed out and may still complete")
-                )
+            attempts.require_none_in_flight()
             return False
         if once and has_transaction(folder, table, *once):
             return True
 
         base_version = table.version()
+        attempts.base_version = base_version
         note_written(folder)
         try:
             change(table, _commit_options(table, token, once))
         except (DeltaError, OSError) as error:
             look_again()  # The commit may exist all the same.
-            if _has_commit(folder, base_version, token):
+            if attempts.has_arrived():
                 return True
-            # This and `_raise_unless_retryable` end the loop if another attempt cannot help.
             _require_commit_file(folder, base_version, error)
-            conflict_count += isinstance(error, CommitFailedError)
-            timeout_count += is_put_timeout(error)
-            _raise_unless_retryable(
-                folder, error, conflicts_left=conflicts - conflict_count, timeouts=timeout_count
-            )
-            _wait(conflict_count)
+            attempts.wait_or_raise(error)
             continue
 
         _shorten_later_reads(folder, table, base_version)
@@ -421,17 +449,22 @@ def renew_checks(folder: str, table: Table) -> bool:
     # Without this argument, delta-rs rejects a property that is not among its standard ones.
     set_property = partial(TableAlterer.set_table_properties, raise_if_not_exists=False)
     for name, check in outdated_checks(properties, table).items():
-        if _has_row_that_breaks(delta, check):
-            raise InputError(
-                f"cannot upgrade table '{table.name}': one of its rows breaks the constraint "
-                f"{check}, which this release of clwl adds. Correct or delete that row, then run "
-                "the command again"
-            )
+        _require_rows_meet(delta, table.name, check)
         _alter_table(folder, set_property, {CONSTRAINT + name: check})
         interim = name + INTERIM_SUFFIX
         if CONSTRAINT + interim in properties:  # Spark was interrupted while replacing the CHECK.
             _alter_table(folder, TableAlterer.drop_constraint, interim)
     return True
+
+
+def _require_rows_meet(delta: DeltaTable, table: str, check: str) -> None:
+    """Raise `InputError` if an existing row breaks a new CHECK."""
+    if _has_row_that_breaks(delta, check):
+        raise InputError(
+            f"cannot upgrade table '{table}': one of its rows breaks the constraint "
+            f"{check}, which this release of clwl adds. Correct or delete that row, then run "
+            "the command again"
+        )
 
 
 def _has_row_that_breaks(delta: DeltaTable, check: str) -> bool:

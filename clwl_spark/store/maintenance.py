@@ -20,7 +20,7 @@ import posixpath
 import re
 import time
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -93,27 +93,49 @@ def group_small_files(table: DeltaTable, enough_rows: int = _NO_LIMIT) -> list[l
     A file with at least `enough_rows` rows is not small, whatever its size.
     """
     target_size = _target_file_size(table)
+    groups = []
+    for files in _small_files_by_bucket(table, target_size, enough_rows).values():
+        groups += _split_by_size(files, target_size)
+    return [group for group in groups if len(group) > 1]
+
+
+def _small_files_by_bucket(
+    table: DeltaTable, target_size: int, enough_rows: int
+) -> dict[str, list[File]]:
+    """Return a table's small files, oldest first, in buckets of those that may be combined.
+
+    A bucket's files are of the same partition, and of the same day if that day has many rows.
+    """
     partition_fields = [f"partition.{column}" for column in table.metadata().partition_columns]
     fields = ["path", "name", "size_bytes", "num_records", "modification_time", *partition_fields]
     all_files = add_actions(table)
     files = all_files.select(fields).append_column("day", _busy_days(all_files))
 
-    # Only files of one bucket are combined: those of the same partition, and of the same day if
-    # that day has many rows. A bucket's last group is open, and takes files up to the target size.
-    groups_by_bucket: dict[str, list[list[File]]] = defaultdict(lambda: [[]])
-    open_group_bytes: dict[str, int] = defaultdict(int)
+    bucket_fields = [*partition_fields, "day"]
+    files_by_bucket: dict[str, list[File]] = defaultdict(list)
     for file in files.sort_by("modification_time").to_pylist():
-        is_large = file["size_bytes"] >= target_size or (file["num_records"] or 0) >= enough_rows
-        if is_large or not is_removable(file["path"], file["name"]):
-            continue
-        bucket = repr([file[field] for field in (*partition_fields, "day")])
-        if open_group_bytes[bucket] + file["size_bytes"] > target_size:
-            groups_by_bucket[bucket].append([])
-            open_group_bytes[bucket] = 0
-        groups_by_bucket[bucket][-1].append(file)
-        open_group_bytes[bucket] += file["size_bytes"]
+        if _is_small(file, target_size, enough_rows) and is_removable(file["path"], file["name"]):
+            bucket = repr([file[field] for field in bucket_fields])
+            files_by_bucket[bucket].append(file)
+    return files_by_bucket
 
-    return [group for groups in groups_by_bucket.values() for group in groups if len(group) > 1]
+
+def _is_small(file: File, target_size: int, enough_rows: int) -> bool:
+    row_count = file["num_records"] or 0  # It is null if the file's writer did not count.
+    return bool(file["size_bytes"] < target_size and row_count < enough_rows)
+
+
+def _split_by_size(files: Sequence[File], max_bytes: int) -> list[list[File]]:
+    """Split files into consecutive groups of at most `max_bytes` each."""
+    groups: list[list[File]] = [[]]
+    last_group_bytes = 0
+    for file in files:
+        if last_group_bytes + file["size_bytes"] > max_bytes:
+            groups.append([])
+            last_group_bytes = 0
+        groups[-1].append(file)
+        last_group_bytes += file["size_bytes"]
+    return groups
 
 
 def _target_file_size(table: DeltaTable) -> int:
@@ -182,24 +204,15 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
         OtherWriterError: another writer removed one of the files, or is always faster.
         DeltaError: a file cannot be read, or spells a column of the table in another case.
     """
-    now_millis = int(time.time() * 1000)
-    added: list[AddAction] = []
-    removed: list[RemoveAction] = []
-    for group in groups:
-        new_files = _rewrite_files(folder, table, group)
-        added += new_files
-        # A group lies in one partition. If its files have no rows, there is no new file.
-        partition_values = dict(new_files[0].partition_values) if new_files else None
-        removed += [
-            _remove_action(file, now_millis, partition_values, data_change=False) for file in group
-        ]
+    added, removed = _rewrite_groups(folder, table, groups)
     old_paths = {file["path"] for group in groups for file in group}
 
     def swap(newest: DeltaTable, options: CommitOptions) -> None:
         active_paths = set(add_actions(newest)["path"].to_pylist())
         if any(file.path in active_paths for file in added):
             return  # An earlier attempt succeeded: NFS may refuse a commit that it has made.
-        if unknown_features(newest) or not old_paths <= active_paths:
+        has_all_old_files = old_paths <= active_paths
+        if unknown_features(newest) or not has_all_old_files:
             raise OtherWriterError(
                 f"could not compact table {folder}, because another process rewrote its files at "
                 "the same time. Run the command again"
@@ -213,6 +226,24 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
         for file in added:
             delete_file(join_path(folder, file.path))
         raise
+
+
+def _rewrite_groups(
+    folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]
+) -> tuple[list[AddAction], list[RemoveAction]]:
+    """Write a new file for each group. Return the actions that add those and remove the old."""
+    now_millis = int(time.time() * 1000)
+    added: list[AddAction] = []
+    removed: list[RemoveAction] = []
+    for group in groups:
+        new_files = _rewrite_files(folder, table, group)
+        added += new_files
+        # A group lies in one partition. If its files have no rows, there is no new file.
+        partition_values = dict(new_files[0].partition_values) if new_files else None
+        removed += [
+            _remove_action(file, now_millis, partition_values, data_change=False) for file in group
+        ]
+    return added, removed
 
 
 def _commit_compaction(
@@ -251,23 +282,67 @@ def period_removal(
     actions: list[AddAction | RemoveAction] = []
     # The statistics select the files that may have such rows, and reading them shows which do.
     for file in files_reaching(table, period.at_least).to_pylist():
-        source = _path_or_bytes(join_path(folder, file["name"]))
-        batches = _read_batches(source, file, deciding_columns, _BATCH_ROWS)
-        is_in_period = pa.chunked_array(map(period.mask, batches), pa.bool_())
+        is_in_period = _period_mask(folder, file, period, deciding_columns)
         if not pc.any(is_in_period).as_py():
             continue
-        if not is_removable(file["path"], file["name"]):
-            raise EngineError(
-                f"cannot replace the file {file['path']} of table {base_name(folder)}, because of "
-                "its name. Run OPTIMIZE on the table with Spark, then run the command again"
-            )
-
+        _require_removable(folder, file)
         actions.append(_remove_action(file, now_millis, partition_values={}, data_change=True))
         if not pc.all(is_in_period).as_py():
             remainders = _rewrite_files(folder, table, [file], without=period)
             # The removal counts as a change of data, so the rows that come back must too.
             actions += [replace(remainder, data_change=True) for remainder in remainders]
     return actions
+
+
+def _period_mask(folder: str, file: File, period: Period, columns: pa.Schema) -> pa.ChunkedArray:
+    """Return for each row of a data file whether it is in a period. Only `columns` are read."""
+    source = _path_or_bytes(join_path(folder, file["name"]))
+    batches = _read_batches(source, file, columns, _BATCH_ROWS)
+    return pa.chunked_array(map(period.mask, batches), pa.bool_())
+
+
+def _require_removable(folder: str, file: File) -> None:
+    if not is_removable(file["path"], file["name"]):
+        raise EngineError(
+            f"cannot replace the file {file['path']} of table {base_name(folder)}, because of "
+            "its name. Run OPTIMIZE on the table with Spark, then run the command again"
+        )
+
+
+class _GroupReader:
+    """Reads a group of data files in a table's schema, minus the rows of the period `without`.
+
+    Attributes:
+        failure: why `batches` ended early; '' if it did not. The error is not raised, because it
+            would come back from delta-rs with a traceback in its text.
+    """
+
+    def __init__(
+        self, folder: str, files: Sequence[File], schema: pa.Schema, without: Period | None
+    ) -> None:
+        self._files = files
+        self._schema = schema
+        self._without = without
+        # Download now: the readers for Azure and Google cannot run while delta-rs waits for rows.
+        self._sources = [_path_or_bytes(join_path(folder, file["name"])) for file in files]
+        self.row_group_size = _row_group_size(self._sources)
+        self.failure = ""
+
+    def batches(self) -> Iterator[pa.RecordBatch]:
+        """Yield the files' rows, and stop at the first file that cannot be read."""
+        batch_rows = self.row_group_size or _BATCH_ROWS
+        for file, source in zip(self._files, self._sources, strict=True):
+            try:
+                for rows in _read_batches(source, file, self._schema, batch_rows):
+                    yield self._kept_rows(rows)
+            except (OSError, pa.ArrowException) as error:
+                self.failure = f"{file['path']}: {error}"
+                return
+
+    def _kept_rows(self, rows: pa.RecordBatch) -> pa.RecordBatch:
+        if self._without is None:
+            return rows
+        return rows.filter(pc.invert(self._without.mask(rows)))
 
 
 def _rewrite_files(
@@ -278,26 +353,12 @@ def _rewrite_files(
     The rows go to a temporary table first, so that delta-rs computes the file's statistics.
     """
     schema = pa.schema(table.schema().to_arrow())
-    # Download first: the readers for Azure and Google cannot run while delta-rs waits for rows.
-    sources = [_path_or_bytes(join_path(folder, file["name"])) for file in group]
-    row_group_size = _row_group_size(sources)
-    failures: list[str] = []
-
-    def batches() -> Iterator[pa.RecordBatch]:
-        for file, source in zip(group, sources, strict=True):
-            try:
-                for rows in _read_batches(source, file, schema, row_group_size or _BATCH_ROWS):
-                    yield rows if without is None else rows.filter(pc.invert(without.mask(rows)))
-            except (OSError, pa.ArrowException) as error:
-                # Raised, it would come back from delta-rs with a traceback in its text.
-                failures.append(f"{file['path']}: {error}")
-                return
-
+    reader = _GroupReader(folder, group, schema, without)
     with closing(TemporaryFolder("clwl-compaction-")) as scratch:
-        reader = pa.RecordBatchReader.from_batches(schema, batches())
-        _write_temporary_table(scratch.path, reader, table, row_group_size)
-        if failures:
-            raise DeltaError(failures[0])
+        rows = pa.RecordBatchReader.from_batches(schema, reader.batches())
+        _write_temporary_table(scratch.path, rows, table, reader.row_group_size)
+        if reader.failure:
+            raise DeltaError(reader.failure)
         # The temporary table's only commit lists the new files with their statistics.
         first_commit = next(commit_actions(str(scratch.path), first=0, last=0))
         new_files = [action["add"] for action in first_commit if "add" in action]
@@ -363,13 +424,21 @@ def _read_batches(
         # Other columns are left out, as readers do: with the change data feed, files have some.
         names_to_read = [name for name in schema.names if name in present]
         for batch in parquet.iter_batches(batch_rows, columns=names_to_read):
-            columns = []
-            for field in schema:
-                if field.name in present:
-                    columns.append(batch[field.name].cast(field.type))
-                else:
-                    columns.append(pa.repeat(fillers[field.name], len(batch)))
-            yield pa.RecordBatch.from_arrays(columns, schema=schema)
+            yield _conform_batch(batch, schema, fillers)
+
+
+def _conform_batch(
+    batch: pa.RecordBatch, schema: pa.Schema, fillers: Mapping[str, pa.Scalar]
+) -> pa.RecordBatch:
+    """Cast a batch to a schema. Each column that it lacks gets its value from `fillers`."""
+    present = set(batch.schema.names)
+    columns = []
+    for field in schema:
+        if field.name in present:
+            columns.append(batch[field.name].cast(field.type))
+        else:
+            columns.append(pa.repeat(fillers[field.name], len(batch)))
+    return pa.RecordBatch.from_arrays(columns, schema=schema)
 
 
 def _require_same_case(file_columns: set[str], schema: pa.Schema) -> None:
@@ -447,6 +516,21 @@ class TableUpkeep:
     note: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class _Garbage:
+    """The files of a table that may be deleted. `orphan_count` counts among the data files."""
+
+    data_files: Sequence[str] = ()
+    orphan_count: int = 0
+    log_files: Sequence[FileEntry] = ()
+    total_bytes: int = 0
+
+    def delete(self) -> None:
+        log_paths = [file.place for file in self.log_files]
+        for path in (*self.data_files, *log_paths):
+            delete_file(path)
+
+
 def maintain_folder(
     folder: str, permission: Permission, keep: timedelta, *, dry_run: bool
 ) -> TableUpkeep:
@@ -458,45 +542,66 @@ def maintain_folder(
     log = list_files(join_path(folder, LOG))
     retention = effective_retention(table.metadata().configuration, keep)
 
-    # Find the data files and the log files that may go. They are deleted last.
-    unneeded: list[str] = []
-    orphan_count = 0
-    expired_log: list[FileEntry] = []
+    # The files that may go are found first, and deleted last.
+    garbage = _Garbage()
     if permission.vacuum:
-        unneeded, orphan_count = _unneeded_files(folder, table, log, retention.files)
-        expired_log = _expired_log_files(log, retention.log, permission.log_from)
-    bytes_freed = sum(map(file_size, unneeded)) + sum(file.size for file in expired_log)
+        garbage = _find_garbage(folder, table, log, retention, permission.log_from)
 
     # A compaction or a checkpoint makes delta-rs clean up the log, so both are withheld if that
     # would delete commits which are still needed.
-    allowed = _protect_log(retention, log, permission, expired_log)
+    allowed = _protect_log(retention, log, permission, garbage.log_files)
     files_before = len(add_actions(table))
     files_after = files_before
     note = ""
     if allowed.compact:
         files_after, note = _compact_all(folder, table, dry_run=dry_run)
 
-    # A dry run counts the commit that its compaction would have made.
-    skipped_commits = int(dry_run and files_after != files_before)
-    version = table.version() + skipped_commits
-    checkpoint = _checkpoint_due(log, version) if allowed.checkpoint else None
+    checkpoint = None
+    if allowed.checkpoint:
+        # A dry run counts the commit that its compaction would have made.
+        skipped_commits = int(dry_run and files_after != files_before)
+        checkpoint = _write_checkpoint_if_due(table, log, skipped_commits, dry_run=dry_run)
     if not dry_run:
-        if checkpoint is not None:
-            table.create_checkpoint()
-        for path in unneeded + [file.place for file in expired_log]:
-            delete_file(path)
+        garbage.delete()
 
     return TableUpkeep(
         table=base_name(folder),
         files_before=files_before,
         files_after=files_after,
-        files_deleted=len(unneeded),
-        orphans=orphan_count,
-        log_files_deleted=len(expired_log),
-        bytes_freed=bytes_freed,
+        files_deleted=len(garbage.data_files),
+        orphans=garbage.orphan_count,
+        log_files_deleted=len(garbage.log_files),
+        bytes_freed=garbage.total_bytes,
         log_checkpoint=checkpoint,
         note=allowed.why or note,
     )
+
+
+def _find_garbage(
+    folder: str,
+    table: DeltaTable,
+    log: Sequence[FileEntry],
+    retention: Retention,
+    log_from: int | None,
+) -> _Garbage:
+    """Return the files that neither a version within `retention` nor a stream needs."""
+    data_files, orphan_count = _unneeded_files(folder, table, log, retention.files)
+    log_files = _expired_log_files(log, retention.log, log_from)
+    total_bytes = sum(map(file_size, data_files)) + sum(file.size for file in log_files)
+    return _Garbage(data_files, orphan_count, log_files, total_bytes)
+
+
+def _write_checkpoint_if_due(
+    table: DeltaTable, log: Sequence[FileEntry], skipped_commits: int, *, dry_run: bool
+) -> int | None:
+    """Return the version of the log's new checkpoint; None if none is due.
+
+    A dry run writes nothing, and counts its `skipped_commits` as if they had been made.
+    """
+    checkpoint = _checkpoint_due(log, table.version() + skipped_commits)
+    if checkpoint is not None and not dry_run:
+        table.create_checkpoint()
+    return checkpoint
 
 
 def _expired_log_files(
@@ -571,20 +676,24 @@ def _unneeded_files(
     # delta-rs takes a live file for an orphan if the log spells its path differently.
     live = set(map(_listed_name, add_actions(table)["path"].to_pylist()))
     needed = recently_removed | live
-    unneeded = []
-    for name in candidates:
-        # For an absolute path, `_listed_name` gives only the last part.
-        is_needed = name in needed or base_name(name) in needed
-        # The log still names the files that an earlier run deleted.
-        if not is_needed and is_file(join_path(folder, name)):
-            unneeded.append(name)
+    unneeded = [name for name in candidates if _can_delete(folder, name, needed)]
 
     # A checkpoint remembers removed files whose commits have expired, but not change data files.
     logged |= set(_vacuum_candidates(table, retention, full=False))
-    orphans = [
-        name for name in unneeded if name not in logged and not name.startswith(_CHANGE_DATA_FOLDER)
-    ]
-    return [join_path(folder, name) for name in unneeded], len(orphans)
+    orphan_count = sum(_is_orphan(name, logged) for name in unneeded)
+    return [join_path(folder, name) for name in unneeded], orphan_count
+
+
+def _can_delete(folder: str, name: str, needed: set[str]) -> bool:
+    """Return whether a data file still exists, and is not among the `needed` ones."""
+    # For an absolute path, `_listed_name` gives only the last part.
+    is_needed = name in needed or base_name(name) in needed
+    # The log still names the files that an earlier run deleted.
+    return not is_needed and is_file(join_path(folder, name))
+
+
+def _is_orphan(name: str, logged: set[str]) -> bool:
+    return name not in logged and not name.startswith(_CHANGE_DATA_FOLDER)
 
 
 def _old_data_files(folder: str, table: DeltaTable, retention: timedelta) -> list[str]:

@@ -13,11 +13,13 @@ import hashlib
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
+from itertools import product
+from typing import Final, NamedTuple
 from urllib.parse import unquote
 
 import pyarrow as pa
 import pyarrow.compute as pc
+from deltalake import DeltaTable
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -27,6 +29,7 @@ from clwl_spark.rows import Row
 from clwl_spark.spark.conf import ONE_JOB_ROWS, tuned_for
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.creation import LOG
+from clwl_spark.store.delta_log import Actions, Commit
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import commit_actions, greatest_rows
@@ -38,6 +41,11 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import MARK, MARK_ID
 from clwl_spark.tables.runs import OLDEST_PUT_TIME
 from clwl_spark.tables.timestamps import DAY, FIRST, SECOND, to_epoch_micros
+
+_MIN_PUT_TIME: Final = f"min.{c.PUT_TIME}"
+_MAX_PUT_TIME: Final = f"max.{c.PUT_TIME}"
+_NULL_PUT_TIMES: Final = f"null_count.{c.PUT_TIME}"
+"""Columns of `add_actions`, with each file's statistics."""
 
 
 class Version(NamedTuple):
@@ -159,28 +167,40 @@ def _logged_changes(folder: str, table: str, old: Version) -> TimeRanges:
     found.
     """
     delta = open_table(folder)
-    if delta is None or str(delta.metadata().id) != old.table_id or delta.version() < old.number:
-        return ALWAYS  # The table was dropped or replaced, or it has lost commits.
-    if old.digest and _digest(folder, old.number) not in ("", old.digest):
-        return ALWAYS  # Another commit has taken the old version's number.
+    if delta is None or not _continues_from(folder, delta, old):
+        return ALWAYS
+    first_version = old.number + 1
     try:
-        commits = list(commit_actions(folder, old.number + 1, delta.version()))
+        commits = list(commit_actions(folder, first_version, delta.version()))
     except (OSError, ValueError):
         return ALWAYS
 
-    # An added file is listed by the commit's own version, and a removed one by the version before.
-    # In a lookup table, only removals matter.
-    has_put_times = c.PUT_TIME in TABLES[table].names
-    version_offsets = {"add": 0, "remove": -1} if has_put_times else {"remove": -1}
-    version_by_file = {}
-    for version, actions in enumerate(commits, start=old.number + 1):
-        for action in actions:
-            for kind, offset in version_offsets.items():
-                # A compaction changes no rows, and says so with `dataChange`.
-                if kind in action and action[kind].get("dataChange", True):
-                    file = unquote(action[kind]["path"])
-                    version_by_file[file] = version + offset
+    version_by_file = _changed_files(TABLES[table], commits, first_version)
     return _times_of_listed_files(folder, version_by_file, delta.version())
+
+
+def _continues_from(folder: str, delta: DeltaTable, old: Version) -> bool:
+    """Return whether a table's history still includes a version, as far as its log shows."""
+    if str(delta.metadata().id) != old.table_id or delta.version() < old.number:
+        return False  # The table was replaced, or it has lost commits.
+    # Another commit may have taken the old version's number. A blank digest is unknown.
+    return not old.digest or _digest(folder, old.number) in ("", old.digest)
+
+
+def _changed_files(table: Table, commits: Sequence[Actions], first_version: int) -> dict[str, int]:
+    """Map each file whose rows some commits added or removed to a version that lists the file."""
+    # In a lookup table, which has no put times, only removals matter.
+    kinds = ("add", "remove") if c.PUT_TIME in table.names else ("remove",)
+    version_by_file = {}
+    for version, actions in enumerate(commits, start=first_version):
+        # A removed file was last listed by the version before.
+        listed_in = {"add": version, "remove": version - 1}
+        for action, kind in product(actions, kinds):
+            # A compaction changes no rows, and says so with `dataChange`.
+            if kind in action and action[kind].get("dataChange", True):
+                file = unquote(action[kind]["path"])
+                version_by_file[file] = listed_in[kind]
+    return version_by_file
 
 
 def _times_of_listed_files(
@@ -215,23 +235,31 @@ def _file_times(files: pa.Table) -> TimeRanges:
     files = files.filter(may_have_rows)
     if not files.num_rows:
         return NEVER
-    minimum = f"min.{c.PUT_TIME}"
-    maximum = f"max.{c.PUT_TIME}"
-    null_count = f"null_count.{c.PUT_TIME}"
-    for statistic in (minimum, maximum, null_count):
-        if statistic not in files.column_names or files[statistic].null_count:
-            return ALWAYS
-    if not getattr(files[minimum].type, "tz", None):  # Without a time zone, it is no instant.
+    if not _has_put_time_statistics(files):
         return ALWAYS
 
-    utc_micros = pa.timestamp("us", "UTC")
-    starts = files[minimum].cast(utc_micros).cast(pa.int64()).to_pylist()
-    ends = files[maximum].cast(utc_micros).cast(pa.int64()).to_pylist()
+    starts = _epoch_micros(files[_MIN_PUT_TIME])
+    ends = _epoch_micros(files[_MAX_PUT_TIME])
     # Statistics truncate timestamps, so each range is extended by a second.
     ranges = [(start, end + SECOND) for start, end in zip(starts, ends, strict=True)]
-    if pc.sum(files[null_count]).as_py():
+    if pc.sum(files[_NULL_PUT_TIMES]).as_py():
         ranges.append((FIRST, FIRST + 1))  # A null time counts as FIRST.
     return TimeRanges.of(ranges)
+
+
+def _has_put_time_statistics(files: pa.Table) -> bool:
+    """Return whether the log has the range of put times and the number of nulls for every file."""
+    is_complete = all(
+        statistic in files.column_names and not files[statistic].null_count
+        for statistic in (_MIN_PUT_TIME, _MAX_PUT_TIME, _NULL_PUT_TIMES)
+    )
+    # Without a time zone, a timestamp is not an instant.
+    return is_complete and bool(getattr(files[_MIN_PUT_TIME].type, "tz", None))
+
+
+def _epoch_micros(timestamps: pa.ChunkedArray) -> list[int]:
+    micros: list[int] = timestamps.cast(pa.timestamp("us", "UTC")).cast(pa.int64()).to_pylist()
+    return micros
 
 
 def outermost_times(lake: Lake, table: str) -> list[TimeRanges]:
@@ -272,17 +300,11 @@ def _changes_by_spark(lake: Lake, table: str, old: Version) -> TimeRanges:
 
 
 def _appended_times(lake: Lake, table: str, old: Version, now: Version) -> TimeRanges:
-    """Find the put times of appended rows through the catalog, without access to the files.
-
-    The latest runs show where to look. The rows are counted there, and if some are missing,
-    another writer has appended older ones.
-    """
+    """Find the put times of appended rows through the catalog, without access to the files."""
     try:
         commits = commits_after(lake, table, old.number, now.number)
         # Counting rows explains only appends. After any other change, all times are out of date.
-        if commits is None or any(
-            commit.changes_rows and not commit.is_append for commit in commits
-        ):
+        if commits is None or any(map(_is_other_than_append, commits)):
             return ALWAYS
         rows_per_append = [commit.new_rows for commit in commits if commit.changes_rows]
         is_lookup_table = c.PUT_TIME not in TABLES[table].names
@@ -291,20 +313,31 @@ def _appended_times(lake: Lake, table: str, old: Version, now: Version) -> TimeR
 
         before = lake.frame_as_of(table, old.number)
         after = lake.frame_as_of(table, now.number)
-        if None in rows_per_append:  # A commit does not say how many rows it added.
-            appended_rows = after.count() - before.count()
-        else:
-            appended_rows = sum(filter(None, rows_per_append))
-
-        # Each append is usually one routing run. If their times lack some of the rows, search all
-        # times.
-        likely_times = _times_of_last_runs(lake, len(rows_per_append))
-        for times in (likely_times, ALWAYS):
-            growth = _growth(before.where(times.condition), after.where(times.condition))
-            if growth.rows == appended_rows:
-                return growth.times
+        return _locate_appended_rows(lake, before, after, rows_per_append)
     except (PySparkException, Py4JJavaError):  # The old version may be gone.
         return ALWAYS
+
+
+def _is_other_than_append(commit: Commit) -> bool:
+    return commit.changes_rows and not commit.is_append
+
+
+def _locate_appended_rows(
+    lake: Lake, before: DataFrame, after: DataFrame, rows_per_append: Sequence[int | None]
+) -> TimeRanges:
+    """Return the period in which a table has gained the appended rows; ALWAYS if none is found."""
+    if None in rows_per_append:  # A commit does not say how many rows it added.
+        appended_rows = after.count() - before.count()
+    else:
+        appended_rows = sum(filter(None, rows_per_append))
+
+    # Each append is usually one routing run, so the rows are first counted in the latest runs'
+    # times. If some are missing there, another writer has appended older ones.
+    likely_times = _times_of_last_runs(lake, len(rows_per_append))
+    for times in (likely_times, ALWAYS):
+        growth = _growth(before.where(times.condition), after.where(times.condition))
+        if growth.rows == appended_rows:
+            return growth.times
     return ALWAYS
 
 

@@ -159,17 +159,25 @@ def _within_retention(
 
     It is unsafe if it would delete commits or files that are still within `retention`.
     """
-    if retention.log > retention.delta_log and (permission.compact or permission.vacuum):
-        # OPTIMIZE and VACUUM commit, and a commit that gets a checkpoint cleans up the log.
-        commits = lake.spark.sql(f"DESCRIBE HISTORY {name}").select("timestamp").collect()
-        oldest_commit = min(commit["timestamp"].astimezone(UTC) for commit in commits)
-        if oldest_commit <= datetime.now(UTC) - retention.delta_log:
-            return Permission(compact=False, vacuum=False, why=permission.why or LOG_AT_RISK)
+    # OPTIMIZE and VACUUM commit, and a commit that gets a checkpoint cleans up the log.
+    will_commit = permission.compact or permission.vacuum
+    if will_commit and _cleanup_deletes_needed_commits(lake, name, retention):
+        return Permission(compact=False, vacuum=False, why=permission.why or LOG_AT_RISK)
+
     # A longer RETAIN does not help: Spark's snapshot has already forgotten older removals.
     is_safe = retention.delta_files is not None and retention.files <= retention.delta_files
     if permission.vacuum and not is_safe:
         return replace(permission, vacuum=False, why=permission.why or _FILES_AT_RISK)
     return permission
+
+
+def _cleanup_deletes_needed_commits(lake: Lake, name: str, retention: Retention) -> bool:
+    """Return whether Delta's own clean-up of the log could delete commits within `retention`."""
+    if retention.log <= retention.delta_log:
+        return False
+    commits = lake.spark.sql(f"DESCRIBE HISTORY {name}").select("timestamp").collect()
+    oldest_commit: datetime = min(commit["timestamp"].astimezone(UTC) for commit in commits)
+    return oldest_commit <= datetime.now(UTC) - retention.delta_log
 
 
 def _optimize(lake: Lake, name: str) -> int:

@@ -108,13 +108,7 @@ class TimeRanges:
         """The condition on put_time, for Spark and delta-rs."""
         alternatives = []
         for start, end in self.ranges:
-            bounds = []
-            if start > FIRST:
-                bounds.append(f"{c.PUT_TIME} >= {time_literal(start)}")
-            if end < END:
-                bounds.append(f"{c.PUT_TIME} < {time_literal(end)}")
-            in_range = " AND ".join(bounds) or f"{c.PUT_TIME} IS NOT NULL"
-            alternatives.append(f"({in_range})")
+            alternatives.append(f"({_range_sql(start, end)})")
             if start == FIRST:  # A null time counts as FIRST.
                 alternatives.append(f"{c.PUT_TIME} IS NULL")
         return " OR ".join(alternatives) or "false"
@@ -157,6 +151,16 @@ def _round_up(time: int, unit: int) -> int:
 def _length(time_range: tuple[int, int]) -> int:
     start, end = time_range
     return end - start
+
+
+def _range_sql(start: int, end: int) -> str:
+    """Return the condition that put_time is in a range, and not null."""
+    bounds = []
+    if start > FIRST:
+        bounds.append(f"{c.PUT_TIME} >= {time_literal(start)}")
+    if end < END:
+        bounds.append(f"{c.PUT_TIME} < {time_literal(end)}")
+    return " AND ".join(bounds) or f"{c.PUT_TIME} IS NOT NULL"
 
 
 def _limit_or_none(bound: int) -> datetime | None:
