@@ -2,7 +2,12 @@
 
 A question is one put under one set of assumed outages. Several assertions can share a question.
 
-A line is a transmission queue together with the channel that serves it.
+A line, or leg, is a transmission queue together with the channel that serves it.
+
+A flow is the path engine's prediction for one put. Its steps are the puts on each queue manager
+that the messages reach, and a transfer is one route out of a step. Its `endings` map each outcome,
+such as arrival on a queue, to its share of the messages now. `eventual` has the endings once the
+waiting messages have been sent.
 """
 
 from collections import defaultdict
@@ -63,13 +68,15 @@ class SnapshotAnswers:
         xmitqs = {row[c.QUEUE] for row in queues if row[c.USAGE] == Usage.XMITQ}
         # A remote queue that resolves to a transmission queue can name a queue manager that is
         # outside the snapshot. Assertions may use such a name.
-        beyond = {row[c.RQMNAME] for row in queues if row[c.XMITQ] or row[c.RQMNAME] in xmitqs}
+        remote_qmgrs = {
+            row[c.RQMNAME] for row in queues if row[c.XMITQ] or row[c.RQMNAME] in xmitqs
+        }
         qmgrs = {qmgr for qmgr, _, _ in self._channels.rows} | self._network.defined
         return SnapshotNames(
             qmgrs=frozenset(qmgrs),
             objects=frozenset(str(row[c.QUEUE]) for row in queues),
             channels=self._cluster_channels(),
-            beyond=frozenset(filter(None, beyond)),
+            beyond=frozenset(filter(None, remote_qmgrs)),
             senders=self._sender_channels(),
         )
 
@@ -123,7 +130,8 @@ def _reply_flows(
     reply_puts = {}
     for question, flow in flows.items():
         if question.request.reply_to:
-            # A request that is still waiting causes no reply.
+            # `reply_puts` answers the `eventual` endings. Give it the current ones instead, because
+            # a request that is still waiting causes no reply.
             so_far = replace(flow, eventual=flow.endings)
             reply_puts[question] = base.reply_puts(so_far, *question.request.reply_to)
     paths = _paths_by_question(base, reply_puts)
@@ -136,7 +144,11 @@ def _reply_flows(
 def _paths_by_question(
     base: Paths, puts: Mapping[PutQuestion, Iterable[Put]]
 ) -> dict[PutQuestion, Paths]:
-    """Map each put that assertions test to a route predictor with its assumed outages applied."""
+    """Return a path engine for each question, with that question's outages applied.
+
+    `base` is the engine without outages, and `puts` has the puts that each question will trace.
+    Questions with the same outages share an engine.
+    """
     by_case: dict[OutageCase, list[Put]] = defaultdict(list)
     for question, question_puts in puts.items():
         by_case[_outages(question)] += question_puts
@@ -189,6 +201,7 @@ def _put_reason(flow: Flow) -> int:
     reason: int = flow.steps[0].hop.plan[c.REASON]
     if reason:
         return reason
+    # Name resolution succeeded, but the put still fails if every one of its routes is refused.
     is_refused = all(ending.disposition == Disposition.REFUSED for ending in flow.endings)
     return min(ending.reason for ending in flow.endings) if is_refused else 0
 
@@ -223,11 +236,13 @@ def _path_share(paths: Paths, flow: Flow, target: ShareTarget) -> PathShare:
 
 
 def _share_sent_to(paths: Paths, start: Put, target: ShareTarget, *, waits: bool) -> float:
-    """Return the share sent to a target. With `waits`, messages that wait go no further.
+    """Return the share of a put's messages that any hop sends to a queue manager or channel.
 
-    The walk is redirected to a made-up put wherever a message is sent to the target. The visits to
-    that put are therefore the share, and a message that passes the target twice counts once.
+    With `waits`, messages that wait for a channel go no further. Without it, they are followed as
+    if they had been sent.
     """
+    # Messages for the target are diverted to this made-up put, where their path ends. Its visits
+    # are therefore the share, and a message that would pass the target twice counts once.
     reached = Put("", "")
 
     def onward(put: Put) -> Iterator[tuple[Put, float]]:
@@ -299,11 +314,15 @@ def _final_destinations(
 
 
 def _first_unknown(flows: Sequence[Flow], ends: Sequence[Destination]) -> str:
-    """Describe the first thing that the snapshot leaves unknown, with its fix; or ""."""
+    """Describe the first gap in the snapshot that makes a path unknown, with its fix; or "".
+
+    `flows` are those of a put and its replies, and `ends` are their final destinations.
+    """
     all_fail = all(destination.missed for destination in ends)
     for flow in flows:
         for problem in flow.problems:
-            # Whether the full repositories have the name does not matter if all messages fail.
+            # It may be unknown whether a full repository can be asked for a name. That does not
+            # matter if no message arrives anyway.
             is_irrelevant = all_fail and problem.cause == "REPOSITORIES"
             if problem.is_unknown and not is_irrelevant:
                 return f"{problem.detail}; {problem.fix}"
@@ -311,7 +330,11 @@ def _first_unknown(flows: Sequence[Flow], ends: Sequence[Destination]) -> str:
 
 
 def _qmgrs_reached(flow: Flow, onward: Mapping[Put, Sequence[tuple[Put, float]]]) -> frozenset[str]:
-    """Return the queue managers that messages are passed to, or end on without waiting."""
+    """Return the queue managers that a put's messages reach, for `goes to queue manager`.
+
+    `onward` has the puts that follow each put. The sender counts only if messages end there or
+    return to it, and not if they merely wait on its transmission queue.
+    """
     final = {ending.qmgr for ending in flow.endings if ending.disposition != Disposition.WAITING}
     passed = {put.qmgr for targets in onward.values() for put, _ in targets}
     return frozenset(final | passed)
@@ -367,7 +390,10 @@ def _destinations(flow: Flow, scale: float, prefix: str = "") -> Iterator[Destin
 
 
 def _with_get_disabled(readers: Iterable[InstanceReaders], flow: Flow) -> list[InstanceReaders]:
-    """Return queues' reader states, with unreadable ones such as GET(DISABLED) marked as unread."""
+    """Return the queues' reader states, with NO_READER wherever the flow ends without a reader.
+
+    That covers a queue that cannot be read, as with GET(DISABLED), even if it is open for input.
+    """
     unread = {
         (ending.qmgr, ending.queue)
         for ending in flow.endings

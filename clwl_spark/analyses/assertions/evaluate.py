@@ -123,11 +123,15 @@ def _separate_channels_advice(qmgr: str, channels: Collection[tuple[str, str]]) 
 
 
 def _separate_xmitqs_advice(qmgr: str, one: Lines, other: Lines) -> str:
-    """Explain how to give two puts with different channels different transmission queues."""
+    """Explain how to give two puts with different channels different transmission queues.
+
+    `one` and `other` are the lines of each put that use a shared transmission queue on `qmgr`.
+    """
     # A line is lasting if its channel still uses that transmission queue after its next start.
     lasting = {line.xmitq for line in one if line.is_lasting} & {
         line.xmitq for line in other if line.is_lasting
     }
+    # The definitions already separate the puts, but a channel switches only when it restarts.
     if not lasting:
         pending = {
             line.channel for line in chain(one, other) if line.channel and not line.is_lasting
@@ -216,25 +220,28 @@ def is_met(measured: Measurement, required: Requirement) -> bool:
 
 
 def violation_size(measured: Measurement, required: Requirement) -> float:
-    """Return how far a measured value misses an assertion's target, to find the worst outage."""
+    """Return how far a measured value misses an assertion's target, to find the worst outage.
+
+    Greater is worse. A value that meets the target gives 0 or less, and no value gives infinity.
+    """
     if measured.value is None:
         return float("inf")
-    above = _difference_from_target(measured.value, required)
+    excess = _difference_from_target(measured.value, required)
     match required.comparison:
         case ComparisonOperator.EQUAL:
-            return abs(above)
+            return abs(excess)
         case ComparisonOperator.UNEQUAL:
-            return -abs(above)
+            return -abs(excess)
         case ComparisonOperator.LESS | ComparisonOperator.AT_MOST:
-            return above
+            return excess
         case ComparisonOperator.MORE | ComparisonOperator.AT_LEAST:
-            return -above
+            return -excess
 
 
 def _difference_from_target(value: float, required: Requirement) -> float:
     """Return a value minus an assertion's target, or 0 if that is only rounding error."""
-    above = value - float(required.target)
-    return 0.0 if abs(above) <= SHARE_TOLERANCE else above
+    excess = value - float(required.target)
+    return 0.0 if abs(excess) <= SHARE_TOLERANCE else excess
 
 
 def needs_whole_path(fact: Fact) -> bool:
@@ -270,16 +277,22 @@ def measure_fact(fact: Fact, answer: Answer, other: Answer | None = None) -> Mea
 
 
 def _measure_failed_put(fact: Fact, reason: int) -> Measurement:
-    """Return an assertion's value if its put fails: 0, or None for a share or a hop count."""
+    """Measure an assertion whose put fails, so that no message is sent.
+
+    The value is 0 for facts such as `reachable` and `destinations`. A share or a hop count has no
+    meaning then. Its value is None, so that `hops(...) <= 1` cannot pass for a failing put.
+    """
     explanation = f"the put fails with {reason_text(reason)}"
     has_figure = not isinstance(fact, ShareFact) and fact.kind != "hops"
     return Measurement(0.0 if has_figure else None, explanation)
 
 
 def _measure_unknown_path(fact: Fact, path: WholePath, *, is_refused: bool) -> Measurement:
-    """Compute the value that an assertion tests when only part of a put's path is known.
+    """Measure an assertion when the snapshot shows only part of its put's path.
 
-    The value is None for `reachable` and `consumed`, and if the put fails.
+    `hops`, `crosses` and `goes to` are measured on the known part. `reachable` and `consumed`
+    depend on the path's end, so their value is None, which fails the assertion. So is any value if
+    `is_refused`, which means that the put itself returns a reason code.
     """
     measured = _measure_path(fact, path)
     if is_refused or isinstance(fact, ReachableFact | ConsumedFact):
@@ -316,7 +329,8 @@ def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
     breakdown = _first_hop_text(answer, by_channel=bool(fact.over))
     path = next((path for path in answer.shares if path.target == (fact.to, fact.over)), None)
     caveat = ", as far as the path is known" if path and not path.is_known else ""
-    # Copies that topic hosts send each other are not part of the publisher's split among them.
+    # If a publisher sends directly to this topic host, only that share counts. The copies that
+    # topic hosts then send each other are not part of the publisher's workload balancing.
     is_topic_host = share and fact.request.is_topic
     if not path or path.eventually <= share + SHARE_TOLERANCE or is_topic_host:
         return Measurement(share, f"the share is {precise_percent(share)} ({breakdown}){caveat}")
@@ -491,7 +505,10 @@ def _single_outages(condition: AnyDown, sender: str, network: SnapshotNames) -> 
 def _stopped_together(
     condition: ChannelStopped, network: SnapshotNames
 ) -> tuple[ChannelStopped, ...]:
-    """Return the channels that a condition stops: without `to`, all channels of that name."""
+    """Return the specific channels that a `channel ... stopped` condition stops, all at once.
+
+    For example, without `to`, it stops the channel of that name to each queue manager that has one.
+    """
     receivers = {known.qmgr for known in _matching_cluster_channels(condition, network)}
     clustered = (condition.model_copy(update={"to": qmgr}) for qmgr in sorted(receivers))
     return (*clustered, *_matching_senders(condition, network))
@@ -546,8 +563,9 @@ def _unknown_name_errors(statement: Statement, network: SnapshotNames) -> Iterat
 def _allows_unknown_name(statement: Statement) -> bool:
     """Return whether an assertion's put may name an object that is not in the snapshot.
 
-    Only `reason(...)` may, as in `reason(...) = 2085`. It must either require a specific reason
-    code, or compare with 0 or with the code for an unknown name.
+    Normally that is an error, because a mistyped name could pass by accident. Three forms are
+    allowed, because they can be meant to test for an unknown name: `reason(...) = CODE`,
+    `reason(...) != 0` and `reason(...) != 2085`. With `at QMGR`, 2087 takes the place of 2085.
     """
     fact = statement.fact
     if not isinstance(fact, ReasonIs):
@@ -562,8 +580,8 @@ def _allows_unknown_name(statement: Statement) -> bool:
 def _unknown_object_errors(request: PutClause, network: SnapshotNames) -> Iterator[str]:
     """Yield an error if a put's queue or object queue manager is not in the snapshot.
 
-    Every topic string has a topic object, if only SYSTEM.BASE.TOPIC. A queue at a specified queue
-    manager is not checked, because that may be outside the snapshot.
+    A topic string is not checked, because any string resolves, if only to SYSTEM.BASE.TOPIC. With
+    `at QMGR`, only that name is checked, because the queue may be outside the snapshot.
     """
     if request.is_topic:
         return
@@ -627,6 +645,7 @@ def _stopped_channel_errors(condition: ChannelStopped, network: SnapshotNames) -
     """Yield errors for a `channel ... stopped` condition that matches no channel."""
     if _matching_senders(condition, network):
         return
+    # No sender channel matches. Suggest one of the same name, unless a cluster channel matches.
     similar = sorted(
         condition_text(sender) for sender in network.senders if sender.channel == condition.channel
     )
@@ -714,9 +733,10 @@ def evaluate_assertions(assertions: Sequence[Assertion], answers: Answerer) -> A
 
 
 def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
-    """Collect the distinct puts and assumed outages to predict for a set of assertions.
+    """Return one question for each distinct put and set of outages in the assertions.
 
-    Each is marked with whether its later hops and its transmission queues are needed too.
+    A question also says what its assertions need beyond the first hop: the whole path, the lines,
+    or the share that reaches certain targets.
     """
     questions: dict[tuple[CaseClauses, PutClause], PutQuestion] = {}
     for expanded in prepared:
@@ -726,13 +746,13 @@ def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
         targets = {(fact.to, fact.over)} if isinstance(fact, ShareFact) else set()
         for case, request in product(expanded.cases, put_clauses(fact)):
             # Several assertions can ask about the same put and case, so merge what they need.
-            before = questions.get((case, request), PutQuestion(case=case, request=request))
+            existing = questions.get((case, request), PutQuestion(case=case, request=request))
             needs = {
-                "is_whole_way": is_whole_way or before.is_whole_way,
-                "is_lines": is_lines or before.is_lines,
-                "targets": before.targets | targets,
+                "is_whole_way": is_whole_way or existing.is_whole_way,
+                "is_lines": is_lines or existing.is_lines,
+                "targets": existing.targets | targets,
             }
-            questions[case, request] = before.model_copy(update=needs)
+            questions[case, request] = existing.model_copy(update=needs)
     return questions
 
 

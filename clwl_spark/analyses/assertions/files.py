@@ -136,15 +136,16 @@ def _source_index(text: str, node: yaml.ScalarNode, offset: int) -> int:
         at = text.index("\n", at) + 1
     elif node.style:
         at += 1
-    value = node.value[:offset]
+    text_before = node.value[:offset]
     # Step past each non-blank character before the offset. Within single quotes, YAML writes a
     # quote twice.
-    for character in filter(lambda character: not character.isspace(), value):
+    for character in filter(lambda character: not character.isspace(), text_before):
         is_doubled = node.style == "'" and character == "'"
         at = text.index(character, at) + (2 if is_doubled else 1)
+    # If the character starts a word, the file may have more whitespace before it than the value.
     return (
         _skip_whitespace(text, at, end)
-        if offset < len(node.value) and _follows_whitespace(value)
+        if offset < len(node.value) and _follows_whitespace(text_before)
         else at
     )
 
@@ -208,7 +209,11 @@ def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
 
 
 def _expand_folders(paths: Iterable[Path]) -> dict[Path, None]:
-    """Replace folders with their YAML files, listing each once. A folder without any stays."""
+    """Return the paths with each folder replaced by its YAML files, in order and without repeats.
+
+    The result is a dict used as an ordered set. A folder without YAML files stays in it, so that
+    the caller reports it as unreadable.
+    """
     files: dict[Path, None] = {}
     for path in paths:
         inside = path.iterdir() if path.is_dir() else ()
@@ -287,7 +292,10 @@ def _read_assertion(
 def _read_statement(
     file: YamlFile, path: YamlPath, text: object, problems: list[FileProblem]
 ) -> Statement | None:
-    """Parse an assertion's text from YAML; None if blank, or after adding to `problems`."""
+    """Parse the assertion at a YAML path. If it is invalid, add to `problems` and return None.
+
+    A blank or non-string value also gives None. The caller's validation has already reported it.
+    """
     if not isinstance(text, str) or not text.strip():
         return None
     try:

@@ -97,7 +97,7 @@ class StatementBuilder(Transformer[Token, model.Statement]):
     def reply_to(self, parts: Sequence[Any]) -> tuple[str, str]:
         """Parse `reply to ANSWERS at QM1` in an assertion, as (ReplyToQ, ReplyToQMgr)."""
         _, reply_to_qmgr = parts
-        # `qmgr` validates the first part, which is the queue's name.
+        # Queues and queue managers have the same naming rules, so `qmgr` validates the queue too.
         return self.qmgr(parts), reply_to_qmgr or ""
 
     def consumed(self, parts: Sequence[Any]) -> ParsedFact:
@@ -130,17 +130,17 @@ class StatementBuilder(Transformer[Token, model.Statement]):
 
     def queue_request(self, parts: Sequence[Any]) -> model.PutClause:
         """Parse an assertion's put, `ORDERS at QM9 from APP1`. The queue can be a JMS URI."""
-        token, at, sender = parts
+        token, object_qmgr, sender = parts
         try:
-            name, at, kind = jms.parse_destination(token, at or "")
+            name, object_qmgr, kind = jms.parse_destination(token, object_qmgr or "")
         except UsageError:
             raise OutOfRangeError(token, "'queue://QMGR/QUEUE' without `at`") from None
         if kind == ObjectType.TOPIC:
             return self.topic_request([self.topic([token.update(value=name)]), sender])
         # The rule `qmgr` validates queue names too.
         name = self.qmgr([token.update(value=name)])
-        at = at and self.qmgr([token.update(value=at)])
-        return model.PutClause(object_name=name, object_qmgr=at, sender=sender)
+        object_qmgr = object_qmgr and self.qmgr([token.update(value=object_qmgr)])
+        return model.PutClause(object_name=name, object_qmgr=object_qmgr, sender=sender)
 
     def topic_request(self, parts: Sequence[Any]) -> model.PutClause:
         """Parse an assertion's publication, `topic 'a/b' from APP1`."""

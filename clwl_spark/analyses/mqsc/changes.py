@@ -94,9 +94,10 @@ def run_changes(
 def _check_guessed_qmgrs(
     statements: Sequence[ScriptStatement], scripts: Mapping[str, str], snapshot: Snapshot
 ) -> None:
-    """Raise `IngestError` if a script's queue manager is unknown and was guessed from its path.
+    """Raise `IngestError` if a script's path suggests a queue manager that the snapshot lacks.
 
-    An unknown queue manager is accepted if the script names it.
+    The guess is then probably wrong. A script that names its queue manager itself may add a new
+    one.
     """
     files_of_unknown_qmgrs = {
         statement.file
@@ -104,6 +105,7 @@ def _check_guessed_qmgrs(
         if statement.qmgr and statement.qmgr not in snapshot.qmgrs()
     }
     for file in sorted(files_of_unknown_qmgrs):
+        # Parse the file again, because `statements` no longer show which names were guessed.
         as_written, _ = statements_in(scripts[file], file)
         if any(statement.qmgr == UNNAMED for statement in as_written):
             raise IngestError(
@@ -147,8 +149,8 @@ def has_effect(sides: Sides, run: ScriptRun) -> bool:
         # Snapshots hold no status of a SVRCONN channel.
         if statement.words == ("START", "CHANNEL"):
             return network.channel(statement.qmgr, statement.key.name).get(c.CHLTYPE) == "SVRCONN"
-        # The snapshot already shows this object with a full repository's values in place of the
-        # definition's defaults, so a command that sets those values would seem to change nothing.
+        # Where a definition has defaults, the snapshot may show a full repository's cached values
+        # instead. A command that sets those values changes the definition, but not the snapshot.
         if any(statement.key == record.key for record in adopted_records(network)):
             return True
         # Snapshots also omit some types of object, and all passwords.
@@ -182,16 +184,20 @@ class _Script:
         for qmgr, text in self._commands(change, outline):
             self.shown[qmgr].append(without_passwords(text))
             statement = ScriptStatement(qmgr, text, f"--change for {qmgr}", len(self.shown[qmgr]))
-            if statement.rejection:  # A mistyped value is bad input, like a mistyped attribute.
+            # A mistyped value is bad input, so raise for it now. Any other command that MQ would
+            # reject is kept, and becomes a finding when it runs.
+            if statement.rejection:
                 _, rejects = apply_statements(self.network.snapshot, [statement])
                 if rejects:
                     raise InputError(f"'{change.words}' cannot be applied: {rejects[0].reason}")
+            # The end or start of a queue manager is shown as an MQSC comment, and is not run.
             is_comment = text.startswith("*")
             if not is_comment:
                 self.statements.append(statement)
 
     def _apply_pending(self) -> None:
-        """Bring `network` up to date. Only commands about objects that snapshots store matter."""
+        """Apply the newly collected commands to `network`, so that the next change sees them."""
+        # Commands about types of object that snapshots do not store cannot change `network`.
         pending = [
             statement for statement in self.statements[self.applied :] if statement.is_stored
         ]
@@ -227,7 +233,8 @@ class _Script:
             return [change.on]
         hosts = sorted(build_change_texts([change], outline).commands)
         self.network.prefetch(hosts)
-        # The receiver's neighbours in its other clusters do not have the channel.
+        # The hosts include all cluster neighbours of the receiver. Leave out those that certainly
+        # lack the channel, because they share only another cluster with it.
         with_channel = [
             qmgr
             for qmgr in hosts
@@ -245,6 +252,7 @@ class _Script:
         snapshot = self.network.snapshot
 
         def runs_on(owner: str) -> str:
+            """Return `owner` or, for a queue-sharing group's object, the group's first member."""
             if owner not in snapshot.groups:
                 return owner
             statement = ScriptStatement(owner, self._completed(change, owner), "", 0)
@@ -257,13 +265,17 @@ class _Script:
             yield qmgr, self._completed(change, qmgr)
 
     def _completed(self, change: DefinitionChange, qmgr: str) -> str:
-        """Return a change's MQSC, with the CHLTYPE and QSGDISP that identify an existing object."""
+        """Return a change's MQSC with the CHLTYPE and QSGDISP that MQ needs to find its object.
+
+        The user may omit them from a what-if, so they are taken from the object on `qmgr`.
+        """
         command = change.command
         text = change.text
         state = object_state(self.network, (qmgr, command.kind, command.name))
         implied = {}
         if (command.verb, command.kind) == ("ALTER", "channel"):
-            # Only a CLUSRCVR can be known from nothing but another member's cluster cache.
+            # Without its definition, a channel is known only from a cluster cache, so it is a
+            # CLUSRCVR.
             implied["CHLTYPE"] = state.subtype if state else "CLUSRCVR"
         if state and command.verb != "DEFINE" and state.get("QSGDISP") not in ("", "QMGR"):
             implied["QSGDISP"] = state.get("QSGDISP")
@@ -299,7 +311,10 @@ class _Script:
                 yield qmgr, commands.alter("QLOCAL", name, CLWLPRTY=int(is_active))
 
     def _local_instances(self, queue: str) -> dict[str, Row]:
-        """Return the row of each local queue of this name by queue manager, its own if known."""
+        """Return the row of each local queue of this name, by the queue manager that hosts it.
+
+        The host's own definition is preferred to another member's cached record of the queue.
+        """
         network = self.network
         rows = network.snapshot.select(QUEUES.name, lambda col: col(c.QUEUE) == queue).to_pylist()
         return {

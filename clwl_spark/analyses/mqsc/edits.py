@@ -2,6 +2,9 @@
 
 An object's kind is a word such as `queue`, `channel` or `qmgr`. There are also `chstatus` and
 `qstatus` for a status, and `suspension` for a queue manager's suspension from clusters.
+
+An attribute is interpreted if it has a table column, as those that predict routes do. The others
+are only stored, as JSON in the table `definitions`.
 """
 
 import json
@@ -55,13 +58,13 @@ class ObjectState:
 
     Attributes:
         subtype: the type of a queue or channel.
-        values: its attributes.
+        values: its attributes that differ from their defaults.
         defaults: the defaults of the attributes that clwl interprets.
         clusters: those that it is shared in; of a queue manager, those that it is a repository of.
-        initial: other attributes that it states with MQ's initial value.
+        initial: uninterpreted attributes that the files state with MQ's default value.
         source: the file and line that it was read from.
         stated: the keywords that the files show.
-        is_whole: those that they omit have their initial values.
+        is_whole: the definition is complete, so an attribute that it omits has MQ's default.
     """
 
     subtype: str = ""
@@ -149,7 +152,10 @@ class Edit:
         changed = set(self.interpreted or self.keywords)
 
         def relevance(statement: ScriptStatement) -> tuple[bool, bool]:
-            """Rank a command by whether it can explain the change, and then was not removed."""
+            """Rank a command: first if it can explain the change, then if it was not removed.
+
+            An ALTER can explain it only if it sets one of the changed attributes.
+            """
             is_alter = statement.command is not None and statement.command.verb == "ALTER"
             can_explain = not is_alter or bool(changed & statement.keywords)
             return can_explain, not statement.is_removed
@@ -190,7 +196,7 @@ class Edit:
         return f"{self._label} is new, with {values}" if values else f"{self._label} is new"
 
     def _interpreted_in(self, state: ObjectState) -> list[str]:
-        """Return the changed keywords that clwl interprets, and to which `state` gives a value."""
+        """Return the changed, interpreted keywords that have a non-default value in `state`."""
         return [keyword for keyword in self.interpreted if keyword in state.values]
 
     def _as_command(self) -> str:
@@ -292,11 +298,14 @@ def _statements_by_object(
     *,
     is_scripted: bool,
 ) -> dict[QmgrObjectKey, list[ScriptStatement]]:
-    """Group commands by the objects that they change.
+    """Group commands by the (queue manager, kind, name) of each object that they change.
 
-    STOP and START CHANNEL are filed under a blank queue manager, because they can change the
-    channel's status on other queue managers too. They count only if they were run as a script.
-    `keys` are the objects that are compared, among which a SET CHLAUTH finds its rules.
+    STOP and START CHANNEL get a blank queue manager, because they can change the channel's status
+    on others too. They count only with `is_scripted`: in a file of definitions they are not run,
+    and so explain no change of status.
+
+    `keys` are the objects being compared. They are needed to find the rules that a SET CHLAUTH
+    affects.
     """
     about: dict[QmgrObjectKey, list[ScriptStatement]] = defaultdict(list)
     for statement in statements:
@@ -310,7 +319,11 @@ def _statements_by_object(
 def _objects_changed_by(
     statement: ScriptStatement, keys: set[QmgrObjectKey], snapshot: Snapshot
 ) -> Sequence[QmgrObjectKey]:
-    """Return the keys under which `_statements_by_object` files a command."""
+    """Return the (queue manager, kind, name) of each object that a command changes.
+
+    A STOP or START CHANNEL has a blank queue manager, because it can affect both ends. A SET
+    CHLAUTH can affect several rules, which are looked up among the objects in `keys`.
+    """
     if statement.operates_channel:
         return [("", "chstatus", statement.key.name)]
     if statement.command:
@@ -328,8 +341,13 @@ def _objects_changed_by(
 def _statements_behind(
     edit: Edit, about: dict[QmgrObjectKey, list[ScriptStatement]]
 ) -> list[ScriptStatement]:
-    """Return the commands about an edit's object, or else about its status or its namelists."""
-    # Stopping a receiver also changes the status on its senders.
+    """Return the commands that may have caused a difference in an object.
+
+    `about` has the commands by object. Those about the object itself are preferred. Next come a
+    STOP or START CHANNEL on any queue manager, and then the commands about its CLUSNL or REPOSNL
+    namelist. Among these, the commands of the object's own queue manager are preferred.
+    """
+    # A blank queue manager finds STOP and START: stopping a receiver affects its senders too.
     related = [(edit.qmgr, edit.kind, edit.name), ("", edit.kind, edit.name)]
     for state in edit.sides:
         related += [
@@ -375,7 +393,8 @@ def _object_states(
     states: dict[QmgrObjectKey, ObjectState] = defaultdict(ObjectState)
     for table, (_, name_column) in _TABLES.items():
         rows = snapshot.select(table, lambda col: is_in(col(c.QMGR), qmgrs))
-        if table != "cluster_channels":  # Any of them can show a repository or a suspension.
+        # Keep all CLUSRCVRs, because any of them can show a full repository or a suspension.
+        if table != "cluster_channels":
             rows = rows.filter(is_in(pc.field(name_column), names))
         for row in _best_views(rows.to_pylist(), name_column):
             qmgr = row[c.QMGR]
@@ -450,12 +469,16 @@ def _add_row_to_state(state: ObjectState, table: str, row: Row) -> None:
 
 
 def _add_uninterpreted(state: ObjectState, row: Row) -> None:
-    """Add the attributes that a row of `definitions` has as JSON. A password is null there."""
+    """Add the attributes that a `definitions` row stores as JSON to `state`.
+
+    Those with MQ's default value go to `state.initial`, so that spelling out a default is not a
+    change. A password is null in the row, and becomes "***".
+    """
     state.subtype = row[c.SUBTYPE] or ""
     state.is_whole = bool(row[c.WHOLE])
     for keyword, value in json.loads(row[c.ATTRIBUTES] or "{}").items():
-        is_unset = is_initial(row[c.KIND], state.subtype, keyword, value)
-        values = state.initial if is_unset else state.values
+        is_default = is_initial(row[c.KIND], state.subtype, keyword, value)
+        values = state.initial if is_default else state.values
         values[keyword] = "***" if value is None else value
         state.stated.add(keyword)
 
@@ -474,7 +497,10 @@ def _add_interpreted(state: ObjectState, table: str, row: Row) -> None:
 
 
 def _add_cluster(state: ObjectState, keyword: str, cluster: str | None) -> None:
-    """Add a cluster to the CLUSTER or REPOS attribute of an MQ object, in place."""
+    """Add a cluster to the CLUSTER or REPOS attribute of an MQ object, in place.
+
+    Without a cluster, this only records that the attribute is known, with blank as its default.
+    """
     state.defaults[keyword] = "' '"
     state.stated.add(keyword)
     if cluster:

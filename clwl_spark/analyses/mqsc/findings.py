@@ -62,8 +62,9 @@ def change_finding(  # noqa: PLR0913  (the fields of a finding)
 ) -> Finding:
     """Build one finding of `clwl review`, with an impact that follows from its verdict and kind.
 
-    `text` is a clause, and `about` is (qmgr, object). The key is made of the kind, `about` and
-    `value`, unless the finding comes from the `fault` of a configuration.
+    `text` describes the problem in a clause, and `about` is (queue manager, object). Each finding
+    has a key that identifies it across runs. The key is made of `fault`, or else of the kind and
+    `about`. `value` is added to it, to distinguish findings about the same object.
     """
     return Finding(
         kind,

@@ -105,6 +105,7 @@ class Interpreter:
         command = statement.parsed
         key = statement.key
         why = statement.rejection or self.missing_object(statement)
+        # A command whose effect is unknown is not simulated. It is reported later, as unreadable.
         if why or statement.problem or command is None:
             return why
         # `rule` is set for a SET CHLAUTH.
@@ -150,14 +151,14 @@ class Interpreter:
     def rejection_in_result(self, statement: ScriptStatement, earlier: Network) -> str:
         """Return why MQ would reject a command added to a definitions file, or "" if it is valid.
 
-        Unlike in a script, the command's effect is already part of the definitions. `earlier` has
-        the definitions before the change.
+        Such a command cannot be run like a script's, because `self.network` already includes its
+        effect. `earlier` has the definitions before the file was changed.
         """
         command = statement.parsed
         key = statement.key
         verb, _ = statement.words
         is_defining = statement.is_stored and verb in ("DEFINE", "ALTER")
-        # The command can run before or after the other changes.
+        # The order of the changes is unknown, so an object must be missing both before and after.
         why = self.missing_object(statement)
         if why and Interpreter(earlier).missing_object(statement):
             return why
@@ -166,7 +167,8 @@ class Interpreter:
         new = self._look_up(key)
         if new is None:
             return ""
-        # A changed DEFINE can be meant for a queue manager that is built from scratch.
+        # Only an ALTER is checked against the old object. A changed DEFINE may be meant for a queue
+        # manager that is built from scratch, where there is none.
         old = _stored_object(earlier, key) if command.verb == "ALTER" else None
         conflict = self._disposition_conflict(statement, old)
         return conflict or next(self._broken_rules(key, command, old, new), "")
@@ -182,6 +184,7 @@ class Interpreter:
             return NO_RULE if self._lacks_rule(qmgr, rule_name(rule)) else ""
         if command.kind == "cluster":
             return self._repository_conflict(qmgr, command)
+        # SET CHLAUTH and SET AUTHREC name a profile, which is not checked against the objects.
         return "" if command.verb == "SET" else self._missing_reference(statement)
 
     def _missing_reference(self, statement: ScriptStatement) -> str:
@@ -204,9 +207,15 @@ class Interpreter:
         return exists(self.network, qmgr, CHLAUTH, name) is False
 
     def _may_be_implied(self, qmgr: str, kind: str, name: str) -> bool:
-        """Return whether the commands so far may have created a channel or cluster indirectly."""
+        """Return whether earlier commands may have created a channel or a cluster membership.
+
+        Neither needs a DEFINE of that name, so `_changed` would not show it. `kind` is "channel" or
+        "cluster", and `name` is what a later command on `qmgr` refers to.
+        """
         for (owner, changed_kind, changed_name), changed in self._changed.items():
-            # A new CLUSRCVR makes a member, and MQ defines channels to and from that.
+            # A CLUSRCVR joins its queue manager to a cluster. MQ then defines CLUSSDRs
+            # automatically: on that queue manager, and on the other members under the CLUSRCVR's
+            # name.
             is_receiver = changed is not None and changed.subtype == "CLUSRCVR"
             if is_receiver and (owner == qmgr or changed_name == name):
                 return True
@@ -306,7 +315,12 @@ class Interpreter:
         return "" if old else self._absence_conflict(statement, command)
 
     def _absence_conflict(self, statement: ScriptStatement, command: ParsedCommand) -> str:
-        """Return why an ALTER or DELETE of an unknown object fails, or "" if it may yet exist."""
+        """Return why an ALTER or DELETE fails on an object that was not found; "" if it may exist.
+
+        It may exist if the files are incomplete. The command's effect is then unknown, so a warning
+        is added for a DELETE, and for an ALTER PROCESS. An ALTER of a queue or channel needs none,
+        because it is checked again when it is applied to the snapshot.
+        """
         key = statement.key
         if self._is_certainly_missing(key):
             return MISSING
@@ -316,7 +330,10 @@ class Interpreter:
         return ""
 
     def _is_certainly_missing(self, key: QmgrObject) -> bool:
-        """Return whether an object that was not found was deleted, or the files are complete."""
+        """Return whether an object that was not found is known not to exist.
+
+        That is so if an earlier command deleted it, or if the files list all objects of its kind.
+        """
         if key in self._changed:
             return True
         if key.kind in ("queue", "process"):
@@ -394,6 +411,7 @@ class Interpreter:
             return ""
         rows = self.network.rows(TOPICS, key.qmgr, c.TOPICSTR, string)
         names = {row[c.TOPIC] for row in rows if row[c.OBSERVER] == DEFAULT_OBSERVER}
+        # The script may have added or changed topics, so check those too, in their current state.
         names |= {
             name for qmgr, kind, name in self._changed if qmgr == key.qmgr and kind == key.kind
         }
@@ -524,10 +542,11 @@ def named_object(statement: ScriptStatement) -> tuple[str, str]:
 def with_rejections(
     unread: Sequence[Finding], before: Network, after: Network, changed: Sequence[ScriptStatement]
 ) -> list[Finding]:
-    """Return review findings for added MQSC commands that MQ would reject.
+    """Return findings for the commands that a change adds to files and MQ would reject.
 
-    `changed` has the commands that were added to or removed from the files of definitions. The
-    findings in `unread`, about unreadable lines, are appended unless they cite the same line.
+    `changed` has the commands that were added to or removed from the files of definitions. `before`
+    and `after` are the two versions. `unread` has findings about unreadable lines. They are
+    appended, except where the same command already has a finding.
     """
     later = Interpreter(after)
     added = [statement for statement in changed if not statement.is_removed]
@@ -545,18 +564,19 @@ def with_rejections(
 def _command_scope_findings(
     added: Sequence[ScriptStatement], before: Network, after: Snapshot
 ) -> Iterator[Finding]:
-    """Yield a finding for each added command with CMDSCOPE(*) whose effect `after` lacks.
+    """Yield a finding for each added command with CMDSCOPE(*) that cannot be reviewed fully.
 
-    Such a command also runs on the other members of its queue-sharing group. That effect is missing
-    if a member has the object, but its own file lacks the command.
+    Such a command also runs on the other members of its queue-sharing group, but a file changes
+    only its own queue manager. So the review misses an effect if another member has the object, and
+    its file lacks the command.
     """
     written = {(statement.qmgr, statement.text) for statement in added}
     for statement in added:
         if not (statement.is_stored and statement.stated("CMDSCOPE") == "*"):
             continue
         if any(
-            (copy.qmgr, copy.text) not in written and object_state(before, copy.key)
-            for copy in _in_command_scope(statement, after)
+            (on_member.qmgr, on_member.text) not in written and object_state(before, on_member.key)
+            for on_member in _in_command_scope(statement, after)
         ):
             why = "CMDSCOPE(*) also changes other members. Review it with --script"
             yield unreadable_finding(statement, why)
@@ -580,7 +600,9 @@ def _stored_object(network: Network, key: QmgrObjectKey) -> _Object | None:
 def _resolve_cluster_attributes(values: dict[str, str], kind: str, *, is_whole: bool) -> None:
     """Remove CLUSTER or REPOS from `values`, unless the object certainly has that attribute.
 
-    A row does not show whether its cluster comes from a namelist, in CLUSNL or REPOSNL.
+    A snapshot's row has the cluster's name even if that comes from CLUSNL or REPOSNL. Keeping it
+    could wrongly reject a later ALTER for setting both attributes. `is_whole` means that the
+    definition is complete, so that it would show a namelist.
     """
     is_certain = is_whole or kind == "topic"  # A topic has no CLUSNL.
     for single, namelist in syntax.EXCLUSIVE:
@@ -588,6 +610,7 @@ def _resolve_cluster_attributes(values: dict[str, str], kind: str, *, is_whole: 
             values.pop(single, None)
         elif single in values and not is_certain:
             cluster = values.pop(single)
+            # The queue is still known to be clustered, which rules out USAGE(XMITQ).
             if kind == "queue":
                 values[_SOME_CLUSTER] = cluster
 
@@ -614,14 +637,14 @@ def _initial_values(kind: str, subtype: str) -> dict[str, str]:
 
 
 def _changed_keywords(command: ParsedCommand, old: _Object, new: _Object) -> Iterator[str]:
-    """Yield the attributes whose known value a DEFINE or ALTER changes."""
+    """Yield the attributes that a DEFINE or ALTER changes, among those with a known old value."""
     for keyword in sorted(command.values.keys() & old.values.keys()):
-        # An object that is read from a snapshot omits the attributes that have their defaults.
         was = old.values[keyword]
         now = new.values.get(keyword, command.values[keyword])
-        # A subscription's stored topic string starts with that of its TOPICOBJ.
-        is_suffix = keyword == "TOPICSTR" and old.values.get("TOPICOBJ")
-        if was != now and not (is_suffix and (not now or was.endswith(f"/{now}"))):
+        # A subscription's stored topic string starts with that of its TOPICOBJ, whereas the command
+        # gives only the rest. So "a/b" is unchanged by TOPICSTR('b'), or by a blank.
+        has_topic_prefix = keyword == "TOPICSTR" and old.values.get("TOPICOBJ")
+        if was != now and not (has_topic_prefix and (not now or was.endswith(f"/{now}"))):
             yield keyword
 
 
@@ -737,9 +760,10 @@ def empty_script_findings(
 
 
 def lacks_commands(text: str, *, or_comments: bool = False) -> bool:
-    """Return whether a script has text, such as an error log, but no command or definition.
+    """Return whether a file has text, such as an error log, but no MQSC or DISPLAY output.
 
-    With `or_comments`, a script that has only comments counts too.
+    That suggests the wrong file. A blank file gives False. So does a file of only comments, unless
+    `or_comments` is set.
     """
     events = list(scan_events(text)) if text.strip() else []
     has_text = bool(events or (or_comments and text.strip()))
@@ -778,15 +802,17 @@ def run_statements(
     failures, warnings = _find_failures(network, statements)
     accepted = [statement for statement in statements if statement not in failures]
     tried = [statement for statement in accepted if statement.qmgr and statement.action]
-    snapshot, refused = apply_statements(network.snapshot, tried, outages)
-    # `rejects` are the lines that could not be read, and `refused` those that could not be applied.
-    by_line = {(reject.file, reject.line): reject for reject in (*rejects, *refused)}
-    ran = [statement for statement in tried if (statement.file, statement.line) not in by_line]
+    snapshot, unapplied = apply_statements(network.snapshot, tried, outages)
+    # `rejects` are the lines that could not be read, and `unapplied` those that failed to apply.
+    rejects_by_line = {(reject.file, reject.line): reject for reject in (*rejects, *unapplied)}
+    ran = [
+        statement for statement in tried if (statement.file, statement.line) not in rejects_by_line
+    ]
 
     concerns = [
         *_rejection_findings(snapshot, failures, ran),
         *warnings,
-        *_unreadable_findings(statements, failures, by_line),
+        *_unreadable_findings(statements, failures, rejects_by_line),
     ]
     return ScriptRun(snapshot, ran, concerns)
 
@@ -809,7 +835,11 @@ def _unreadable_findings(
     failures: Collection[ScriptStatement],
     rejects_by_line: Mapping[tuple[str, int], Reject],
 ) -> Iterator[Finding]:
-    """Yield a finding for each line whose effect is unknown, unless MQ would reject it anyway."""
+    """Yield a finding for each line whose effect is unknown.
+
+    Those lines could not be read or applied (`rejects_by_line`), or have a `problem`. The commands
+    in `failures` are left out, because they are already reported as rejected by MQ.
+    """
     unreported = dict(rejects_by_line)
     for statement in statements:
         reject = unreported.pop((statement.file, statement.line), None)
@@ -822,7 +852,11 @@ def _unreadable_findings(
 
 
 def _in_command_scope(statement: ScriptStatement, snapshot: Snapshot) -> list[ScriptStatement]:
-    """Return a command once for each member of its queue-sharing group that CMDSCOPE selects."""
+    """Return a copy of a command for each queue manager that its CMDSCOPE makes it run on.
+
+    The command itself is returned if CMDSCOPE selects no member of a queue-sharing group, or if the
+    command is invalid, and so is never passed on.
+    """
     is_passed_on = statement.qmgr in snapshot.groups and not statement.rejection
     scope = statement.stated("CMDSCOPE") if is_passed_on else ""
     members = (
@@ -866,7 +900,10 @@ def _as_script_command(statement: ScriptStatement) -> ScriptCommand:
 
 
 def _channel_commands(statements: Iterable[ScriptStatement]) -> Iterator[ChannelCommand]:
-    """Parse the STOP and START CHANNEL commands. Only those for MQTT channels state a CHLTYPE."""
+    """Yield the STOP and START CHANNEL commands as operations on channel status.
+
+    Those with a CHLTYPE are skipped, because they are for MQTT channels, which clwl does not model.
+    """
     for statement in statements:
         if statement.operates_channel and "CHLTYPE" not in statement.text.upper():
             # +QMNAME+ is MQ's placeholder for the queue manager's name.
@@ -882,21 +919,21 @@ def _started_early(statements: Sequence[ScriptStatement]) -> set[tuple[str, str]
     START comes before the queue manager's last command with CLCHNAME or DEFCLXQ. If that queue
     manager has no START of its own, the last one on any queue manager counts.
     """
-    last_selection: dict[str, int] = {}
+    last_xmitq_change: dict[str, int] = {}
     last_start: dict[str, int] = {}
     last_own_start: dict[tuple[str, str], int] = {}
     for position, statement in enumerate(statements):
         if statement.keywords & {"CLCHNAME", "DEFCLXQ"}:
-            last_selection[statement.qmgr] = position
+            last_xmitq_change[statement.qmgr] = position
         if statement.words == ("START", "CHANNEL"):
             last_start[statement.key.name] = position
             last_own_start[statement.qmgr, statement.key.name] = position
 
     return {
         (qmgr, channel)
-        for qmgr, selected_at in last_selection.items()
+        for qmgr, changed_at in last_xmitq_change.items()
         for channel, started_at in last_start.items()
-        if last_own_start.get((qmgr, channel), started_at) < selected_at
+        if last_own_start.get((qmgr, channel), started_at) < changed_at
     }
 
 
@@ -915,7 +952,8 @@ def _assign_qmgr(
 
 def _target_qmgr(path: PurePath, qmgrs: Collection[str], observer: str | None) -> str:
     """Return the queue manager that a script runs on. It need not be one of the known `qmgrs`."""
-    # An observer that was only derived from the path, and is unknown, yields to a better guess.
+    # `--observer {stem}` or `{folder}` can give a name that is no known queue manager. In that
+    # case, look for a known one in the path first.
     is_doubtful = observer not in qmgrs and observer in (path.stem, path.parent.name)
     if observer and not is_doubtful:
         return observer
@@ -986,12 +1024,16 @@ def _rejection_findings(
 def _changed_by_replace(
     snapshot: Snapshot, failures: Mapping[ScriptStatement, str]
 ) -> dict[QmgrObjectKey, set[str]]:
-    """Run commands that failed on an existing object with REPLACE; return what that changes."""
+    """Return the keywords, by object, that the failed commands would have changed with REPLACE.
+
+    Only commands that failed because their object exists are tried. If one would have changed
+    nothing, its failure is harmless.
+    """
     repeated = [_with_replace(statement, why) for statement, why in failures.items()]
-    forced, _ = apply_statements(snapshot, filter(None, repeated))
+    after_replace, _ = apply_statements(snapshot, filter(None, repeated))
     return {
         (edit.qmgr, edit.kind, edit.name): set(edit.keywords)
-        for edit in edits_between(snapshot, forced)
+        for edit in edits_between(snapshot, after_replace)
     }
 
 
@@ -1010,13 +1052,18 @@ class _ScriptResult:
     differing: Mapping[QmgrObjectKey, set[str]]
 
     def is_redundant(self, statement: ScriptStatement, why: str) -> bool:
-        """Return whether the script has its intended result although this command fails."""
+        """Return whether the script has its intended result although this command fails.
+
+        `why` is the reason for the failure. For example, a DEFINE without REPLACE is redundant if
+        the existing object already has its attributes.
+        """
         rule = statement.rule
         if why == EXISTS:
             return statement.keywords.isdisjoint(self.differing.get(statement.key, ()))
         if why == SAME_RULE and rule:
             return (statement.qmgr, CHLAUTH, rule_name(rule)) not in self.differing
-        # A script that can be run twice removes, stops or clears something before it defines it.
+        # A script that is meant to be rerun removes, stops or clears an object before it defines
+        # it. The first run fails at that step, which is harmless if the definition then succeeds.
         if why == NO_RULE and rule:
             return self._sets_rule(statement.qmgr, rule)
         verb, _ = statement.words

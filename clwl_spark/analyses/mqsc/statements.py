@@ -1,4 +1,7 @@
-"""The commands of a file, each with its queue manager and line, and the lines that are not read."""
+"""The commands of a file, each with its queue manager and line, and the lines that are not read.
+
+Events are the commands, displayed objects and other lines that `scan_events` finds in a file.
+"""
 
 import re
 from collections.abc import Mapping
@@ -121,12 +124,14 @@ class ScriptStatement:
         _, _, object_type = self.action.partition(" ")
         after_verb = self.text.split(maxsplit=1)[-1]
         with suppress(StatementError):
-            # The object type and its name read like one more attribute.
+            # The parser skips a verb and an object type, so give it dummy ones. The real type and
+            # its name are then read like one more attribute, which is dropped below.
             attributes = parse_raw_attributes(f"SET QMGR {after_verb}")
             return {
                 keyword: value for keyword, value in attributes.items() if keyword != object_type
             }
-        # The command cannot be parsed, so its whole text stands for one parameter.
+        # The command cannot be parsed, so its whole text stands for one parameter. Two versions of
+        # the command then still differ, and the key can be used in a report's sentence.
         return {"its attributes": self.text}
 
     @property
@@ -178,7 +183,11 @@ class ScriptStatement:
         return command.values.get(keyword, "") if command else ""
 
     def reached(self, snapshot: Snapshot) -> list[QmgrObject]:
-        """Return the command's object on each member of a queue-sharing group that it changes."""
+        """Return the (queue manager, kind, name) of each object that this command changes.
+
+        That is normally only its own `key`. With QSGDISP(SHARED) or QSGDISP(GROUP), it is the
+        object of that name on every member of the queue-sharing group.
+        """
         if self.qmgr not in snapshot.groups or self.stated("QSGDISP") not in (SHARED, GROUP):
             return [self.key]
         return [self.key._replace(qmgr=member) for member in snapshot.groups.members(self.qmgr)]
@@ -261,7 +270,7 @@ def statements_in(text: str, file: str) -> tuple[list[ScriptStatement], list[Rej
     """Parse a file into (MQSC commands, unreadable lines), skipping DISPLAY, PING and END."""
     events = list(scan_events(text)) if text.strip() else []
     sections, rejects = read_sections(events, file, UNNAMED)
-    # A command has a number if runmqsc echoed it.
+    # runmqsc numbers the commands that it echoes, so a number shows that the file is its log.
     is_log = any(isinstance(event, ScriptCommand) and event.number for event in events)
     is_pure = is_mqsc_file(file) and not is_log and not any(map(_is_output_or_shell, events))
     qmgrs = {id(event): section.qmgr for section in sections for event in section.events}
@@ -311,7 +320,10 @@ def _is_output_or_shell(event: Event) -> bool:
 
 
 def _is_stray_text(line: str) -> bool:
-    """Return whether a line has more than a # comment, semicolons or DOS's end-of-file mark."""
+    """Return whether a line that is not MQSC is worth reporting as unreadable.
+
+    A # comment is not, and nor is a line of only semicolons or DOS's end-of-file mark.
+    """
     return not line.lstrip().startswith("#") and bool(line.strip("; \t\x1a"))
 
 

@@ -94,10 +94,11 @@ def complete_clusters(states: Sequence[FileState]) -> None:
 
 
 def _may_lack_clusters(displayed: Definition) -> bool:
-    """Return whether a displayed queue or channel shows neither a cluster nor a namelist."""
+    """Return whether a displayed queue or channel may be in a cluster that the DISPLAY omits."""
     if displayed.kind not in ("queue", "channel") or any(map(displayed.attributes.get, _CLUSTERS)):
         return False
-    # `merge_rows_by_key` applies a queue that shows neither attribute to all of its clusters.
+    # A queue with neither CLUSTER nor CLUSNL in its output needs no completing here, because
+    # `merge_rows_by_key` later applies its row to each cluster that the queue is in.
     return displayed.kind == "channel" or not displayed.attributes.keys().isdisjoint(_CLUSTERS)
 
 
@@ -109,10 +110,11 @@ def _omitted_clusters(displayed: Definition, other: Definition | None) -> Attrib
 
 
 def override_base_repositories(states: Sequence[FileState], namelists: Namelists) -> None:
-    """Let new files override the REPOS and REPOSNL that the base snapshot has stored.
+    """Replace the base snapshot's REPOS and REPOSNL with those of the new files, in place.
 
-    The base snapshot, if there is one, is the first state. It keeps its values if a new file has an
-    older ALTDATE, or names a namelist that no file defines.
+    The repositories of all states are added up later, so a stored value would otherwise outlive its
+    change. The base snapshot, if there is one, is the first state. It keeps its values if a new
+    file has an older ALTDATE, or names a namelist that no file defines.
     """
     key = ("qmgr", states[0].qmgr)
     files = [state for state in states if key in state.objects]
@@ -513,10 +515,11 @@ def _action_row(state: FileState, script: ScriptCommand) -> SourcedRow:
 
 
 def _complete_view_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
-    """Yield a `views` row for each table of which a file shows the queue manager's whole view.
+    """Yield `views` rows which record that a file lists all cluster queues, or all members.
 
-    That takes an unfiltered DISPLAY QCLUSTER or CLUSQMGR that MQ did not refuse. `unread` has the
-    kinds of which an object was rejected, so that their list is incomplete too.
+    Such a list shows that the queue manager sees no others. It needs an unfiltered DISPLAY QCLUSTER
+    or CLUSQMGR that MQ did not refuse. `unread` has the kinds of object, such as "queue", whose
+    list is incomplete because clwl rejected an entry.
     """
     # `asked` is the line of the DISPLAY, and is 0 unless that listed the whole view. The objects
     # are reversed, so that the first such DISPLAY of each kind gives the line.
@@ -528,9 +531,10 @@ def _complete_view_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[
 
 
 def _refused_views(states: Sequence[FileState], rows: Sequence[SourcedRow]) -> list[SourcedRow]:
-    """Return rows that record a queue manager's view of the cluster as incomplete.
+    """Return `views` rows which record that MQ refused to display some cluster objects.
 
-    There is one `views` row per table whose DISPLAY failed, unless another file lists it in full.
+    They mark those objects as unknown, and not absent. There is one for each table whose DISPLAY
+    failed, unless `rows`, the rows built so far, show that a file lists that table in full.
     """
     complete = {row.values["table"] for row in rows if row.table == "views"}
     refused = {table: (state, line) for state in states for table, line in state.refused.items()}

@@ -52,7 +52,7 @@ _INITIAL: Final = {name: dict(parse_attribute_pairs(text)) for name, text in _IN
 def is_initial(kind: str, subtype: str, keyword: str, value: object) -> bool:
     """Return whether an attribute's MQSC value or flag is the one in MQ's default objects."""
     text = unquote_value(str(value))
-    # A blank or ASPARENT counts as the default, except among a queue manager's attributes.
+    # A blank or ASPARENT is taken as the default without a lookup, except on the queue manager.
     is_blank = text in ("", "ASPARENT") and kind != "qmgr"
     return is_blank or (bool(text) and text == initial_value(kind, subtype, keyword))
 
@@ -125,7 +125,10 @@ def _group_rows(rows: Iterable[Values], column: str) -> dict[str, list[Values]]:
 
 
 def _restore_if_only_definition(state: FileState, row: Values) -> None:
-    """Add an object that only `definitions` holds, such as a namelist or SVRCONN, to `state`."""
+    """Add the object of a `definitions` row to `state`, if it has no row in any other table.
+
+    Those are namelists, processes and channels such as a SVRCONN. `_restore_object` adds the rest.
+    """
     kind = str(row["kind"])
     name = str(row["object"])
     if kind not in ("namelist", "process", "channel") or (kind, row["subtype"]) in TABLE_OF:

@@ -73,9 +73,10 @@ _REFUSED: Final = (
 
 
 def with_refusals(events: Iterable[Event]) -> Iterator[Event]:
-    """Yield the events, and after each failed DISPLAY add events that say what it means.
+    """Yield the events, adding after each failed DISPLAY whether it found nothing or was refused.
 
-    A DEFINE or ALTER that failed is not reported: the queue manager does not have that change.
+    Other failed commands add nothing. A DEFINE or ALTER that failed has not changed the queue
+    manager, so it leaves nothing unknown.
     """
     # MQ's error message does not repeat the command, so track the latest one.
     command = _LastCommand()
@@ -92,15 +93,19 @@ class _LastCommand:
     """The command that a failure would answer.
 
     Attributes:
-        table: the one that it displays; '' = that is not known, None = it is not a DISPLAY.
-        is_display: the file shows it as an MQSC DISPLAY, so that it was not merely inferred.
+        table: where its output would be stored; '' = unknown, None = it is not a DISPLAY.
+        is_display: it is a DISPLAY in MQSC, and was not inferred from a shell line or from output.
     """
 
     table: str | None = ""
     is_display: bool = False
 
     def update(self, event: Event) -> None:
-        """Take the command from runmqsc's echo, a shell line, or else the last displayed object."""
+        """Record what an event shows about the latest command.
+
+        runmqsc's echo shows the command itself, and so can a shell line. If the file has no DISPLAY
+        in MQSC, the type of a displayed object stands in for it.
+        """
         if isinstance(event, ScriptCommand):
             match = _DISPLAY_OBJECT_TYPE.match(event.text)
             self.table = _displayed_table(match[1]) if match else None
@@ -229,9 +234,10 @@ def requested_kind(command: str) -> str | None:
 
 
 def requested_kind_on(line: str) -> str | None:
-    """Do as `requested_kind` does, for a DISPLAY anywhere in a line.
+    """Return "clusqmgr" or "queue" if a line has an unfiltered DISPLAY CLUSQMGR or QCLUSTER.
 
-    The line can be a shell command, or contain the JSON body of a REST request.
+    Any other DISPLAY gives `PARTIAL_VIEW`, and a line without one None. The DISPLAY can be anywhere
+    in the line, as in a shell command or the JSON body of a REST request.
     """
     if "{" in line and (request := _find_rest_command(line)):
         return requested_kind(request)
@@ -389,12 +395,16 @@ _PIPED: Final = re.compile(r"\brunmqsc\b[^|]*+\|(?!\||\s*+(?:tee|cat|more|less)\
 
 
 def copy_subject(kind: str, name: str) -> str:
-    """Return the subject which records that a member has no copy of a group's definition."""
+    """Return the key in `captures`, such as COPY:queue:ORDERS, that marks a deleted z/OS copy.
+
+    Each member of a queue-sharing group is assumed to have a copy of every QSGDISP(GROUP) object. A
+    row with this subject records that one member does not.
+    """
     return f"{DELETED_COPY}{kind}:{name}"
 
 
 def dump_capture(line: int, command: str) -> Captured:
-    """Return a record of whether a dump is complete: its dmpmqcfg command had no filter."""
+    """Return the event which records whether a dump is complete, given its dmpmqcfg command."""
     return Captured(line, DUMP, whole=not has_filter(command))
 
 
@@ -411,6 +421,7 @@ class _Request(NamedTuple):
         return bool(self.subjects) and not (self.by_name or self.by_filter)
 
     def captures(self, line: int, *, whole: bool) -> list[Captured]:
+        """Return an event for each subject, which records whether MQ listed it in full."""
         return [Captured(line, subject, whole=whole) for subject in self.subjects]
 
 
@@ -438,7 +449,10 @@ def with_captures(events: Iterable[Event]) -> Iterator[Event]:
 
 
 def _request_after(event: Event, current: _Request) -> _Request | None:
-    """Return the request that an event starts, an empty one if it ends `current`, or else None."""
+    """Return the DISPLAY that the output after `event` answers; None if that is still `current`.
+
+    An empty request means that no DISPLAY is known, as after the end of a session.
+    """
     if isinstance(event, ScriptCommand | QmgrHint | OtherLine):
         return _parse_request(event)
     # A command on a shell line precedes its session's start, so that start does not cancel it.
@@ -447,7 +461,11 @@ def _request_after(event: Event, current: _Request) -> _Request | None:
 
 
 def _mark_if_filtered(displayed: DisplayObject, request: _Request) -> DisplayObject:
-    """Mark a displayed object whose DISPLAY may have left out other instances of it."""
+    """Return a displayed object, marked if its DISPLAY may have left out related objects.
+
+    `FILTERED` means that other instances of the object may be missing. `BY_NAME` means that DISPLAY
+    CLUSQMGR named some queue managers, so that the others may be missing.
+    """
     # A name selects all instances of a queue or a queue manager, but only part of the topic tree.
     if request.by_filter or (request.by_name and displayed.kind == "topic"):
         return replace(displayed, filtered=FILTERED)
@@ -476,7 +494,11 @@ def _parse_request(event: ScriptCommand | QmgrHint | OtherLine) -> _Request | No
 
 
 def _selected_subjects(word: str, parameters: Mapping[str, str]) -> tuple[Sequence[str], bool]:
-    """Return the subjects of a DISPLAY of the type `word`, and whether a parameter filters them."""
+    """Return the subjects that a DISPLAY lists, and whether a parameter leaves some objects out.
+
+    `word` is its object type. For example, QUEUE with TYPE(QCLUSTER) lists all of the subject
+    QCLUSTER, whereas QUEUE with CLUSTER(CL1) lists only part of QUEUE.
+    """
     subjects: Sequence[str] = (word,) if word in KINDS else ()
     is_filtered = False
     for keyword, value in parameters.items():
@@ -505,6 +527,7 @@ def _subjects_of_dump(state: FileState) -> list[str]:
     # dmpmqcfg writes the channels after the queues, so a dump without any was cut short.
     if "channel" not in kinds:
         return []
+    # DUMP stands for the dump itself. Listeners count as listed only if the dump shows one.
     subjects = [DUMP, "QUEUE", "CHANNEL", "TOPIC"]
     return [*subjects, "LISTENER"] if "listener" in kinds else subjects
 
@@ -514,10 +537,9 @@ def capture_rows(
 ) -> Iterator[SourcedRow]:
     """Yield a file's `captures` rows: the object types that it lists in full, or that MQ refused.
 
-    `unread` has the kinds of objects of which one was rejected, so that the list is not complete.
-
-    `has_rejects` means that some command of the file was rejected, so that a dump is not complete
-    either.
+    A list with a rejected entry is not complete, and gives no row. `unread` has the kinds of object
+    with such an entry. `has_rejects` means that a command was rejected, which has the same effect
+    on a whole dump.
     """
     captured = dict(state.captured)
     dump = captured.pop(DUMP, None)

@@ -105,7 +105,10 @@ def read_deployment(text: str, source: str) -> Deployment | None:
 
 
 def _add_yaml(deployment: Deployment, text: str, source: str) -> None:
-    """Add each document of a YAML file to a deployment, as far as it can be read."""
+    """Add the queue managers, mounts and ConfigMap items in a YAML file to a deployment.
+
+    A document is skipped from its first error on, because it is only evidence of who runs a script.
+    """
     first_line = 0
     for document in re.split(r"(?m)^(?=---)", text):
         resources_before = len(deployment.resources)
@@ -285,7 +288,10 @@ def _extract_stanzas(lines: list[str]) -> tuple[dict[str, dict[str, str]], int]:
 def _build_ini(
     stanzas: Mapping[str, Mapping[str, str]], auto_cluster_line: int, source: str
 ) -> tuple[Ini | None, list[Reject]]:
-    """Return the stanzas' settings or None, and a reject if the AutoCluster stanza is invalid."""
+    """Return the settings in qm.ini's stanzas or None, and a reject if AutoCluster is invalid.
+
+    `auto_cluster_line` is the line number of that stanza, or 0 if the file has none.
+    """
     ini = Ini(variables=stanzas["VARIABLES"], line=auto_cluster_line or 1)
     rejects = []
     if auto_cluster_line:
@@ -499,6 +505,7 @@ def _matching_receivers(
     sender: Definition, own_qmgr: str, receivers: Mapping[str, Mapping[str, str]]
 ) -> list[str]:
     """Return other queue managers' CLUSRCVRs that fit a CLUSSDR's name template and CONNAME."""
+    # A CLUSRCVR fits the name if filling in its own queue manager for +QMNAME+ gives its name.
     addresses_by_receiver = {
         channel: addresses_without_default_port(conname)
         for channel, owners in receivers.items()

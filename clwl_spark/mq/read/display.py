@@ -274,7 +274,11 @@ def _extend_across_interruptions(
 
 
 def _continues_object(line: str, body: Sequence[str], kind: str) -> bool:
-    """Return whether a line has an attribute that an object still lacks, at its indentation."""
+    """Return whether a line after an interruption belongs to the object whose lines are `body`.
+
+    It does if its attribute is valid for this `kind` of object, is not yet in `body`, and is
+    indented like the last attribute there.
+    """
     attribute_lines = [text for text in body[-_MAX_OBJECT_LINES:] if KEY.match(text.lstrip())]
     key = KEY.search(line)
     if not attribute_lines or not key or key[0] not in DISPLAYED_KEYWORDS.get(kind, ()):
@@ -506,7 +510,10 @@ def read_zos_objects(
 def _read_zos_attributes(
     lines: Sequence[str], index: int, rest: str
 ) -> tuple[list[LocatedAttribute], int]:
-    """Read the attributes in the `rest` of a message's line and below it; also return their end."""
+    """Return the attributes of the z/OS message at `lines[index]`, and the index after them.
+
+    `rest` is the text that follows the message ID and the command prefix on the first line.
+    """
     inline_pairs = parse_attribute_pairs(rest) if "(" in rest else ()
     attributes = [(index + 1, key, value) for key, value in inline_pairs]
     end = index + 1

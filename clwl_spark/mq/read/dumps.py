@@ -93,7 +93,8 @@ def only_dumps(text: str, positions: Collection[int]) -> str:
     # Start with the text before the first dump.
     parts = [text[: len(text) - sum(len(dump.text) for dump in dumps)]]
     for position, dump in enumerate(dumps):
-        # A dump ends with the comment mark of the next one's first line.
+        # A dump's text starts after the "* " of its header, so that mark is at the end of the
+        # previous dump's text. Keep it when blanking, or the header would no longer be a comment.
         parts.append(dump.text if position in positions else "\n" * dump.text.count("\n") + "* ")
     return "".join(parts)
 

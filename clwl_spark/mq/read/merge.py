@@ -158,9 +158,11 @@ def _merge_attributes(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -
 def _settle_conflict(
     old: SourcedRow, row: SourcedRow, column: str, rejects: list[Reject]
 ) -> SourcedRow:
-    """Keep the earlier of two rows that conflict in `column`, and report the other in `rejects`.
+    """Return the row to keep of two that conflict in `column`, when no ALTDATE decides.
 
-    A receiving channel can have several instances, so its best status is kept instead.
+    That is `old`, the earlier one, and `row` is reported in `rejects`. A receiving channel can run
+    several instances, so its row with the best status is kept instead. Its conflict is reported
+    only if two files disagree enough to change a route.
     """
     is_receiver = "status" in row.values and row.values["chltype"] in RECEIVING
     # Several instances of a receiver in one DISPLAY are normal, and are not reported.
@@ -175,14 +177,13 @@ def _settle_conflict(
 
 
 def _disputed_status(old: SourcedRow, new: SourcedRow) -> str:
-    """Return "status" or "suspended" if two rows differ in it enough to change a route.
-
-    Return '' if they do not.
+    """Return "status" or "suspended" if two rows differ enough in it to change a route; else ''.
 
     Statuses are compared by their tier, which is their rank in the workload algorithm.
     """
     if "status" in new.values and old.values["status"] and new.values["status"]:
-        # A channel that starts or goes idle between two commands is usable either way.
+        # A channel may start or go idle between two DISPLAYs, and is usable either way. So every
+        # tier better than that of STARTING counts as equal to it.
         tiers = {max(_status_tier(row), STATUS_TIERS["STARTING"]) for row in (old, new)}
         return "status" if len(tiers) > 1 else ""
     suspended = {row.values.get("suspended") for row in (old, new) if row.knows("suspended")}
@@ -238,10 +239,10 @@ def _fill_gaps(row: SourcedRow, other: SourcedRow) -> SourcedRow:
         else other.values.get(column)
         for column, value in row.values.items()
     }
-    columns = row.known()
+    own_columns = row.known()
     other_columns = other.known()
     # None means that a row states all columns, and then the merged row does too.
-    stated = None if columns is None or other_columns is None else columns | other_columns
+    stated = None if own_columns is None or other_columns is None else own_columns | other_columns
     stamp = max(row.stamp, other.stamp)
     partial = row.partial and other.partial
     # `filtered` marks a row whose DISPLAY may have left out other instances of the object. The

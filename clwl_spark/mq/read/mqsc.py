@@ -111,7 +111,8 @@ def parse_comment_attributes(comment: str) -> Mapping[str, str]:
     """
     secret = _MASKED.match(comment)
     if secret:
-        # Store a dummy value. It comes back masked only if the keyword really is a secret.
+        # Pass a dummy value, *, through the code that masks secrets. If it comes back unchanged,
+        # the keyword is not a secret's, and is dropped.
         kept = values.uninterpreted_from_command("channel", "", {secret[1]: "(*)"})
         return {key: value for key, value in kept.items() if value != "*"}
     return {key: value.strip().strip("'").strip() for key, value in _NOTE.findall(comment)}
@@ -147,9 +148,9 @@ _USED = STRUCTURAL_KEYWORDS | (CONVERTED - DISPLAY_ONLY - {"TRIGGER"})
 class Command(NamedTuple):
     """A command that changes definitions, with abbreviations and synonyms expanded.
 
-    `others` are the keywords of the attributes that give no column. `bare` are those without a
-    value, except MQ's own flags such as REPLACE and TRIGGER. `kept` are the attributes that
-    are stored without being interpreted.
+    `attributes` are those that clwl interprets, and `others` has the keywords of all the rest.
+    `kept` has the values that are stored without being interpreted. `bare` has the keywords that
+    were written without a value, except MQ's own flags such as REPLACE and TRIGGER.
     """
 
     verb: str
@@ -204,7 +205,10 @@ class _ToCommand(Transformer[Token, Command]):
 
 
 def _split_tokens(tokens: Sequence[Token]) -> tuple[str, Attributes]:
-    """Return a command's object, and its values in parentheses by keyword; '' for a bare one."""
+    """Return a command's object, such as `QLOCAL(A)`, and its values as written, by keyword.
+
+    For example, `CLUSTER(C) REPLACE` gives {"CLUSTER": "(C)", "REPLACE": ""}.
+    """
     object_token = ""
     pairs: list[tuple[str, str]] = []
     for token in tokens:
@@ -218,7 +222,10 @@ def _split_tokens(tokens: Sequence[Token]) -> tuple[str, Attributes]:
 
 
 def _bare_keywords(written_values: Attributes) -> frozenset[str]:
-    """Return the keywords without a value that need one, or that MQ does not have."""
+    """Return the keywords whose lack of a value is a mistake, unlike for a flag such as REPLACE.
+
+    These are interpreted attributes, passwords, and words that MQ does not have.
+    """
     bare = (keyword for keyword, text in written_values.items() if not text)
     return frozenset(
         word for word in bare if word in _USED or word in SECRETS or word not in EVERY_KEYWORD

@@ -83,7 +83,10 @@ class _NameEvidence:
         return name if name in referenced and name.upper() in file_name_words(path) else ""
 
     def _own_channel_names(self, defined: Sequence[Definition]) -> str:
-        """Join the names of a script's CLUSRCVRs, and of channels with both ends in the files."""
+        """Join the names of a script's channels in which its queue manager's name may appear.
+
+        These are its CLUSRCVRs, and the message channels whose other end is also in the files.
+        """
         return " ".join(
             definition.name
             for definition in defined
@@ -162,7 +165,7 @@ def name_in_channels(objects: Sequence[Definition]) -> str:
 
 
 def _name_in_cluster_receiver(channel: Definition) -> str:
-    """Return a CLUSRCVR's name without its cluster and "TO."; '' if it has neither."""
+    """Return the queue manager in a CLUSRCVR's name, such as QM1 for TO.QM1 or CL1.QM1; or ''."""
     cluster = re.escape(channel.attributes.get("CLUSTER", ""))
     without_cluster = re.sub(rf"^{cluster}[._]|[._]{cluster}$", "", channel.name)
     name = re.sub(r"^TO[._]", "", without_cluster)
@@ -170,11 +173,11 @@ def _name_in_cluster_receiver(channel: Definition) -> str:
 
 
 def _name_of_own_end(channel: Definition) -> set[str]:
-    """Return the queue manager that a channel's name gives for the end that is defined here.
+    """Infer the queue manager that defines a message channel from the channel's name.
 
-    The set is empty if the name omits that end, and has '' if the name follows no convention.
-
-    For QM1.TO.QM2, this end is QM1 if the channel sends, and QM2 if it receives.
+    QM1.TO.QM2 gives {"QM1"} for a sender, and {"QM2"} for a receiver. A sender TO.QM2 gives an
+    empty set, because it is no evidence. A name that follows no convention gives {""}, which stops
+    the caller from inferring a name from the other channels.
     """
     match = _TO.fullmatch(channel.name)
     if match is None:
@@ -279,9 +282,10 @@ class Owners:
         return self
 
     def guess(self, other: "Owners | None" = None) -> "Owners":
-        """Also guess scripts' queue managers from weak evidence, such as their channels' names.
+        """Guess the queue managers of the remaining scripts from weak evidence; return self.
 
-        That is enough for a comparison with the `other` version, but not for storing a snapshot.
+        Their channels' names are an example. A guess is good enough for a review, which compares
+        these files with their `other` version, but not for storing a snapshot.
         """
         self._assign_owners(self._owners_by_channels())
         self._assign_owners(self._owners_by_only_name(other or Owners([])))
@@ -362,7 +366,8 @@ class Owners:
         names: set[str] = set()
         for reading in self.readings:
             names |= _qmgrs_reached_through(receivers, file_objects(self.trial(reading)))
-        # A name that this script defines, as an alias or transmission queue, leads further on.
+        # A name that this script defines is an alias or a transmission queue here. Its messages
+        # only pass through, so it is not this queue manager's own name.
         names -= {definition.name for definition in defined}
         return names.pop() if len(names) == 1 else ""
 
@@ -457,10 +462,10 @@ class Owners:
         return owners
 
     def _unshared_scripts(self) -> list[FileReading]:
-        """Return the scripts without a queue manager, except those left to `apply_to_members`.
+        """Return the scripts without a queue manager that cannot belong to a uniform cluster.
 
-        A uniform cluster may share the scripts in the folder of its AutoCluster stanza, and those
-        in any folder that have a variable such as +QMNAME+.
+        The others are left for `apply_to_members`. They are in a folder with an AutoCluster stanza,
+        or use a variable such as +QMNAME+ while some file has that stanza.
         """
         uniform_folders = {
             PurePath(reading.source).parent
@@ -487,7 +492,8 @@ class Owners:
         """Assign each script to the queue manager that its channels are named after."""
         scripts = self._nameless_scripts()
         declared = self.declared_names()
-        # The one queue manager that a repository creates is more certain than a naming convention.
+        # If the files declare only one queue manager and the scripts fit it, that is more certain
+        # than a naming convention. Leave them for `_owners_by_only_name`.
         if len(declared) == 1 and self._could_belong_to(scripts, *declared):
             return {}
 
@@ -532,15 +538,19 @@ class Owners:
     def _owners_by_stand_in(
         self, scripts: Mapping[str, FileReading], other: "Owners"
     ) -> dict[str, Owner]:
-        """Give one made-up queue manager to a single script, or to several parts of a whole."""
+        """Assign scripts to one made-up queue manager, because no file names any.
+
+        Several scripts are assigned only if they look like parts of one configuration, as
+        queues.mqsc and channels.mqsc do. `other` is the other version of the same files.
+        """
         are_parts = are_named_by_subject(scripts)
         if len(scripts) > 1 and not (are_parts and self._could_belong_to(scripts, PLACEHOLDER)):
             return {}
         # Reuse the other version's guess, so that both versions can be compared. Otherwise use the
         # file's name if it looks like a queue manager's, as QM1.mqsc does.
         stem = PurePath(min(scripts)).stem
-        is_name = stem.isupper() and is_qmgr_name(stem) and not are_parts
-        name = min(other.guessed_names(), default=stem if is_name else PLACEHOLDER)
+        is_stem_a_name = stem.isupper() and is_qmgr_name(stem) and not are_parts
+        name = min(other.guessed_names(), default=stem if is_stem_a_name else PLACEHOLDER)
         return dict.fromkeys(scripts, Owner((name,), OwnerEvidence.PLACEHOLDER, is_guess=True))
 
     def _could_belong_to(
@@ -604,7 +614,11 @@ def _xmitq_to(destination: str, definition: Definition) -> str:
 
 
 def _outbound_xmitqs(objects: Sequence[tuple[str, Definition]]) -> set[tuple[str, str]]:
-    """Return (queue manager, name) of the XMITQs whose channel has no receiver in the files."""
+    """Return (queue manager, name) of each XMITQ that leads out of these files.
+
+    That is so unless the files define the receiver of its channel. `objects` are the definitions of
+    all files, each with its queue manager.
+    """
     receivers = _names_of_type([definition for _, definition in objects], "RCVR", "RQSTR")
     xmitqs = {(qmgr, definition.name) for qmgr, definition in objects if _is_xmitq(definition)}
     return xmitqs - {
@@ -622,7 +636,7 @@ def _transmits_to(qmgr: str, objects: Sequence[Definition]) -> bool:
 
 
 def _qmgrs_reached_through(channels: Collection[str], objects: Sequence[Definition]) -> set[str]:
-    """Return the queue managers that one file's objects send to through the channels' XMITQs."""
+    """Return the RQMNAMEs and DESTQMGRs in one file whose messages leave by the named channels."""
     senders = [end for end in objects if end.kind == "channel" and end.name in channels]
     xmitqs = _values_of(senders, "XMITQ")
     return {
@@ -667,7 +681,10 @@ def _owner_by_mounts(
 def _users_by_part(
     script: FileReading, items: Sequence[Item], mounts: Sequence[tuple[str, Mount]]
 ) -> dict[range, list[str]]:
-    """Return the queue managers that mount each item with MQSC in a file, by the item's lines."""
+    """Return the queue managers that mount each ConfigMap item in a file, by its range of lines.
+
+    Items without an MQSC command, such as an ini file, are left out.
+    """
     lines = script.script.split("\n")
     return {
         item.lines: _item_users(item, mounts)
@@ -677,6 +694,7 @@ def _users_by_part(
 
 
 def _unmounted_lines(qmgr: str, users_by_part: Mapping[range, Sequence[str]]) -> set[int]:
+    """Return the lines of the ConfigMap items that a queue manager does not mount."""
     return {line for part, users in users_by_part.items() if qmgr not in users for line in part}
 
 

@@ -316,15 +316,16 @@ def document_items(text: str, at: int, end: int, document: object) -> Iterator[J
 
 
 def _payload_keys(document: object) -> list[str]:
-    """Return the keys under which a JSON object holds MQ objects or replies.
+    """Return the keys under which a JSON object wraps MQ objects or replies; [] if it wraps none.
 
-    A REST response has them in a known list, such as "commandResponse". An object that is itself an
-    MQ object or reply has no such key. Any other object is unwrapped only if exactly one of its
-    keys holds items, because several keys may stand for different queue managers.
+    A REST response has them in a known list, such as "commandResponse". Another tool's wrapper can
+    use any key. It is unwrapped only if exactly one key holds them, because several keys may stand
+    for different queue managers.
     """
     if not isinstance(document, dict):
         return []
     list_keys = [key for key in document if key in _ITEM_LISTS and isinstance(document[key], list)]
+    # A key such as "parameters" shows that the object is itself a reply, and not a wrapper.
     if list_keys or not _ITEM_KEYS.isdisjoint(map(str.upper, document)):
         return list_keys
     keys = [key for key, value in document.items() if _holds_items(value)]

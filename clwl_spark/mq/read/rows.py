@@ -86,10 +86,11 @@ def definition_rows(
 
 
 def _is_altered_for_routing(definition: Definition) -> bool:
-    """Return whether an object that a file only alters, and does not define, needs a row.
+    """Return whether an ALTER of a SYSTEM object affects routing, and so needs a row.
 
-    MQ creates its SYSTEM objects itself. An ALTER of one matters if it is for the base topic, or
-    sets a routing attribute of a queue. Default queues are only templates for other queues.
+    MQ creates these objects itself, so a file may alter one without defining it. That matters for
+    the base topic, and for a queue's routing attributes. The SYSTEM.DEFAULT queues do not count,
+    because they are only templates for other queues.
     """
     stated = definition.attributes.keys()
     if definition.kind == "topic":
@@ -334,7 +335,7 @@ def _recreated_qmgrs(views: Sequence[DisplayObject]) -> dict[str, list[str]]:
 
 
 def _object_identity(displayed: DisplayObject) -> tuple[str | None, ...]:
-    """Return the names that identify a displayed cluster object, apart from its QMID."""
+    """Return a displayed cluster object's names, which stay the same when its QMID changes."""
     return tuple(
         map(displayed.attributes.get, ("CLUSQMGR", "CLUSTER", "CHANNEL", "QUEUE", "TOPIC"))
     )

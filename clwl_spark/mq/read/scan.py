@@ -167,7 +167,10 @@ def _split_pipelines(tokens: Sequence[str]) -> list[list[list[str]]]:
 
 
 def _input_and_command(stages: Sequence[list[str]]) -> tuple[str, list[str]]:
-    """Return the text of a pipeline's here-string or echo, and the command that reads it."""
+    """Return the text that a shell pipeline feeds to a command, and that command's words.
+
+    Both `echo TEXT | runmqsc QM1` and `runmqsc QM1 <<< TEXT` give (TEXT, ["runmqsc", "QM1"]).
+    """
     first_stage, *later_stages = stages
     if "<<<" in first_stage[:-1]:
         at = first_stage.index("<<<")
@@ -248,7 +251,10 @@ def _locate_lines(text: str, scalar: _Scalar, line_number: int) -> Iterator[tupl
 
 
 def _mqsc_scalars(text: str) -> Iterator[_Scalar]:
-    """Yield the YAML values that need to be unfolded. Scanning stops at the first error."""
+    """Yield the YAML values that hold MQSC, except literal blocks, up to the first YAML error.
+
+    A literal block (`|`) already has one MQSC line for each line of the file.
+    """
     key = ""
     depth = 0
     is_value = False
@@ -433,9 +439,9 @@ def _read_line(lines: Lines, index: int, match: Match | None, kind: str) -> Scan
 
 
 def _read_unknown(lines: Lines, index: int) -> ScanResult:
-    """Parse a non-MQSC line for MQSC that it pipes into runmqsc, or for a queue manager's name.
+    """Read a line that is not MQSC; return its events and the index of the next line.
 
-    Return what was found, and the index of the next line.
+    It may be a shell command that pipes MQSC into runmqsc, or that names a queue manager.
     """
     return _read_piped(lines, index) or (_read_other_line(lines, index), index + 1)
 
@@ -443,9 +449,9 @@ def _read_unknown(lines: Lines, index: int) -> ScanResult:
 def _read_piped(lines: Lines, index: int) -> ScanResult | None:
     """Read a shell command such as `echo "..." | runmqsc QM1` as a session with that MQSC.
 
-    Return its events and the index of the next line. Return None if there is no such command, or if
-    it changes nothing. Also return None if runmqsc's output follows, because that repeats the MQSC,
-    which would then be applied twice.
+    Return its events and the index of the next line, or None to have it read as an ordinary line.
+    That is so if there is no such command, or if it changes nothing, as with a DISPLAY. It is also
+    so if runmqsc's output follows, because that repeats the MQSC, which would be applied twice.
     """
     scripts, end = piped_scripts(lines, index)
     next_line = next((later_line for later_line in lines[end : end + 3] if later_line.strip()), "")
@@ -501,7 +507,10 @@ def _read_other_line(lines: Lines, index: int) -> list[Event]:
 
 
 def _translated_session_start(line: str, number: int) -> list[Event]:
-    """Read "MQSC für QM7 wird gestartet.". The name is the last word with a capital or a digit."""
+    """Read runmqsc's opening line in another language, such as "MQSC für QM7 wird gestartet.".
+
+    The queue manager is the last word, other than MQSC, with a capital letter or a digit.
+    """
     words = [word.rstrip(".") for word in line.split() if word != "MQSC"]
     names = [word for word in words if re.search(r"[A-Z0-9]", word)]
     return [SessionStart(number, names[-1], "session")] if names else []
@@ -534,8 +543,8 @@ def _read_captures(_lines: Lines, index: int, match: Match) -> ScanResult:
         for subject in match["captured"].split()
         if subject.lstrip("!") in (DUMP, SCRIPT, *KINDS) or subject.startswith(DELETED_COPY)
     ]
-    # A leading ! marks a subject that was not captured whole. Each such comment also records the
-    # file as a dump that is not whole, so it counts as neither a complete dump nor a plain script.
+    # A leading ! means that the list was incomplete. Each comment also adds !DUMP. Without it, the
+    # export could count as a complete script, even if the original files were incomplete.
     events: list[Event] = [
         Captured(index + 1, subject.lstrip("!"), whole=not subject.startswith("!"))
         for subject in (f"!{DUMP}", *subjects)

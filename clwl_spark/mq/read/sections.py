@@ -86,21 +86,24 @@ def assign_qmgrs(sections: Sequence[Section], source: str, observer: str | None)
 
 
 def _section_names(sections: Sequence[Section], observer: str | None) -> list[str]:
-    """Return the queue manager that each section states or hints at; '' if there is none."""
+    """Return the queue manager that each section states or hints at; '' if there is none.
+
+    `observer` is the user's --observer. Where it applies, the names are '', and the caller uses it.
+    """
     names = [section.qmgr or _qmgr_from_clusrcvr(section.events) for section in sections]
     stated = set(names) - {""}
     # `observer` is used if there is no name, or only a shell variable, as in `runmqsc $QMGR`.
     is_one_variable = len(stated) == 1 and "$" in min(stated)
     if observer and (not stated or is_one_variable):
         names = [""] * len(names)
-        # It overrides hints too, but it cannot stand for several queue managers.
+        # It also overrides names from shell lines, unless those show several queue managers.
         if not _opens_several_qmgrs(sections):
             return names
     return [name or section.hint for name, section in zip(names, sections, strict=True)]
 
 
 def _opens_several_qmgrs(sections: Sequence[Section]) -> bool:
-    """Return whether the user ended runmqsc, and started it for different queue managers."""
+    """Return whether a transcript shows runmqsc being ended and run on another queue manager."""
     hints = {section.hint for section in sections} - {""}
     return len(hints) > 1 and any(section.follows_end for section in sections)
 
@@ -243,7 +246,11 @@ def reject_unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
 
 
 def _unexplained_lines(events: Sequence[Event]) -> Iterator[OtherLine | QmgrHint]:
-    """Yield the lines outside MQSC, except comments, syntax help, and copies of echoed commands."""
+    """Yield the lines that the parser did not understand, and that may hide unread MQSC.
+
+    Comments and MQ's syntax help are left out. So is a typed command that runmqsc echoed, because
+    its echo was read.
+    """
     echoed_changes = {_normalized_change(event.text) for event in events if _is_echo(event)}
     is_explained = False  # This holds until the next statement, to cover continuation lines.
     for event in events:
@@ -265,9 +272,12 @@ def _is_echo(event: Event) -> TypeGuard[ScriptCommand]:
 
 
 def _starts_statement(event: Event, *, has_echoes: bool) -> bool:
-    """Return whether an event is a new command, a displayed object or the boundary of a session."""
+    """Return whether an event is a new command, a displayed object or the boundary of a session.
+
+    `has_echoes` means that the file has runmqsc's numbered echoes of commands.
+    """
     if isinstance(event, ScriptCommand):
-        # MQ's syntax help has lines that look like commands, so among echoes only those count.
+        # MQ's syntax help has lines that look like commands, but only an echo has a number.
         return bool(event.number) or not has_echoes
     return isinstance(event, DisplayObject | SessionStart | SessionEnd)
 
@@ -442,7 +452,8 @@ def _section_after_end(current: Section, event: Event) -> Section | None:
         return None
     if isinstance(event, QmgrHint):
         return Section("", "", (), hint=event.qmgr, follows_end=True)
-    # The default queue manager need not be the one that the previous session named.
+    # This call names no queue manager, so it opens the default one. A section without a name would
+    # inherit the previous session's, which may be wrong, so start none in that case.
     return None if current.hint or current.qmgr else Section("", "", (), follows_end=True)
 
 
@@ -485,10 +496,10 @@ def _ends_run(run: Section, event: Event) -> bool:
 
 
 def _without_prose(sections: list[Section], source: str) -> tuple[list[Section], list[Reject]]:
-    """Keep only the commands that runmqsc ran, if a file is a transcript of a terminal.
+    """Return the sections with only the commands that runmqsc ran, and rejects for stray MQSC.
 
-    A transcript can show a command twice: as it was typed, and as runmqsc echoed it. Only the echo
-    counts. Return the sections, and rejects for MQSC that is misspelt or outside any session.
+    A transcript of a terminal can show a command twice: as it was typed, and as runmqsc echoed it.
+    Only the echo counts. The rejects are for MQSC that is misspelt or outside any session.
     """
     events = [event for section in sections for event in section.events]
     has_echoes = any(map(_is_echo, events))
@@ -498,9 +509,9 @@ def _without_prose(sections: list[Section], source: str) -> tuple[list[Section],
     rejects: list[Reject] = []
     for section in sections:
         # runmqsc echoes each typed command, so the typed copy is dropped.
-        typed = _typed_commands(section) if has_echoes else []
-        cleaned.append(replace(section, events=_without_lines_of(section.events, typed)))
-        rejects.extend(_reject_commands_in_prose(section, typed, source))
+        unechoed = _typed_commands(section) if has_echoes else []
+        cleaned.append(replace(section, events=_without_lines_of(section.events, unechoed)))
+        rejects.extend(_reject_commands_in_prose(section, unechoed, source))
         if section.origin in ("here", "dump"):  # A here-document or a dump holds only MQSC.
             rejects.extend(reject_unknown_lines(section.events, source))
     return cleaned, rejects
@@ -513,10 +524,10 @@ def _is_transcript(sections: Iterable[Section], events: Iterable[Event]) -> bool
 
 
 def _typed_commands(section: Section) -> list[ScriptCommand]:
-    """Return the commands of a section that were typed or quoted, and not echoed by runmqsc.
+    """Return the commands in a section of a transcript that are not runmqsc's echoes.
 
-    They occur in a runmqsc session, and among other text outside one. The commands of a dump, a
-    here-document or a plain script are not returned.
+    These were typed in a session, or are quoted in prose, so the caller drops them. The list is
+    empty for a dump, a here-document or a plain script, whose commands count without an echo.
     """
     is_prose = not section.origin and any(
         isinstance(event, OtherLine | QmgrHint) for event in section.events

@@ -269,7 +269,10 @@ def _build_rule_change(line: int, action: str, attributes: Attributes) -> RuleCh
 
 
 def _normalized_value(attributes: Attributes, keyword: str) -> str | None:
-    """Return a CHLAUTH attribute as it is stored, or None if it is left out."""
+    """Return a CHLAUTH attribute in the form that is stored, or None if it is not stored.
+
+    Defaults and blank text are not stored, nor are keywords such as ACTION and ALTDATE.
+    """
     value = attributes[keyword]
     if keyword in _CHLAUTH_VALUES:
         default_word, *_ = _CHLAUTH_VALUES[keyword]
@@ -376,7 +379,10 @@ def rule_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
 
 
 def _lists_all_rules(state: FileState) -> bool:
-    """Return whether a file has an unfiltered DISPLAY CHLAUTH, or is a complete dump with rules."""
+    """Return whether a file lists all CHLAUTH rules, so that it replaces the stored ones.
+
+    An unfiltered DISPLAY CHLAUTH does. A complete dump counts only if it has at least one rule.
+    """
     subjects = ["CHLAUTH", DUMP] if state.rules else ["CHLAUTH"]
     return any(capture and capture.whole for capture in map(state.captured.get, subjects))
 

@@ -109,13 +109,16 @@ def apply_command(state: FileState, script: ScriptCommand, *, dump: bool) -> Non
     except _NotDefinedError:
         _defer_command(state, command, script)
     else:
-        # An earlier file may also define the object that this one defined and deleted.
+        # Defer a successful DELETE too, because an earlier file may define the same object.
         if command.verb == "DELETE":
             state.open.append(script)
 
 
 def _depends_on_deferred(state: FileState, command: Command) -> bool:
-    """Return whether a command changes, or is LIKE, an object whose DEFINE awaits other files."""
+    """Return whether a command must wait, because the DEFINE of an object it needs was deferred.
+
+    That is the command's own object, or the one in its LIKE.
+    """
     names = (command.name, command.attributes.get("LIKE", ""))
     return any((command.kind, name) in state.pending for name in names)
 
@@ -237,6 +240,7 @@ def _apply_deferred_define(
     like = command.attributes.get("LIKE", "")
     if like and not owners:
         raise _undefined_object_error(f"LIKE({like})", command.kind)
+    # Without LIKE, or with a LIKE object in this file, nothing is needed from another file.
     if like and owners[-1] is not state:
         _define_like(state, owners[-1], command, script)
     else:
@@ -345,7 +349,10 @@ def _change_qmgr(state: FileState, command: Command, script: ScriptCommand) -> N
 
 
 def _delete(state: FileState, command: Command) -> None:
-    """Apply an MQSC DELETE to a file's objects, unless it names the wrong type of queue."""
+    """Apply an MQSC DELETE to a file's objects. Raise `_NotDefinedError` if the file lacks it.
+
+    A DELETE for the wrong type of queue, such as QALIAS for a QLOCAL, changes nothing, as in MQ.
+    """
     old = state.objects.get((command.kind, command.name))
     if old is None:
         raise _NotDefinedError(command.name)
@@ -481,10 +488,11 @@ def _check_repeated_define(old: Definition, new: Definition) -> None:
 def _inherited_attributes(
     state: FileState, kind: str, subtype: str, like: str
 ) -> tuple[Attributes, str]:
-    """Return the attributes that a new object inherits from its LIKE object or default object.
+    """Return the attributes that a new object inherits, and the object still to be looked up.
 
-    The second result is its `Definition.starts_as`: the SYSTEM object whose attributes must still
-    be looked up in earlier files, or '' if this file has supplied them all.
+    It inherits from its LIKE object, or else from a default such as SYSTEM.DEFAULT.LOCAL.QUEUE.
+    Some attributes may come from a SYSTEM object that only an earlier file defines in full. The
+    second result is then that object's name, for `Definition.starts_as`. Otherwise it is ''.
     """
     name = like or DEFAULT_OBJECTS.get((kind, subtype), "")
     model = state.objects.get((kind, name))
@@ -547,9 +555,10 @@ def action_name(text: str) -> str:
 
 
 def _describe_skipped(event: Event) -> str | None:
-    """Return a label for an MQSC command or output that ingest ignores, for reporting to the user.
+    """Return a label, such as "SVRCONN channel", for a command or output that gives no row.
 
-    It is '' if that is not worth reporting, and None if it is not ignored.
+    The label tells the user why a file was skipped. It is '' for an event that is not worth
+    mentioning. None means that the event may give a row.
     """
     if isinstance(event, SkippedOutput):
         return event.what
@@ -749,7 +758,10 @@ def _add_displayed(state: FileState, record: DisplayObject) -> None:
 
 
 def _add_view_or_definition(state: FileState, record: DisplayObject) -> None:
-    """Add a status or an object with a CLUSQMGR to `views`, and a local object as a definition."""
+    """Add a displayed object to `state.views` or, if it is a local definition, to its objects.
+
+    `views` takes each status, and each cluster object, which has a CLUSQMGR.
+    """
     # DISPLAY QLOCAL can show both a status, such as CURDEPTH, and a definition.
     _add_queue_status(state, record)
     # A record of DISPLAY QSTATUS has nothing more to give, and snapshots omit client channels.
@@ -806,10 +818,10 @@ def _note_unknown_attributes(state: FileState, record: DisplayObject) -> None:
 
 
 def _in_doubt_attributes(status: Attributes) -> Attributes:
-    """Return a channel's INDOUBT, and the size of the batch if one is in doubt."""
+    """Return a channel status's INDOUBT, and CURMSGS if a batch is stuck; {} if it is not shown."""
     if status.get("INDOUBT") not in ("YES", "NO"):
         return {}
-    # A running channel is in doubt for a moment in every batch.
+    # A running channel is in doubt for a moment in every batch, so that counts as NO.
     if status["INDOUBT"] == "NO" or status.get("STATUS") == "RUNNING":
         return {"INDOUBT": "NO"}
     size = status.get("CURMSGS", "")

@@ -60,7 +60,7 @@ class ParsedCommand(NamedTuple):
 
     @property
     def unknown(self) -> set[str]:
-        """The command's keywords that MQSC does not have; empty if its syntax is not declared."""
+        """The command's keywords that MQSC does not have; empty if clwl has no rules for it."""
         is_declared = syntax.parameters(self.verb, self.kind)
         return (
             {keyword for keyword, _ in self.given if keyword not in _KNOWN}
@@ -207,6 +207,8 @@ def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
     values = command.values
     # Some kinds state their type in a keyword, as channels do in CHLTYPE.
     type_keyword = syntax.TYPE_KEYWORDS.get(kind)
+    # Some kinds state their type in a keyword, as channels do in CHLTYPE. ALTER AUTHINFO can omit
+    # it, and `_required_keywords` covers DEFINE AUTHINFO.
     if type_keyword and verb in _DEFINING and type_keyword not in values and kind != "authinfo":
         yield f"{verb} {command.word} needs {type_keyword}"
     if not _must_be_complete(command):
@@ -247,7 +249,10 @@ def _required_keywords(command: ParsedCommand) -> list[list[str]]:
 
 
 def _conditional_keywords(command: ParsedCommand) -> Iterator[list[str]]:
-    """Yield the requirements that depend on other values, or that have alternatives."""
+    """Yield the keywords that a command needs in some cases, each as a list of alternatives.
+
+    For example, DEFINE SUB needs ["TOPICSTR", "TOPICOBJ"], and ["DEST"] unless it is managed.
+    """
     values = command.values
     if (command.verb, command.kind) == ("DEFINE", "sub"):
         yield ["TOPICSTR", "TOPICOBJ"]

@@ -109,24 +109,28 @@ def parse_file(
 
 
 def _with_completeness(events: Iterable[Event]) -> list[Event]:
-    """Add the events and marks that say which DISPLAY commands listed all objects."""
+    """Return the events with a record of which DISPLAY commands listed all objects of their type.
+
+    That record later distinguishes an object that does not exist from one that was not displayed.
+    """
     return list(with_captures(mark_complete_displays(events)))
 
 
 def _with_script(
     reading: FileReading, text: str, events: Sequence[Event], *, has_commands: bool
 ) -> FileReading:
-    """Record whether a file names its queue manager, and keep its text if it may be parsed again.
+    """Return a reading with `is_named` set, and with the file's text if it may be parsed again.
 
-    That is so if its queue manager is not yet known, or if it has a uniform cluster's variables.
+    A script is parsed again once its queue manager has been inferred. One with variables such as
+    +QMNAME+ is parsed again for each member of a uniform cluster.
     """
     # MQ's output and calls of runmqsc show where they came from, unlike a plain script.
     is_named = any(isinstance(event, SessionStart | QmgrHint | DisplayObject) for event in events)
     has_inserts = any(map(_has_insert, events))
-    is_script = (has_inserts and len(reading.states) == 1) if is_named else has_commands
+    keeps_text = (has_inserts and len(reading.states) == 1) if is_named else has_commands
     if reading.error and has_inserts:
         reading = replace(reading, error=f"{reading.source}: {_INSERTS_NEED_QMGR}")
-    return replace(reading, script=text if is_script else "", is_named=is_named)
+    return replace(reading, script=text if keeps_text else "", is_named=is_named)
 
 
 def _has_insert(event: Event) -> bool:
@@ -209,9 +213,10 @@ def _read_events(events: Sequence[Event], source: str, observer: str | None) -> 
 
 
 def _count_unowned_records(events: Sequence[Event]) -> dict[str, int]:
-    """Count by kind what is ignored in an MQSC file whose queue manager is unknown.
+    """Count by kind the skipped contents of a file that names no queue manager.
 
-    The result is {} if the file has any object that must be stored.
+    Optional records, such as listeners, count as skipped too. The result is {} if the file has an
+    object that must be stored, because it then cannot be skipped.
     """
     return count_skipped_content(map(_skip_if_supplement, events))
 

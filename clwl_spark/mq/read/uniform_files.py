@@ -85,10 +85,9 @@ class _File:
 
     @cached_property
     def role(self) -> str:
-        """Which member-specific setting a uniform cluster's file has, if any.
+        """Which member-specific setting the file has: "CONNAME", a verb such as "DEFINE", or ''.
 
-        It is CONNAME for that ini variable, the MQSC verb for a CLUSRCVR command, or else ''.
-
+        It is CONNAME if the file sets that ini variable, and else the verb of its CLUSRCVR command.
         Files with the same role and similar paths are taken to be for different members.
         """
         if CONNAME in self.ini.variables:
@@ -224,7 +223,8 @@ def _assign_members(cluster: _Cluster, observer: str | None) -> None:
     names = _member_names(cluster, models=files if observer is None else cluster.inis)
     _assign_scripts(cluster, names)
     _assign_plain_inis(cluster, names, observer)
-    # Also add the owners of ini files, and of scripts that use a variable other than +QMNAME+.
+    # The owner of an ini file is a member too. So is the owner of a script with a variable, because
+    # only members get values. +QMNAME+ is the exception: any queue manager can fill it in.
     further_members = (file.owner for file in files if file.reading.ini or file.inserts - {QMNAME})
     cluster.members = [name for name in dict.fromkeys([*names, *further_members]) if name]
 
@@ -232,7 +232,8 @@ def _assign_members(cluster: _Cluster, observer: str | None) -> None:
 def _member_names(cluster: _Cluster, models: Sequence[_File]) -> list[str]:
     """Return the members that are named by --member, as full repositories, or by files' paths.
 
-    Among `models`, a path that resembles that of a known member's file suggests another member.
+    `models` are the files whose paths are compared. If the known member QM1 has qm1.ini, then a
+    similar file qm3.ini adds QM3.
     """
     repositories = [name for file in cluster.inis for name in file.ini.repositories]
     known = [*cluster.given, *repositories, *_folders_of_qm_ini(cluster.inis)]
@@ -240,14 +241,18 @@ def _member_names(cluster: _Cluster, models: Sequence[_File]) -> list[str]:
 
 
 def _assign_scripts(cluster: _Cluster, members: Sequence[str]) -> None:
-    """Set each script's owner: the queue manager it was read for, or else the one in its path."""
+    """Set each script's owner: the queue manager it was parsed for, or the member in its path.
+
+    A script with neither has the owner '', so that all members run it.
+    """
     # The members are certain if the user named them, or if they have their own ini files.
     are_members_certain = bool(cluster.given) or any(
         _qmgr_in_path(file.path, members) for file in cluster.inis
     )
     for file in cluster.scripts:
         read_for = file.reading.qmgrs[0] if file.reading.qmgrs else ""
-        # `--observer {folder}` gives a shared script the name of a folder that is no member.
+        # `--observer {folder}` can name a shared script after a folder, such as "common". Ignore a
+        # name that is certainly no member's, if the script has variables and names nobody itself.
         is_outsider = are_members_certain and read_for not in members
         is_misnamed = is_outsider and file.inserts and not file.reading.is_named
         if read_for and not is_misnamed:
@@ -333,7 +338,10 @@ def _names_like(files: Sequence[_File], names: Sequence[str]) -> Iterator[str]:
 
 
 def _name_by_analogy(path: str, model_path: str, model_owner: str) -> str:
-    """Return the name that `path` has wherever `model_path` has its owner's; '' if they differ."""
+    """Return the queue manager in `path`, if it differs from `model_path` only in that name.
+
+    For example, if QM1 owns "qm1/qm1.ini", then "qm3/qm3.ini" gives QM3. Otherwise return ''.
+    """
     first, *rest = map(re.escape, _name_pattern(model_owner).split(model_path))
     match = re.fullmatch(first + r"([\w.%]+)" + r"\1".join(rest), path)
     if not match:

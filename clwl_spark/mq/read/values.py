@@ -228,7 +228,7 @@ _FEWEST_OF_ALL: Final = {"QLOCAL": 20, "QMODEL": 20, "channel": 12, "qmgr": 20, 
 def _keywords_not_kept(kind: str, subtype: str) -> frozenset[str]:
     """Return the MQSC keywords to leave out of an object's stored JSON of extra attributes.
 
-    They mostly have their own table columns, or are read-only.
+    They have their own table columns, are read-only, or are options of a command such as REPLACE.
     """
     columns = KEYWORDS.get(TABLE_OF.get((kind, subtype), ""), {}).values()
     # DEFTYPE can be set only on a model queue.
@@ -283,10 +283,11 @@ def _runs_no_program(process: Attributes) -> bool:
 
 
 def with_triggered_channel(process: Attributes) -> Attributes:
-    """Keep the USERDATA of a transmission queue's process, if it is a valid channel name.
+    """Return a process's attributes with its USERDATA unmasked, if that is a channel's name.
 
-    `process` has the process's attributes. `uninterpreted_from_command` may have masked its
-    USERDATA as a possible secret, and set the real value aside under `_POSSIBLE_CHANNEL`.
+    USERDATA is masked at first, because it may be a secret, and a possible channel name is set
+    aside under `_POSSIBLE_CHANNEL`. Call this once a transmission queue is known to trigger the
+    process, because its USERDATA is then the channel to start.
     """
     name = process.get(_POSSIBLE_CHANNEL)
     return process | {_USERDATA: name} if name and _runs_no_program(process) else process
@@ -390,11 +391,11 @@ def _serialise_kept(
         and key[1:] not in skipped
         and _MORE_THAN_ITS_COLUMN.get(key[1:]) in (None, text.upper())
     }
-    fewest = _FEWEST_OF_ALL.get(subtype) or _FEWEST_OF_ALL.get(kind, 3)
+    fewest_with_all = _FEWEST_OF_ALL.get(subtype) or _FEWEST_OF_ALL.get(kind, 3)
     is_described = "DESCR" in kept or "USERDATA" in kept
     return attributes_json(kept), is_described and _ONLY_WITH_ALL.issubset(keys) and len(
         kept
-    ) >= fewest
+    ) >= fewest_with_all
 
 
 def restore_uninterpreted(row: Mapping[str, object] | None) -> Attributes:

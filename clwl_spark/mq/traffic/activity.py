@@ -187,9 +187,10 @@ def add_operations(document: Document, line: int, operations: Operations) -> Non
 
 
 def _written_at(document: Document, data: Document) -> WrittenAt | None:
-    """Return when MQ wrote an event, or None if that is missing or implausible.
+    """Return an event's time in UTC and in local time; None if the former is missing or invalid.
 
-    Together with the local end of the event's interval, it shows the offset from UTC.
+    The local time is the end of the trace interval. The difference shows the queue manager's offset
+    from UTC.
     """
     created = document.get("eventCreation")
     epoch = whole_number(created.get("epoch")) if isinstance(created, dict) else None
@@ -205,13 +206,15 @@ def _add_calls(calls: list[Any], event_index: int, line: int, operations: Operat
         if not isinstance(call, dict):
             operations.refused.append((line, str(call)[:80], _NOT_A_CALL))
             continue
-        # Calls with the same keys share one getter. It reads missing fields from the key ''.
+        # For speed, calls with the same keys share one getter. It reads any field that the call
+        # lacks from the key '', which is therefore set to None.
         get_fields = _field_getter(tuple(call))
         call[""] = None
         row = get_fields(call)
         # The first field is the operation: a name, a number, or a {name, value} object.
         name = row[0]
         if not isinstance(name, str | int):
+            # Take the name out of the object. `text_field` gives '' if that is not text.
             name = text_field({"": _constant_name(name)}, "")
         kind = _KINDS.get(name)
         if kind is None:  # It is not an open, a close or a put.
@@ -320,9 +323,10 @@ def _storable_text(fields: Document, name: str) -> str:
 
 
 def _connection_id(document: Document, fields: Document) -> str:
-    """Return a record's connection ID, from its head or its CorrelId; blank if it has none.
+    """Return a trace record's connection ID, or else its CorrelId; blank if it has neither.
 
-    `fields` are the event's own fields, by their normalized names.
+    MQ normally sets the CorrelId of a trace message to the connection ID. `fields` are the event's
+    own fields, by their normalized names.
     """
     correl = text_field(fields, "correlid") or text_field(document, "correlationID", "correlId")
     # A CorrelId that is blank, or that belongs to a subscription to the trace, is no connection ID.
@@ -331,9 +335,10 @@ def _connection_id(document: Document, fields: Document) -> str:
 
 
 def _thread_of(fields: Document, operations: list[Any]) -> str:
-    """Identify a connection by its process and thread, because amqsevt omits the CorrelId.
+    """Return a stand-in for a missing connection ID: the process, program, channel and thread.
 
-    `fields` are the event's own fields by their normalized names, and `operations` are its calls.
+    It is needed because amqsevt omits the CorrelId. `fields` are the event's own fields by their
+    normalized names, and `operations` are its calls.
     """
     first = next((operation for operation in operations if isinstance(operation, dict)), {})
     thread = next(

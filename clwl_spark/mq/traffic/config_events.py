@@ -54,10 +54,9 @@ _STREAM_QUALITIES: Final = {0: "BESTEF", 1: "MUSTDUP"}
 def parse_config_change(reason: int, document: Document, data: Document) -> Document | None:
     """Return a configuration event's object_type, object_name, change and attributes.
 
-    Return None for an object that clwl does not model. Raise `RecordError` if it is invalid.
-
-    Also return None for the image before a change. `reason` is the event's reason code, and `data`
-    is the "eventData" of the `document`.
+    Return None for an object that clwl does not model. A change gives two events, and the one with
+    the old attributes also gives None, because the snapshot has those. Raise `RecordError` if the
+    event is invalid. `reason` is its reason code, and `data` is the "eventData" of the `document`.
     """
     change = CHANGES.get(reason)
     if change is None:
@@ -92,7 +91,7 @@ def parse_config_change(reason: int, document: Document, data: Document) -> Docu
 def _columns(table: str, data: Document) -> Iterator[tuple[str, Any]]:
     """Yield the column and value of each modelled attribute that an event states."""
     if text_field(data, "clusterNamelist"):
-        # The event does not list the clusters. Null stands for those that the object has.
+        # The event names a namelist, but not its clusters. Null means the object's current ones.
         yield "cluster", None
     elif table in _CLUSTER_TABLES and isinstance(data.get("clusterName"), str):
         yield "cluster", data["clusterName"].rstrip()

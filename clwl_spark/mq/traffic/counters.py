@@ -132,10 +132,10 @@ def metric_items(text: str) -> Items:
 
 
 def metric_preamble(text: str) -> str:
-    """Return the lines of `text` that are needed to read the Prometheus samples after it.
+    """Return the last timestamp comment and the TYPE lines in the start of a Prometheus file.
 
-    When reading resumes within a file, the samples still depend on the last timestamp comment and
-    on the TYPE lines above them.
+    `text` is the part that was read before. Reading can resume after it, but the later samples
+    still need these lines for their time, and to tell counters from gauges.
     """
     types = {
         line["metric"]: line[0] for line in _TYPE.finditer(text) if _NAME.fullmatch(line["metric"])

@@ -194,7 +194,10 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
 
 
 def _failed_start(document: Document, data: Document) -> Iterator[Record]:
-    """Yield a row of `failed_starts`. An inbound handshake can fail before it names a channel."""
+    """Yield the `failed_starts` row for a Channel SSL Error event, if it names a channel.
+
+    An inbound TLS handshake can fail before the channel's name is known, and then gives no row.
+    """
     channel = text_field(data, "channelName")
     if channel:
         values = {
@@ -213,14 +216,16 @@ def _channel_origin(reason: int, document: Document, data: Document) -> Origin:
     # The remaining events say that a channel is activated, or is waiting for an active slot.
     if reason not in (_CHANNEL_STARTED, _CHANNEL_STOPPED):
         return Origin.QMGR
-    # These fields describe a running instance.
+    # This is a Channel Started or Stopped event. Only a running instance has these fields.
     if text_field(data, "connectionName", "xmitQueueName", "xmitQName"):
         return Origin.INSTANCE
-    # Their absence suggests a command, but only if the export has not dropped fields. One that has
-    # kept all of amqsevt's eventSource probably has not.
+    # A Channel Started event without them comes from a START CHANNEL command, unless a log tool
+    # dropped the fields. That is unlikely if all fields of eventSource are still present.
     source = document.get("eventSource")
-    is_whole = isinstance(source, dict) and {"objectName", "objectType", "queueMgr"} <= {*source}
-    return Origin.COMMAND if is_whole and reason == _CHANNEL_STARTED else Origin.UNSTATED
+    has_all_fields = isinstance(source, dict) and {"objectName", "objectType", "queueMgr"} <= {
+        *source
+    }
+    return Origin.COMMAND if has_all_fields and reason == _CHANNEL_STARTED else Origin.UNSTATED
 
 
 def _channel_statistics(document: Document, data: Document) -> Rows:
@@ -295,6 +300,7 @@ def _config_event(document: Document, data: Document) -> Iterator[Record]:
     change = parse_config_change(_event_reason(document), document, data)
     # There is no change for an object that clwl does not model, or for the image before a change.
     if change:
+        # `_event_qmgr` reads only queueMgrName, but this type of event may use another field.
         qmgr_field = {"queueMgrName": text_field(data, "queueMgrName", "eventQueueMgr")}
         values = {
             **change,

@@ -212,9 +212,10 @@ def _parse_json_operation(one: Document) -> Operation:
 
 
 def _requested_put(parameters: dict[str, str], summary: Document, error: object) -> Operation:
-    """Reconstruct the put from dspmqrtj's options -m and -q, when no operation shows it.
+    """Reconstruct a probe's put from dspmqrtj's options and summary, when no operation shows it.
 
-    Its kind is blank, so that it gives no row, unless the probe arrived somewhere or failed.
+    `parameters` has the options by letter: -m is the queue manager, and -q the queue. If the probe
+    neither arrived nor failed, the operation's kind is blank, so that it gives no row.
     """
     failed = error if isinstance(error, dict) else {}
     hops = summary.get("channelCount", 0)
@@ -275,7 +276,7 @@ def _parse_text_operations(output: str) -> Iterator[Operation]:
 
 def _build_operation(fields: dict[str, str], line: int) -> Operation:
     """Build a trace-route operation, such as a put or a send, from dspmqrte's text fields."""
-    members = {
+    text_fields = {
         _OPERATION_FIELDS[name]: value
         for name, value in fields.items()
         if name in _OPERATION_FIELDS
@@ -285,7 +286,7 @@ def _build_operation(fields: dict[str, str], line: int) -> Operation:
         line=line,
         message_id=_parse_message_id(fields.get("MsgId", "")),
         at=_local_time_or_none(fields.get("OperationDate", ""), fields.get("OperationTime", "")),
-        **members,
+        **text_fields,
     )
 
 

@@ -124,7 +124,8 @@ def complete_records_size(data: Bytes) -> int:
 def _complete_lines_size(data: Bytes) -> int:
     """Return how many bytes of a line-based file are complete records.
 
-    The format is recognized by its `SIGN` at the start of the file. Others count as complete.
+    SMF, amqsmon and Prometheus files are recognized by their start, and may end within a record. A
+    file in any other format counts as complete.
     """
     head = decode(data[:_HEAD_BYTES])
     is_amqsmon = events.SIGN.search(head) is not None
@@ -156,7 +157,11 @@ def _complete_amqsmon_size(data: Bytes) -> int:
 
 
 def _last_record_start(data: Bytes, patterns: Iterable[re.Pattern[bytes]], default: int) -> int:
-    """Return the offset of the last match of the first pattern that matches at all."""
+    """Return the offset at which a file's last record starts, or `default` if none is found.
+
+    `patterns` match the start of a record. A later one is tried only if the earlier ones never
+    match.
+    """
     for pattern in patterns:
         offset = _last_match_offset(pattern, data)
         if offset is not None:
@@ -251,15 +256,15 @@ def decode_records(data: bytes, start: int = 0) -> str:
 def parse_mq_records(text: str, first_line: int = 1, of_file: str = "") -> TextRecords:
     """Parse the output of any supported MQ tool into table rows and rejects.
 
-    The tool is recognized by the start of `text`, and JSON is assumed if nothing matches. If `text`
-    is only part of a file, `first_line` is the number of its first line, and `of_file` is the start
-    of the file, which is tried next.
+    If `text` is only part of a file, `first_line` is the number of its first line, and `of_file` is
+    the start of the whole file. The tool is recognized by the start of `text`, or else by
+    `of_file`. JSON is assumed if neither matches.
     """
     for head in (text[:_HEAD_BYTES], of_file):
-        # JSON is tested first. Text from amqsact is converted to the same documents as amqsevt's
-        # JSON.
+        # JSON is parsed after the loop.
         if _JSON.search(head):
             break
+        # Text from amqsact is converted to the same documents as amqsevt's JSON.
         if activity.STARTS.search(head):
             return _collect_documents(activity.parse_amqsact(text), text, first_line)
         reader = _find_text_reader(head)

@@ -110,10 +110,11 @@ def _parse_route(fields: Document) -> _Route:
 
 
 def _object_qmgr(fields: Document, route: _Route, qmgr: str, name: str) -> str:
-    """Infer the queue manager that a put to `name` on `qmgr` named, which no span shows; or ''.
+    """Infer the ObjectQMgrName of a put, which no span shows; '' if it probably had none.
 
-    A reply must have named one, and so must a channel's put to a local queue. The resolved queue
-    manager is taken as that name, unless the queue resolved to another name.
+    The put is to the queue `name` on `qmgr`. A reply must have named a queue manager, and so must a
+    channel's put to a local queue. For those, the resolved queue manager is returned, unless the
+    queue resolved to another name, as an alias does.
     """
     is_channel_delivery = route.inbound_channel is not None and route.dest_qmgr == qmgr
     is_addressed = is_channel_delivery or _is_reply(fields, name)
@@ -126,20 +127,22 @@ def _application(fields: Document, route: _Route) -> str | None:
     """Return the program that put a message originally, or None if the span does not show it."""
     if route.inbound_channel is None:
         return _text_or_none(fields.get(f"{_MQ}application.name"))
-    # The queue manager signs a message on a transmission queue with its own name.
+    # A channel made this put. If it forwards the message to a transmission queue, PutApplName is
+    # the queue manager's name. Otherwise it is still that of the original program.
     if route.xmitq:
         return None
     return _text_or_none(fields.get(f"{_MQ}message.put_appl_name"))
 
 
 def _message_id(fields: Document, route: _Route) -> bytes | None:
-    # On a transmission queue the message is wrapped in one that has an identifier of its own.
+    """Return the MsgId that the application's message has, or None if the span shows none."""
+    # On a transmission queue, the message is wrapped in another one with its own MsgId.
     original_id = fields.get(f"{_MQ}message.original_message_id") if route.xmitq else None
     return _parse_message_id(original_id or fields.get("messaging.message.id"))
 
 
 def _message_columns(span: Document, fields: Document, route: _Route) -> Document:
-    """Return the columns of a successful put that only `messages` has."""
+    """Return the columns for a successful put that are in `messages` but not `observed_routes`."""
     length = fields.get("messaging.message.body.size")
     trace = _text_or_none(span.get("traceId"))
     return {
