@@ -130,7 +130,11 @@ def _read_gaps(lake: Lake) -> defaultdict[str, list[QmgrCapture]]:
 
 
 def _add_gap(doubts: list[Doubt], gap: QmgrCapture, start: datetime, end: datetime | None) -> None:
-    """Add the gap of the snapshot from `start` to `end` to its queue manager's earlier doubts."""
+    """Append a doubt about a missing dump to its queue manager's `doubts`.
+
+    The snapshot that lacks the dump is in force from `start` to `end`. If the last doubt ends at
+    `start`, the new one replaces it and covers both periods.
+    """
     continues_last_doubt = doubts and doubts[-1].until == start
     since = doubts.pop().since if continues_last_doubt else start
     detail = gap.describe(start)
@@ -154,7 +158,9 @@ def _stopped_tables(inquiry: Inquiry) -> Iterator[Doubt]:
         if not _is_routine(captures):
             continue
         last = max(captures)
-        if captures[last] == content_digest(pa.table({})):  # An empty table may have no more rows.
+        # A table that was empty at its last capture may still be. It then has no row that could
+        # show a newer time.
+        if captures[last] == content_digest(pa.table({})):
             continue
         due = last + _allowed_pause(inquiry, list(captures))
         doubt = Doubt(

@@ -133,7 +133,11 @@ def _copy_of_first_capture(lake: Lake) -> _Copy | None:
 
 
 def _messages_in_doubt(inquiry: Inquiry, copy: _Copy) -> dict[str, Counter[str]]:
-    """Count the copy's messages whose result is in doubt. The result is that of `_follow`."""
+    """Count the messages from before the first capture that may really have ended otherwise.
+
+    `copy` is the snapshot that routed them. The result is {"arrived" or "undelivered": {reason for
+    the doubt: messages}}.
+    """
     lake = inquiry.whole_lake
     snapshot = Snapshot.of(lake, copy.snapshot_id)
     fact_times = FactTimes.read(lake, copy.snapshot_id)
@@ -225,7 +229,11 @@ def _count_by_cause(
     flows: Mapping[Put, Flow],
     newest_met: Mapping[Put, _Object | None],
 ) -> dict[str, Counter[str]]:
-    """Build the result of `_follow`. `newest_met` has each put's last altered object, if any."""
+    """Count the messages in doubt, as {"arrived" or "undelivered": {reason: messages}}.
+
+    `traffic` has each put's messages by the start of their interval, and `flows` its predicted
+    paths. `newest_met` has the most recently altered object that each put depends on, if any.
+    """
     findings: dict[str, Counter[str]] = defaultdict(Counter)
     for since, counts in traffic.items():
         for put, count in counts.items():
@@ -264,12 +272,16 @@ def _harms(flow: Flow) -> list[Ending]:
 
 
 def _last_altered(objects: list[_Object], flow: Flow, snapshot: Snapshot) -> _Object | None:
-    """Return the last altered of the `objects` that a put depends on. It limits what is proven."""
+    """Return the most recently altered of the `objects` that a put depends on; None if none.
+
+    The put's predicted `flow` is certain only from that object's change on.
+    """
     dependencies = _dependencies(flow, snapshot)
     return max(filter(dependencies.include, objects), default=None)
 
 
 def _dependencies(flow: Flow, snapshot: Snapshot) -> _Dependencies:
+    """Collect the queue managers, queues and channels that can decide where a put goes."""
     visited = {hop.place.qmgr for hop in flow.hops}
     routes = [row for hop in flow.hops for row in (*hop.routes, *hop.candidates)]
     queues = _queue_names(flow, routes, snapshot)

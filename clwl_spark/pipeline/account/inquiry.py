@@ -107,7 +107,8 @@ class Inquiry:
     def by_put(self) -> Collect:
         """A function that collects a DataFrame of counts by put into an Arrow table.
 
-        It merges the names of one class, because their number can grow with that of the messages.
+        It merges the names that are routed alike, such as those of dynamic reply queues. There
+        could otherwise be a row for each message.
         """
         refs = snapshot_catalog(self.lake).refs
         # The classes of names come from the newest valid snapshot. Without one, nothing is merged.

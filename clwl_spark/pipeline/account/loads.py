@@ -102,7 +102,8 @@ def _loaded_rows(inquiry: Inquiry, problems: Sequence[Row]) -> dict[str, int]:
     if not load_ids:
         return {}
     loads = inquiry.lake.in_memory(LOADS.name, LOAD_ID, load_ids, names=[LOAD_ID, ROWS])
-    # A record can have a row in several tables, so the largest of them counts.
+    # A load has a row for each table that it wrote, and a record can be in several. So the largest
+    # number counts: it is sorted last, and overwrites the others.
     return {load[LOAD_ID]: load[ROWS] or 0 for load in loads.sort_by(ROWS).to_pylist()}
 
 
@@ -242,8 +243,9 @@ def _problems(inquiry: Inquiry) -> Iterator[Row]:
     """Yield the rows of `load_problems` that concern some records of the period."""
     for problem in inquiry.lake.in_memory(LOAD_PROBLEMS.name).to_pylist():
         span = TimeSpan(problem[SINCE], problem[UNTIL])
-        # A span without limits is false. A problem from before the lake's first put has such a
-        # span. It must not concern every night, so only an inquiry about all time reports it.
+        # A problem from before the lake's first put has no period, which makes `span` false. It
+        # would overlap every nightly job, so it is reported only if the inquiry has no period
+        # either.
         is_in_period = span.overlaps(inquiry.span) if span else not inquiry.span
         # A problem with 0 rows is an empty file, which lacks no records.
         if problem[ROWS] and is_in_period:

@@ -84,8 +84,11 @@ def _of_period(inquiry: Inquiry, kind: DoubtKind) -> list[Doubt]:
 
 
 def _is_found_by_run(doubt: Doubt, inquiry: Inquiry) -> bool:
-    """Return whether the inquiry is about some runs, and the doubt was not stored before."""
-    # A run's period starts with its first put, which can be later than the missing ones.
+    """Return whether a job that reports only its own runs has newly found a doubt.
+
+    The job must then report it even outside its period. That period starts with the runs' first
+    put, which can be later than the missing puts.
+    """
     return inquiry.only_runs and all(doubt.key != known.key for known in inquiry.stored_doubts)
 
 
@@ -222,7 +225,8 @@ def _reported_until(doubts: Sequence[Doubt]) -> dict[str, int]:
 def _run_of_newest_put(lake: Lake) -> Row | None:
     """Return the first run that routed the lake's newest put; None if no run has put times.
 
-    A run whose newest put is days later than the run itself counts only if there is no other.
+    A put that is dated days after its own run suggests a wrong clock. Such a run counts only if
+    there is no other.
     """
     runs = lake.in_memory(RUNS.name, names=[_STARTED_AT, NEWEST_PUT_TIME]).drop_null()
     in_order = runs.sort_by(_STARTED_AT).to_pylist()
@@ -290,6 +294,7 @@ def _expected_feed_time(lake: Lake, newest_run: Row) -> datetime:
 
 
 def _shortfall_doubt(shortfall: Shortfall, senders: Mapping[str, PutsByHour]) -> Doubt:
+    """Build the doubt about a period with too few puts. `senders` has every sender's puts."""
     # A shortfall without senders was found only in the sum of them all.
     names = shortfall.senders or sorted(senders)
     since = from_epoch_micros(shortfall.since * HOUR)

@@ -210,7 +210,11 @@ def _doubts_of_runs(doubts: Sequence[Doubt], runs: Sequence[Account]) -> list[Do
 
 
 def _merge_bases(earlier: Basis | None, later: Basis | None) -> Basis | None:
-    """Keep the later run's evidence, but add up the messages that MQ's records decide."""
+    """Combine the `Basis` of two runs, which describes the evidence behind their predictions.
+
+    The later run's applies. Only `trust`, the counts of confirmed and corrected results, is added
+    up.
+    """
     if earlier and later:
         return replace(later, trust=earlier.trust + later.trust)
     return later or earlier

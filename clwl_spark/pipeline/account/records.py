@@ -217,7 +217,10 @@ def _records_of_run(lake: Lake) -> DataFrame:
 
 
 def _first_put_of_later_runs(runs: Sequence[Row], until: datetime | None) -> datetime | None:
-    """Return the first put of the runs whose puts are all from `until` on; None if none is."""
+    """Return the first put time of the runs that lie wholly after a period; None if none does.
+
+    `until` is the end of the period, and None if it has no end.
+    """
     later_puts = [run[OLDEST_PUT_TIME] for run in runs if until and run[OLDEST_PUT_TIME] >= until]
     return min(later_puts, default=None)
 
@@ -232,7 +235,12 @@ def _loads_unseen_by(lake: Lake, runs: Sequence[Row]) -> list[Row]:
 def _start_of_unseen_records(
     earlier_runs: Sequence[Row], new_loads: Sequence[Row], period_start: datetime
 ) -> datetime:
-    """Return the last put of the earlier runs, or the oldest record of a new load if earlier."""
+    """Return the time from which there can be records that no earlier job has reported.
+
+    That is normally the last put of the `earlier_runs`. It is earlier if one of the `new_loads`,
+    which came after those runs, has older records. A load that does not say counts from
+    `period_start`.
+    """
     last_seen_put: datetime = max(run[NEWEST_PUT_TIME] for run in earlier_runs)
     first_new_records: list[datetime] = [load[FIRST_RECORD] or period_start for load in new_loads]
     return min([last_seen_put, *first_new_records])
@@ -272,9 +280,10 @@ def _may_be_probe() -> Column:
 
 
 def _undecided_failures(lake: Lake, records: DataFrame) -> list[_Failures]:
-    """Count, by queue and hour, the recorded failures that are not the result of any message.
+    """Count, by queue and hour, the recorded failures that belong to no loaded message.
 
-    They include the records which show that one of MQ's own event or trace queues was full.
+    The others already decide their messages' results, and so are in the counts. Records which show
+    that one of MQ's own event or trace queues was full count as failures too.
     """
     failures = records.where(_is_failure(lake) | _loses_evidence())
     ((first_failure_time,),) = failures.agg(F.min(_record_time())).collect()
@@ -373,9 +382,9 @@ def _counts_covering(inquiry: Inquiry, hourly: Sequence[_Failures]) -> Counts:
 
 
 def _only_probed_queues(hourly: Sequence[_Failures], counts: Counts) -> set[tuple[str, str]]:
-    """Return the (queue manager, queue) pairs whose recorded failures can be only probes.
+    """Return the (queue manager, queue) pairs whose failed opens probably lost no message.
 
-    These queues have failures that may be probes, and no counted message is put to them.
+    Their failures may be probes, and no counted message is put to them.
     """
     probed = {(failures.qmgr, failures.queue) for failures in hourly if failures.may_be_probe}
     if not probed:
@@ -425,9 +434,10 @@ def _continues(earlier: _Failures, later: _Failures) -> bool:
 
 
 def _assumes_binding(records: DataFrame, counts: Counts, paths_of: OpenPaths) -> bool:
-    """Return whether all harm comes from taking DEFBIND for bind options that were not recorded.
+    """Return whether every failure may be an artifact of an assumed bind option.
 
-    A binding does harm if it keeps a route that no record shows, or addresses a gateway's alias.
+    Routing takes the queue's DEFBIND if MQ did not record the option. The result is true if each
+    failing message depends on such a binding, and would arrive with BIND_NOT_FIXED.
 
     Args:
         paths_of: takes a snapshot's ID, and returns an object that follows puts through it.

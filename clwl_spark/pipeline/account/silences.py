@@ -82,7 +82,8 @@ def needing_uses(
     if not silence.channel:
         return list(uses)
     if silence.has_failed:
-        # Something made the channel start, so any handle that it could serve may be bound to it.
+        # A failed start shows that some message needed the channel. So all uses count, even of
+        # handles that the simulation bound elsewhere, if the channel is among their routes.
         return [
             use
             for use in uses
@@ -128,7 +129,7 @@ def met_silences(inquiry: Inquiry) -> list[Doubt]:
 
 
 def _doubts(inquiry: Inquiry, silences: Sequence[Silence], hops: DataFrame) -> list[Doubt]:
-    """Return a doubt for each channel or queue manager whose silences some hops needed."""
+    """Return a doubt for each channel or queue manager that `hops` needed during its silences."""
     uses_of = _uses(inquiry, silences, hops)
     # The plans' candidates show which other channels those messages could have taken.
     plan_ids = list({use.plan_id for uses in uses_of.values() for use in uses})
@@ -220,9 +221,10 @@ def _is_used() -> Column:
 
 
 def _is_bound_elsewhere() -> Column:
-    """Select the hops that only the simulation has bound to another channel than a failed one.
+    """Select the hops that may really have used a channel which failed to start.
 
-    Their handle may really have been bound to the channel that failed to start.
+    The simulation has bound their handle to another channel, but no record confirms that. Each hop
+    is joined to a silence, which has the column `has_failed`.
     """
     is_bound_by_simulation = _is_bound() & ~_is_recorded()
     return F.col("has_failed") & _is_sent() & is_bound_by_simulation & ~_uses_silent_channel()

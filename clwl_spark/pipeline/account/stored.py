@@ -64,23 +64,30 @@ def store_doubts(
 def _all_doubts(
     inquiry: Inquiry, stored: Iterable[Doubt], new_doubts: Sequence[Doubt], changed: TimeSpan | None
 ) -> list[Doubt]:
-    """Return the lake's doubts after an inquiry. The arguments are as in `store_doubts`.
+    """Return the complete list of doubts to store after an inquiry.
 
-    They are the stored doubts that the inquiry could not check, the new ones about its period, and
-    the kinds that are cheap enough to find again for all time.
+    It has the `stored` doubts that the inquiry could not check, its `new_doubts` about its own
+    period, and the cheap kinds, found again for all time. If `changed` is a period, its doubts
+    about changed definitions are found again too.
     """
     unchecked = [doubt for doubt in stored if _was_not_checked(doubt, inquiry)]
     if changed:
         unchecked = _with_changes_checked_again(unchecked, inquiry, changed)
-    of_period = [doubt for doubt in new_doubts if doubt.kind in PERIOD_FINDERS]
+    period_doubts = [doubt for doubt in new_doubts if doubt.kind in PERIOD_FINDERS]
+    # This inquiry has no period. It reuses the volume check, which would need weeks of counts.
     all_time = Inquiry(
         inquiry.context.for_all_time(), inquiry.runs, volume_doubts=inquiry.volume_doubts
     )
-    return [*unchecked, *of_period, *find_doubts(all_time, LAKE_FINDERS, is_stored=True)]
+    return [*unchecked, *period_doubts, *find_doubts(all_time, LAKE_FINDERS, is_stored=True)]
 
 
 def _unexpired(lake: Lake, doubts: Sequence[Doubt]) -> list[Doubt]:
-    """Leave out the doubts about puts before the lake's horizon. Of one key, the last is kept."""
+    """Return the doubts to keep: one for each key, and none about deleted puts.
+
+    The horizon is the put time before which the lake's messages were deleted. If several doubts
+    have the same key, the last one is kept.
+    """
+    # Without any doubts, the horizon need not be read.
     retained = TimeSpan(horizon(lake) if doubts else None)
     by_key = {doubt.key: doubt for doubt in doubts if doubt.span.overlaps(retained)}
     return list(by_key.values())

@@ -192,7 +192,11 @@ def _possible_overflows(inquiry: Inquiry) -> Iterator[Doubt]:
 
 
 def _shrunken_backlogs(inquiry: Inquiry) -> Iterator[Doubt]:
-    """Yield a doubt for each queue that messages left while their channel was down (P68)."""
+    """Yield a doubt for each queue that messages left while their channel was down (P68).
+
+    Only a captured CURDEPTH shows that they left. They count as sent, but may have expired or been
+    removed.
+    """
     # DOWN_SINCE and DOWN_UNTIL are the times of the first snapshots that show the outage and its
     # end. A null DOWN_SINCE means that there was no outage, and a null DOWN_UNTIL that it has not
     # ended.

@@ -87,7 +87,8 @@ class Tolerance:
         if put is None:
             return False
         # A name stays in the options for months, and must not hide the next thing that breaks on
-        # its path. So after its first job it covers only its first causes, and a name that is gone.
+        # its path. So it covers every failure only in its first job. Later it covers the causes
+        # that it had then, and the failure that the opened name no longer exists.
         return any(
             name in self.new_names
             or is_name_gone(put, count.ending)

@@ -255,7 +255,10 @@ def _as_doubt(findings: Sequence[_Finding], checked: TimeSpan) -> Doubt:
 
 
 def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> list[_Finding]:
-    """Follow the puts between two captures with and without the changes that are open."""
+    """Return the messages between two captures that would end differently after an open change.
+
+    Their puts are followed with and without the changes of `gaps`, and the results are compared.
+    """
     intervals = _affected_intervals(inquiry, pair, gaps)
     if not intervals:
         return []
@@ -470,7 +473,11 @@ def _overflows(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> Iter
 
 
 def _excess_at_peaks(inquiry: Inquiry, gap: Gap, limit: int) -> Iterator[_Finding]:
-    """Yield a finding for each backlog with which a gap's queue has more than `limit` messages."""
+    """Yield a finding for each time that a gap's transmission queue held more than `limit`.
+
+    `limit` is the queue's lowered MAXDEPTH. A finding's messages are the excess, which the queue
+    would have refused if the change had been made by then.
+    """
     backlogs = _backlogs(inquiry, gap)
     for backlog in backlogs:
         # The queue is deepest when a backlog's last message is put.
@@ -592,6 +599,6 @@ def _count_alike(
 
 
 def _length_limits(pair: CapturePair) -> list[int]:
-    """Return the message lengths at which the changed objects start to differ."""
+    """Return the message lengths at which a changed object's old or new MAXMSGL refuses puts."""
     rows = (row for change in pair.differences for row in (*change.old, *change.new))
     return length_limits(row.get(c.MAXMSGL) for row in rows)

@@ -137,9 +137,10 @@ def find_shortfalls(
 def _add_missing_days(
     shortfalls: list[Shortfall], total: "_Puts", since: int, rule: VolumeRule
 ) -> None:
-    """Add to the senders' shortfalls the days without any put that none of them covers.
+    """Append to `shortfalls` the days on which nobody put, unless they are reported already.
 
-    Senders that are each too small to be missed can still show together that a day is missing.
+    Senders that are each too small to be missed can still show together that a day is missing. The
+    search starts at the hour `since`.
     """
     whole_feed = _Sender(total, total, rule)
     for shortfall in whole_feed.shortfalls((), since):
@@ -365,7 +366,10 @@ class _Sender:
         return usual_by_hour
 
     def _trimmed_to_low_hours(self, hours: range, lag: int) -> dict[int, int]:
-        """Return {hour: usual puts} from the first of some hours with too few puts to the last."""
+        """Return {hour: usual puts} for a low day, without the normal hours at its start and end.
+
+        The usual puts are those of `lag` hours earlier. At least one of the `hours` must be low.
+        """
         usual = {hour: self.puts.at(hour - lag) for hour in hours}
         low = [hour for hour in hours if self.puts.at(hour) < self.rule.min_share * usual[hour]]
         return {hour: usual[hour] for hour in range(low[0], low[-1] + 1)}
@@ -387,9 +391,10 @@ class _Sender:
                 yield start
 
     def _checkable_starts(self, active_days: set[int], since: int, due: int) -> Iterator[int]:
-        """Yield the hours that begin 24 loaded hours in which puts can be expected.
+        """Yield the first hour of each 24-hour period that is worth checking for too few puts.
 
-        `active_days` are the days on which this sender has puts.
+        It starts between `since` and `due`, and within HISTORY_DAYS of one of the `active_days`, on
+        which this sender has puts.
         """
         last_start = self.total.hours[-1] + 1 - HOURS
         # Puts can be expected only on the days whose history has some.
@@ -397,7 +402,8 @@ class _Sender:
         for day in days_with_history:
             midnight = day * HOURS
             for start in range(max(midnight, since), min(midnight + HOURS, due)):
-                # A period that extends past the newest put is checked only if it is a calendar day.
+                # A period that extends past the newest put may be only partly loaded. It is checked
+                # only if it is a calendar day.
                 if start <= last_start or start == midnight:
                     yield start
 
@@ -522,9 +528,11 @@ class _Sender:
         return distances[regular_count - 1]
 
     def _hours_a_week_away(self, history: list[int]) -> Iterator[int]:
-        """Yield the hours a week before and after the middle of each active day, if they count.
+        """Yield the hours at which a sender with an exact weekly schedule would also have puts.
 
-        `history` has the hours with puts. A lack of puts says nothing outside it or on a quiet day.
+        They are a week before and after the middle of each active day. `history` has the hours with
+        puts. An hour outside it or on a quiet day is skipped, because a lack of puts then means
+        nothing.
         """
         for _day, hours in groupby(history, key=lambda hour: hour // HOURS):
             middle = median_low(hours)

@@ -169,7 +169,10 @@ def _start_of_capture_at(time: int, captures: Sequence[SnapshotHead]) -> int:
 
 
 def _last_event(lake: Lake, catalog: SnapshotCatalog, snapshot_id: str) -> int | None:
-    """Return the start of the last step in a snapshot's timeline, if it has one."""
+    """Return when an event last changed the capture `snapshot_id`; None if none has.
+
+    Each such change starts a step, which is a snapshot derived from the capture.
+    """
     # A step's `root` is the capture whose timeline it belongs to.
     names = (name for name, step in lake.steps().items() if step.root == snapshot_id)
     steps = catalog.refs_for(names)
@@ -190,9 +193,10 @@ def _status_captured_at(lake: Lake, captures: Sequence[SnapshotHead]) -> int | N
 
 
 def _first_capture_after(catalog: SnapshotCatalog, put_time: int) -> int | None:
-    """Return the time of the first real capture, if a put comes before it; otherwise None.
+    """Return the time of the lake's first capture if it is after `put_time`, and otherwise None.
 
-    Such a put is routed under a copy of that capture, which is then the lake's earliest snapshot.
+    Earlier puts are routed with a copy of that capture, which users should be told. The copy is
+    then the lake's earliest snapshot.
     """
     captures = filter(is_capture, catalog.valid)
     earliest = next(captures)
@@ -235,9 +239,11 @@ def _status_sources(lake: Lake, snapshot_id: str) -> set[str]:
 
 
 def _with_backlogs(lake: Lake, basis: Basis, capture_start: int, first_put: int) -> Basis:
-    """Add the earlier messages that still wait or have failed, and the first possible overflow.
+    """Return the basis with what the counts of its period do not show about backlogs.
 
-    `capture_start` is that of the capture in force at the period's first put.
+    That is the number of earlier messages that still wait, the number that failed after a wait, and
+    the first time at which a transmission queue may have been full. Failures count from
+    `capture_start`, the start of the capture in force at the period's `first_put`.
     """
     all_waiting = 0
     all_failed = 0

@@ -293,10 +293,11 @@ class ChannelHistory:
         return capture.has_status(link.qmgr)
 
     def is_reported(self, link: Link, position: int) -> bool:
-        """Return whether a snapshot has new evidence on a link, and does not just inherit it.
+        """Return whether a snapshot says something new about a link's status.
 
-        A step has if it changes the link's status. A capture has if it has no base, or if its
-        status rows differ from those of its base.
+        A status that is only inherited proves nothing about the snapshot's own time. A step says
+        something new if it changes the status. A capture does unless its status rows are those of
+        its *base*, the snapshot from which it copies whatever its own files lack.
         """
         snapshot = self.catalog.valid[position]
         state = self.state(link, position)
@@ -320,10 +321,11 @@ class ChannelHistory:
         return self._outages[key]
 
     def _follow_outage(self, link: Link, position: int, *, was_down: bool) -> Outage:
-        """Find the snapshot that ends an outage, and the last one that proves that it lasted.
+        """Find the snapshot that ends an outage, and the time up to which it certainly lasted.
 
-        The link waits at `position`. `was_down` means that a status showed the channel down, so
-        only a status can end the outage. The time FIRST means that nothing proves that it lasted.
+        The link waits at `position`. A channel may have recovered unseen between two snapshots, so
+        only some evidence counts as proof. The time is FIRST if there is none. `was_down` means
+        that a status showed the channel down, so only a status can end the outage.
         """
         lasted_until = FIRST
         for later in self.later(link, position):
@@ -335,7 +337,8 @@ class ChannelHistory:
             if self._confirms(link, later, position):
                 lasted_until = self.times[later]
             elif self.captured_depth(link, later):
-                # The queue has room, so later evidence cannot prove that it was full before.
+                # This capture shows room on the queue, so later evidence cannot prove that it was
+                # full before. Only the end of the outage is still needed.
                 return Outage(self._next_sending(link, later, was_down=was_down), lasted_until)
         return Outage(None, lasted_until)
 
@@ -379,10 +382,10 @@ class ChannelHistory:
         return not was_down or self.state(link, position).status == _RUNNING
 
     def _confirms(self, link: Link, position: int, since: int) -> bool:
-        """Return whether the capture at `position` proves that an outage has lasted (P65).
+        """Return whether the capture at `position` proves that an outage has lasted until then.
 
-        For a channel that is down, the capture has to show a full transmission queue. The MAXDEPTH
-        is that of the snapshot at `since`.
+        A channel that is down may have run in between, so the capture also has to show a full
+        transmission queue (P65). The MAXDEPTH is that of the snapshot at the position `since`.
         """
         state = self.state(link, position)
         # A capture proves nothing if it only copies the channel's status from its base.
@@ -431,10 +434,10 @@ class ChannelHistory:
         return lasted_until
 
     def last_confirmed(self, link: Link, position: int) -> int:
-        """Return the last capture up to a position that confirms an outage or comes before it.
+        """Return the last capture up to a position at which the state of an outage is certain.
 
-        The search goes back through the captures in which the link is down. It stops at one that
-        proves the outage, or at one in which the link is not down.
+        That capture either proves that the outage had lasted until then, or shows the link not
+        down. If there is none, the result is the first snapshot.
         """
         capture = self.capture_of(position)
         # Position 0 is the first snapshot, so the search cannot go further back.
@@ -445,12 +448,16 @@ class ChannelHistory:
         return capture
 
     def reallocates(self, link: Link, position: int) -> bool:
-        """Return whether a link's messages choose again. A STOPPED channel does not retry (P62)."""
+        """Return whether MQ tries to reallocate a link's waiting messages under a snapshot (P62).
+
+        It does while the channel is down or has left the cluster. A STOPPED channel does not retry,
+        so it reallocates only at the snapshot in which it stops.
+        """
         state = self.state(link, position)
         if state.status == _STOPPED and not state.is_gone:
             previous = self.in_force(self.times[position] - 1)
             was_stopped = self.state(link, previous).status == _STOPPED
-            return not was_stopped  # It reallocates once, as it stops.
+            return not was_stopped
         # `is_gone` means that the cluster no longer has the channel.
         return state.is_down or state.is_gone
 
@@ -461,9 +468,10 @@ class ChannelHistory:
         return position
 
     def next_backlog(self, link: Link, position: int) -> int | None:
-        """Return the position of the next capture, if it shows a link newly down with a backlog.
+        """Return the next capture's position, if it newly shows a link down with a backlog.
 
-        The result is None if an event shows the link down before that capture.
+        The channel then failed at an unknown time before that capture, so messages that seemed to
+        be sent may be in the backlog. The result is None if an event shows the link down earlier.
         """
         for later in self.later(link, position):
             state = self.state(link, later)

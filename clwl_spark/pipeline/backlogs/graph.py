@@ -197,7 +197,10 @@ class _Put(NamedTuple):
         return self.arrival[1:]  # `Leg.arrival` is one letter, and then the channel.
 
     def reaches(self, hop_limit: int) -> bool:
-        """Return whether the hop limit ends its path. As in `hops`, a copy gets further hops."""
+        """Return whether this put is on the last hop that is followed.
+
+        A subscriber's copy is a new message, so it gets MAX_HOPS hops beyond `hop_limit`.
+        """
         further_hops = MAX_HOPS if self.copy else 0
         return bool(self.row[HOP] >= hop_limit + further_hops)
 
@@ -378,9 +381,10 @@ class StepPlanner:
         return [backlog.first_put for backlog in on_queue]
 
     def _most_waiting(self, starts: _Starts, depth: CapturedDepth, position: int) -> int:
-        """Return the most messages of the period that can be on a captured depth's queue.
+        """Return an upper limit for the period's messages that wait on a queue at a capture.
 
-        `starts` has the first steps of each path. `position` is that of the capture with the depth.
+        `depth` names the queue, and `position` is that of the capture. `starts` has the first steps
+        of each path.
         """
         messages = 0
         for path, first_steps in starts.items():
@@ -396,13 +400,14 @@ class StepPlanner:
         return messages
 
     def _limiting_depths(self, link: Link, position: int) -> dict[CapturedDepth, int]:
-        """Return the captured depth that limits a link's backlog, and when it was taken.
+        """Return {CURDEPTH: when it was displayed} for a link's queue in the capture at `position`.
 
-        The dictionary has one item, or none if the snapshot at `position` sets no such limit.
+        No more messages than that can have been waiting then (P68). The result is empty if the
+        snapshot shows no depth that could limit the backlog.
         """
         history = self._history
-        # `captures` says when the statuses were taken, but only for the captures whose depths
-        # apply. These are the ones after the period's start, and in a replay there are none.
+        # `captures` has only the captures whose depths apply: those after the period's start. It is
+        # empty in a what-if replay, in which other messages wait than really did.
         times = self._period.captures.get(history.names[position])
         depth = history.captured_depth(link, position)
         if times is None or depth is None:
@@ -480,7 +485,10 @@ class StepPlanner:
         return link.channel or self._history.state(link, position).channel
 
     def _note_unsent(self, step: Step, link: Link, path: int) -> None:
-        """Note that a step's message may be in the backlog that the next capture shows."""
+        """Mark a step whose message seems to be sent, but may be in the next capture's backlog.
+
+        The ID of its `path` is added to the paths from which that backlog is filled.
+        """
         # This is None unless the next capture is the first to show the link down, and has its
         # XQMSGSA. Which messages make up that backlog is decided later, from those of all paths
         # that use the link (P60).
@@ -747,7 +755,10 @@ class StepPlanner:
             step.local_puts = local.puts
 
     def _take_remote_copies(self, step: Step, link: Link, put: _Put, remote: _Evaluation) -> None:
-        """Give a publication's step the copies for the subscribers beyond its channel."""
+        """Store in a publication's step how the copies for subscribers beyond its channel end.
+
+        `remote` is the evaluation of only those copies.
+        """
         is_channel_down = self._history.state(link, put.position).wait
         if is_channel_down:  # All of these copies wait with the step.
             step.endings = remote.endings
@@ -759,9 +770,10 @@ class StepPlanner:
     def _route_local_copies(
         self, put: _Put, plan: PutPlan, endings: Sequence[Row]
     ) -> _RoutedCopies:
-        """Add steps for the copies that can wait, among those for this queue manager's subscribers.
+        """Add steps for those copies of this queue manager's subscribers that can wait.
 
-        Such a copy can wait if its subscriber's queue is remote. `endings` covers all of them.
+        A copy can wait if its subscription's destination queue is remote. `endings` are the
+        expected endings of all local subscribers' copies.
         """
         local_transfers = []
         if _first_waiting(endings):
@@ -792,7 +804,11 @@ class StepPlanner:
         return _RoutedCopies(settled, replaced_endings, choices)
 
     def _finish_step(self, step: Step, put: _Put) -> None:
-        """Note whether a step's transmission queue can be full, or can hold its message."""
+        """Note whether a step's transmission queue can be full, or can hold its message.
+
+        A queue that can be full sets the step's `overflow`. A step that can wait is queued, so that
+        its ways of leaving are planned at the end of the pass.
+        """
         link = step.link
         if link is None:
             return
@@ -824,7 +840,10 @@ class StepPlanner:
         return ending
 
     def _note_block(self, step: Step, link: Link) -> None:
-        """If a step can block its link, mark the link as blockable until it next tries to send."""
+        """If a step's message can block its channel, note in which snapshots the block can last.
+
+        Other messages for that link may then have to wait behind it, so their waits get planned.
+        """
         history = self._history
         next_steps = [self._steps[number] for choice in step.following for number in choice.steps]
         # The message blocks the link if its channel cannot carry it, or cannot put it at the other
@@ -955,7 +974,9 @@ class StepPlanner:
         for position in history.later(link, after, (c.QMGR, link.dest)):
             has_left = False
             if history.can_send(link, position, was_down=was_down):
-                if not routes:  # Ask for this plan too, so that both are made in the same pass.
+                # The put's own plan is not made yet, so the next pass plans this wait again.
+                if not routes:
+                    # This only requests the plan under that snapshot, to have both made at once.
                     self._routes.find(request, position)
                     return
                 has_left = self._plan_send(wait, link, put, routes.plan, position)
@@ -1115,7 +1136,8 @@ def holding_places(
 ) -> set[tuple[str, str, int]]:
     """Return where a block or a full queue can stop a message: (queue manager, name, position).
 
-    A block holds only its own cluster channel's messages. A hop names no other kind of channel.
+    The name is the one that rows of `hops` have. That is the channel for a blocked cluster channel,
+    and the transmission queue in every other case.
     """
     blocked = {(link.qmgr, link.channel or link.xmitq, position) for link, position in blockable}
     return blocked | fillable
@@ -1208,7 +1230,11 @@ def _share_of(copy_endings: Sequence[Row]) -> float:
 
 
 def _arrival_over(channel: str, *, after_copies: bool) -> str:
-    """Return `Leg.arrival`. `after_copies` means that an earlier subscriber already got a copy."""
+    """Return the value of `Leg.arrival` for a message that comes in over a channel.
+
+    It tells the path engine which channel makes the put. `after_copies` means that the message is a
+    publication of which an earlier subscriber already got a copy.
+    """
     sent, copied = arrivals_over([channel])
     return copied if after_copies else sent
 

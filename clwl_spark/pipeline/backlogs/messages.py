@@ -35,7 +35,8 @@ def hop_hash(plan_id: Column) -> Column:
     `plan_id` is the plan as `paths` has it. For a put that was routed by class, such as AMQ.*, that
     is the plan of the class.
     """
-    # Without a cluster channel, the destination can be a literal name that `paths` has as a class.
+    # The destination is hashed only for a cluster channel. Any other can differ between the two
+    # tables, because `paths` may have a name pattern where `hops` has the real name.
     host = F.when(F.col(c.CHANNEL).isNotNull(), F.col(c.DEST_QMGR))
     names = (c.QMGR, HOP, c.SNAPSHOT_ID, c.CHANNEL, c.REASON, c.BOUND, ENDING_ID)
     return F.xxhash64(plan_id, host, *names, c.ROUTE_SOURCE).alias(HOP_HASH)

@@ -162,11 +162,12 @@ class EarlierWaits:
         return starts
 
     def _start_of_overflow_doubt(self, since: int) -> int:
-        """Return the earliest time at which new evidence can add or remove an overflow.
+        """Return how far back to simulate, because new evidence can change which puts overflowed.
 
-        A put overflows only while its outage is known to last (P65). Evidence after `since` can
-        give or withdraw that proof, back to the last capture that confirms the outage by itself.
-        The result is never later than the start of the last capture.
+        A full queue refuses a put only while the outage is proven to have lasted (P65). Evidence
+        after `since` can give or withdraw that proof for earlier puts, back to the last capture
+        that proves the outage by itself. The result is never later than the start of the capture in
+        force at `since`.
         """
         history = self._history
         position = history.in_force(since)
@@ -211,7 +212,8 @@ class EarlierWaits:
 
     def _can_change(self, wait: Row, since: int) -> bool:
         """Return whether the snapshots after a time can give a stored wait another result."""
-        # A stored time after `since` was derived from the snapshots that are in question.
+        # If the wait or its outage began or ended after `since`, that time came from the very
+        # snapshots that may have changed.
         if _latest_time(wait) > since:
             return True
         # A refused put changes only if the waits of the messages that fill its queue do.
@@ -336,10 +338,11 @@ class PeriodPaths:
             self._note_captured_backlog(status)
 
     def _note_captured_backlog(self, status: Row) -> None:
-        """Note that a status row's backlog can hold any message since the previous capture.
+        """Note that any message sent since the previous capture may be in a captured backlog.
 
-        The row shows a channel that is down, with messages in XQMSGSA. Its queue manager is added
-        to `before_backlog`, and its channel to `_unsent`.
+        `status` is a capture's row for a channel that is down, with messages in XQMSGSA. Nothing
+        shows when it failed, so all paths over it since the previous capture have to be simulated.
+        `before_backlog` and `_unsent` record where those are.
         """
         history = self._history
         qmgr = status[c.QMGR]
@@ -384,7 +387,8 @@ class PeriodPaths:
                 can be blocked or full.
         """
         self.touched = self._touched_hops(queues)
-        # An identical put can have taken any other path of the same first plan.
+        # Also select the other paths of the same first puts. Identical puts share a key, so their
+        # hops can be told apart only if all of their paths are known.
         first_put_columns = [c.SNAPSHOT_ID, FIRST_PLAN_ID]
         all_paths = self._paths.select([PATH_ID, *first_put_columns])
         selected = all_paths.join(
@@ -424,7 +428,11 @@ class PeriodPaths:
         return pa.array(ids, pa.int64())
 
     def _place_texts(self, places: Collection[tuple[str, str, int]]) -> pa.Array:
-        """Join each place's host, name and snapshot into a text, as `is_in` takes one column."""
+        """Encode each (queue manager, name, position) as one text, to match hops with `pc.is_in`.
+
+        That function compares only one column. A shared queue gets a text for each queue manager
+        that puts to it.
+        """
         texts = [
             f"{host}\0{name}\0{self._history.names[position]}"
             for qmgr, name, position in places

@@ -218,9 +218,10 @@ def outdated_waits(lake: Lake) -> OutdatedWaits:
 
 
 def unapplied_records(lake: Lake) -> TimeRanges:
-    """Return the put times whose records were loaded or unloaded after the last release.
+    """Return the put times whose MQ records were loaded or unloaded since they were last applied.
 
-    The result is empty if the mark does not say which records that release has applied.
+    The result is empty for a lake that has not been followed yet, or only by clwl 1.4.0. Its mark
+    has no versions of the record tables to compare with.
     """
     mark = read_mark(lake, HELD_MARKS)
     return after_new_records(lake, mark) if _covers_records(mark) else NEVER
@@ -239,7 +240,8 @@ def _after_new_evidence(mark: Mark, digests: Mapping[str, str]) -> TimeRanges:
 
     `digests` has the current hash of each day's evidence, and the mark has the earlier one.
     """
-    # New evidence at midnight can end a wait of the day before.
+    # The XOR leaves the days whose hash differs, or that only one side has. Each range starts just
+    # before its day, because new evidence at midnight can end a wait of the day before.
     changed_days = {int(day) for day, _ in digests.items() ^ mark.digests.items()}
     return TimeRanges.of((day * DAY - 1, END) for day in changed_days)
 
@@ -342,7 +344,11 @@ def _may_release(lake: Lake, exit_function: str) -> bool:
 
 
 def _unchecked_times(lake: Lake, mark: Mark) -> TimeRanges:
-    """Return the put times whose held counts have yet to be checked against `path_counts`."""
+    """Return the put times whose held counts have yet to be checked against `path_counts`.
+
+    Readers subtract the held counts from `path_counts`, so no path may have more held messages than
+    routed ones. The check is due wherever `path_counts` has changed.
+    """
     if not (lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name)):
         return NEVER
     # The mark has the version of `path_counts` at the last check, if there ever was one.
@@ -550,10 +556,11 @@ def _first_affected_put(
 
 
 def _start_of_exchanges(lake: Lake, catalog: SnapshotCatalog, time: int) -> int:
-    """Go back to the first put that can exchange its path with a put at `time` (P93).
+    """Return `time`, or an earlier put time if MQ's records tie the puts before it to later ones.
 
-    MQ's records make messages exchange paths only within one day and one snapshot. If that day
-    neither has records nor had any, `time` itself is returned.
+    When a record moves a message to another path, another message of the same day and snapshot
+    takes its place (P93). Those puts must be decided together, so the result is the start of that
+    day or snapshot, whichever is later. This applies only if the day has records, or had some.
     """
     midnight = time // DAY * DAY
     starts = [snapshot.valid_from for snapshot in catalog.refs if snapshot.valid_from <= time]
@@ -808,7 +815,10 @@ def _replace_held(lake: Lake, held: DataFrame | None, counts: pa.Table, times: T
 
 
 def _depends_on_records(lake: Lake, since: int) -> bool:
-    """Return whether the puts from a time on have records, or had some."""
+    """Return whether MQ's records may affect the stored results of the puts from a time on.
+
+    They may if those puts have records, or have results from records that were unloaded since.
+    """
     if not has_records(lake):
         return False
     # A killed run can have stored corrections whose records were unloaded since.

@@ -304,9 +304,10 @@ def _wait_cells(end: WaitEnd | None, *, fails: bool) -> Row:
 
 
 def ending_alike(row: Row, step: Step, ending: Row) -> Row:
-    """Return a hop in which the message, or every subscriber's copy, has the same ending.
+    """Return the hop `row`, changed so that its message ends with `ending`.
 
-    The step's doubts are kept.
+    For a publication, every subscriber's copy in `step` gets that ending, as when all of them wait
+    for one channel. The step's doubts are kept.
     """
     # `copies` has the endings of the subscribers' copies that are followed in steps of their own.
     previous = [*step.endings, *step.copies]

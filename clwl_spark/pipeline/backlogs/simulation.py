@@ -280,8 +280,9 @@ class Simulation:
                 return
             cause = new_block.cause
 
-        # Mark the message if the queue would be full had every outage lasted (P65). The time is
-        # earlier than any other, so that outages without proof count too.
+        # Mark the message if the queue would be full had every outage lasted (P65). `_is_full`
+        # counts the outages that are proven beyond the given time, and FIRST - 1 makes that all of
+        # them.
         is_over_limit = self._is_full(step, FIRST - 1)
         entry = self._entries.add(message, (step_number, last_wait, cause, is_over_limit))
         backlog.entries.append(entry)
@@ -474,7 +475,11 @@ class Simulation:
         return self._cause_numbers[largest.reason]
 
     def _cause_with_outage(self, cause: int, step_number: int | None) -> int:
-        """Return a new cause: a given one, with the cells that describe the outage at a step."""
+        """Add a cause that also names the outage behind it, and return its index in `causes`.
+
+        It is the ending `cause`, plus the channel and outage times of the wait at a step.
+        `step_number` is None for a backlog from before the period, whose ending has those already.
+        """
         wait = None if step_number is None else self._steps[step_number].wait
         outage_cells = wait.cells if wait else {}
         return self._cause_number(self.causes[cause] | outage_cells)
@@ -517,7 +522,10 @@ class Simulation:
             self._send(entry, self._wait_of(entry).departs[self._position])
 
     def _entries_in_depth(self, backlogs: Sequence[_Backlog], taken_at: int) -> Iterator[int]:
-        """Yield the entries that a depth from the time `taken_at` includes, or else rules out."""
+        """Yield the waiting messages that must fit into a CURDEPTH displayed at `taken_at`.
+
+        They were put before that time, and have a planned way to leave if they do not fit.
+        """
         for backlog in backlogs:
             for entry in backlog.entries:
                 # `departs` has the step with which a message leaves at this capture, if it can.
@@ -579,7 +587,10 @@ class Simulation:
                 self._put(self._entries.message(entry), new_step_number, last_wait, has_room=True)
 
     def _new_step_of(self, entry: int, backlog: _Backlog, place: int) -> int | None:
-        """Choose a new route for the message behind `place` others; None if it has to stay."""
+        """Return the step to which a waiting message is reallocated; None if it has to stay.
+
+        `place` is the number of messages ahead of it in the backlog.
+        """
         old_step = self._steps[self._entries.kind(entry).step]
         move = old_step.wait.moves.get(self._position)  # type: ignore[union-attr]
         if not move:  # The current snapshot does not let this message choose again.

@@ -126,7 +126,8 @@ def _first_steps(plan: ReleasePlan, messages: pa.Table) -> list[Sequence[int]]:
 def _steps_of_kind(plan: ReleasePlan, path: int, traits: Traits) -> Sequence[int]:
     """Return the steps of the first hop for a path's messages with some traits."""
     planned = _starts_by_traits(plan, path)
-    # A message that was deleted since it was counted has no traits, and takes any steps.
+    # If a row of `messages` was deleted after it was counted, its options are lost, and its traits
+    # may match none that were planned. It then takes the steps of any other traits.
     any_steps = next(iter(planned.values()))
     return planned.get(traits) or any_steps
 
@@ -213,7 +214,11 @@ def _messages_to_store(
 def _is_first_of_its_path(
     stored: NDArray[np.intp], histories: NDArray[np.int32], path_ids: NDArray[np.int64]
 ) -> NDArray[np.bool_]:
-    """Mark, among all messages, the first `stored` one of each path. `path_ids` are by history."""
+    """Return a mask over all messages that selects one stored message of each held path.
+
+    `stored` has the indexes of the messages to store. `histories` has each message's history, and
+    `path_ids` each history's path.
+    """
     is_first = np.zeros(len(histories), np.bool_)
     stored_path_ids = pd.Index(path_ids[histories[stored]])
     is_first[stored] = ~stored_path_ids.duplicated()

@@ -57,9 +57,10 @@ def _causes_of_paths(counts: Counts, paths: DataFrame) -> DataFrame:
 
 
 def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
-    """Return `paths` and the view `counted_applications`.
+    """Return the table `paths`, and the number of messages for each path and application.
 
-    The view has the number of messages for each path and application, after waits have ended.
+    The second is the view `counted_applications`. It has each held message on the path that it
+    really takes.
     """
     lake = counts.lake
     if not _has_names(counts):
@@ -74,10 +75,10 @@ def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
 def _has_names(counts: Counts) -> bool:
     """Return whether any message of the period names its application.
 
-    If none does, the callers need not derive the counts that are missing.
+    If none does, the callers can return an empty result without counting anything.
     """
-    # The stored counts are searched if there are any, and `messages` for the times in `detail`,
-    # which the counts do not cover.
+    # Search the stored counts, if there are any. `counts.detail` are the put times that they do not
+    # cover, and for those `messages` is searched.
     period = NEVER if counts.stored is None else TimeRanges.during(counts.lake.span)
     sources = {PATH_COUNTS.name: period.rounded(BUCKET), MESSAGES.name: counts.detail}
     tables = (counts.lake.read_times(table, times) for table, times in sources.items() if times)

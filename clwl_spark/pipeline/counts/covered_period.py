@@ -99,10 +99,8 @@ def period_of(rows: DataFrame, span: TimeSpan = ALL_TIME) -> CoveredPeriod:
 def replayed_period(lake: Lake, snapshot_id: str | None) -> CoveredPeriod | None:
     """Return the period of the loaded messages, for an answer that applies one snapshot to them.
 
-    It is None if there are no messages, and no period was requested.
-
-    If that snapshot was not in force at all the puts, the period is marked as an estimate. Without
-    a `snapshot_id`, it never is.
+    The period is marked as an estimate if another snapshot than `snapshot_id` was in force at the
+    first or the last put. The result is None if there are no messages and no period was requested.
     """
     if lake.exists(MESSAGES.name):
         period = covered_period(lake, MESSAGES.name)
@@ -110,6 +108,7 @@ def replayed_period(lake: Lake, snapshot_id: str | None) -> CoveredPeriod | None
         period = CoveredPeriod(lake.span)
     if not (period.first_put and period.last_put):
         return period if lake.span else None
+    # Without a snapshot to compare with, nothing is marked as an estimate.
     if snapshot_id is None:
         return period
 

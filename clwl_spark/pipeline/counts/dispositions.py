@@ -75,9 +75,9 @@ _ID_OR_EMPTY: Final = "own_id"
 def follow_stored(lake: Lake, reader: HopReader, outcomes: DataFrame) -> FollowedHop:
     """Return how each routed message is expected to end after its first hop.
 
-    Only the few messages whose put options or length matter are joined. Nothing is written.
-
-    `reader` turns each of the `outcomes` into a row of `hops` with its endings.
+    `reader` turns each of the `outcomes` into a row of `hops` with its endings. A message's put
+    options or length can change its ending, but only `messages` has them. To keep that join small,
+    it covers only the unusual messages. Nothing is written.
     """
     if not lake.exists(MESSAGES.name):
         return reader.followed(_with_usual_options(outcomes))
@@ -102,14 +102,14 @@ def _with_usual_options(outcomes: DataFrame) -> DataFrame:
 
 
 def _limits_below(length: int | None, reader: HopReader, outcomes: DataFrame) -> list[int]:
-    """Return the length limits that a message of this length exceeds in the outcomes' snapshots."""
+    """Return the MAXMSGL limits in the outcomes' snapshots that a message's length exceeds."""
     if not length:
         return []
     return [limit for limit in reader.length_limits(_snapshots_of(outcomes)) if limit < length]
 
 
 def _messages_from_first(lake: Lake, outcomes: DataFrame) -> DataFrame:
-    """Read `messages` from the first put of some outcomes on."""
+    """Return the rows of `messages` that can belong to some outcomes, skipping older files."""
     minimums = outcomes.agg(F.min(c.PUT_SEQ), F.unix_micros(F.min(c.PUT_TIME)))
     ((first_seq, first_time),) = minimums.collect()
     since: AtLeast = {c.PUT_SEQ: first_seq or 0, c.PUT_TIME: first_time or 0}
@@ -442,7 +442,11 @@ def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> Disposi
 
 
 def _shares_with_doubts(flow: Flow) -> dict[Ending, float]:
-    """Return the share of each of a flow's endings. A mere doubt about its path has the share 0."""
+    """Return the share of a put's messages that has each ending.
+
+    Doubts about the path are added with the share 0, so that they are reported although they hold
+    no message.
+    """
     # `assumed` are the queue managers whose channels have no captured status, and are taken to run.
     assumptions = [Ending(Disposition.UNKNOWN, qmgr, cause=NO_STATUS) for qmgr in flow.assumed]
     doubts = {ending: 0.0 for ending in (*flow.problems, *assumptions) if ending.is_unknown}
@@ -625,9 +629,10 @@ def sum_completed(completed: CompletedHops, by_put: Collect | None = None) -> Di
 
 
 def count_by_put(completed: CompletedHops, collect: Collect) -> Sequence[EndingCount]:
-    """Return only the counts of `sum_completed`, which saves the query for the delays.
+    """Count the messages by ending, and those that end in a problem also by their first put.
 
-    Each count of a problem also has its first put. `collect` runs the query and returns its rows.
+    This is `sum_completed` without its query for the delays. `collect` runs a query and returns its
+    rows.
     """
     groups = _group_hops_by_put(completed.source.plans, collect, completed.hops)
     return _with_endings(completed.source.lake, groups, completed.estimated_endings).counts
@@ -706,7 +711,11 @@ def _with_endings(
 def _sum_hops_by_ending(
     groups: Sequence[_HopGroup], endings: Mapping[int, Mapping[int, Row]]
 ) -> Counter[_CountKey]:
-    """Count the hops that have each row of `endings`, which is by ending_id and ordinal."""
+    """Count the hops by snapshot, first put and row of `hop_endings`.
+
+    An ending can have several rows, and a hop counts for each. `endings` has them by ending_id, and
+    then by their number within the ending.
+    """
     sums: Counter[_CountKey] = Counter()
     for group in groups:
         for ordinal, row in endings.get(group.ending_id or 0, {}).items():
@@ -719,7 +728,8 @@ def _sum_hops_by_ending(
 def _is_superseded(ending: Row, group: _HopGroup) -> bool:
     """Return whether an ending says that a path was cut off, although a later run continued it.
 
-    The ending of a subscriber's copy still counts.
+    The hops in `group` then have no `ends`, and their messages are counted at a later hop. The
+    ending of a subscriber's copy still counts.
     """
     return not group.ends and not ending[SUBSCRIPTION] and ending[CAUSE] in CUT_OFF_CAUSES
 

@@ -122,14 +122,21 @@ def with_runs(lake: Lake, held: DataFrame, times: TimeRanges) -> DataFrame:
 
 
 def times_without_run(lake: Lake, mark: Mark) -> TimeRanges:
-    """Return the buckets whose held counts release 1.4.0 stored without `with_runs`."""
+    """Return the buckets whose `held_counts` name no run, and so must be counted again.
+
+    Release 1.4.0 stored such rows for old hops. They cannot be subtracted from `path_counts`, which
+    has the same messages under their runs.
+    """
     if PATH_COUNTS.name in mark.versions:  # Only later releases record this version.
         return NEVER
     return _buckets_of(lake.read_or_empty(HELD_COUNTS.name).where(F.isnull(c.RUN_ID)))
 
 
 def overdrawn_times(lake: Lake, times: TimeRanges) -> TimeRanges:
-    """Return the buckets in which `held_counts` has messages that `path_counts` lacks."""
+    """Return the buckets among `times` in which a path has more held messages than routed ones.
+
+    `held_counts` and `path_counts` then disagree, and have to be counted again.
+    """
     buckets = times.rounded(BUCKET)
     held = lake.read_times(HELD_COUNTS.name, buckets)
     if not buckets or is_known_empty(held):
@@ -172,13 +179,17 @@ def held_counts(lake: Lake) -> DataFrame:
 
 
 def _invalid_buckets(lake: Lake) -> TimeRanges:
-    """Return the buckets whose stored held counts may not match the counts that a reader gets."""
+    """Return the buckets in which the stored `held_counts` cannot be used.
+
+    Held counts are subtracted from the counts of all messages, so both must describe the same rows.
+    They may not if a table has changed, or if a reader counts that bucket again.
+    """
     stored = stored_counts(lake)
     # Without valid `path_counts`, a reader counts all messages again.
     if stored is None:
         return ALWAYS
     mark = read_mark(lake, HELD_MARKS)
-    # The mark also has the tables of MQ's records, which the stored counts do not have to match.
+    # Changes to the tables of MQ's records are ignored, because the two counts still agree then.
     changed = mark.only([HOPS, PATH_COUNTS, HELD_PATHS, HELD_MESSAGES, HELD_COUNTS]).outdated(lake)
     # `edges` are the buckets that the period cuts, which a reader counts again too.
     times = stored.outdated | stored.edges | changed | times_without_run(lake, mark)
@@ -186,13 +197,13 @@ def _invalid_buckets(lake: Lake) -> TimeRanges:
 
 
 def _as_recounted(lake: Lake, held: DataFrame, times: TimeRanges) -> DataFrame:
-    """Return held messages as `recount` sees them, so that both kinds of counts agree.
+    """Return the `held` messages with the run and options under which `recount` counts them.
 
-    A message is kept only if `recount` finds it on the same path. It gets its run and options from
-    there.
+    Their counts can then be subtracted from those of `recount`. A message is dropped if `recount`
+    no longer finds it on the same path.
     """
     # Step 1 is the first row of a message's path, so this gives one row for each message.
-    puts = message_paths(lake, times).where(F.col(STEP) == 1).withColumn(_KEY, put_key())
+    routed_puts = message_paths(lake, times).where(F.col(STEP) == 1).withColumn(_KEY, put_key())
     held = held.select(
         put_key().alias(_KEY),
         PATH_ID,
@@ -203,7 +214,7 @@ def _as_recounted(lake: Lake, held: DataFrame, times: TimeRanges) -> DataFrame:
     # Identical puts of different runs have the same key. An old held message names no run, and
     # matches any.
     is_same_run = F.isnull(_OTHER_RUN) | (F.col(_OTHER_RUN) == F.col(c.RUN_ID))
-    return checkpoint(held.join(puts, [_KEY, PATH_ID]).where(is_same_run), on_disk=True)
+    return checkpoint(held.join(routed_puts, [_KEY, PATH_ID]).where(is_same_run), on_disk=True)
 
 
 def _held_messages(lake: Lake) -> DataFrame:
@@ -264,8 +275,8 @@ def without_held(
     key = F.xxhash64(put_key(), *keys).alias(_KEY)
     held = lake.read_or_empty(HELD_MESSAGES.name)
     if only_waits:  # A message that only a record moved was predicted to keep its path.
-        # Its predicted path is then that of its put. The column is null if the records changed
-        # nothing.
+        # Leave out those whose predicted path is their path as of the put. The predicted path is
+        # null if the records changed nothing, and such a message has waited.
         held = held.where(~F.col(PREDICTED_PATH_ID).eqNullSafe(F.col(PATH_ID)))
     rows = held.select(key, HELD_PATH_ID).join(hops.select("*", key), _KEY, "right")
     return rows.where(F.isnull(HELD_PATH_ID)).select(*hops.columns)

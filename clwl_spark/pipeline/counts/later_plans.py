@@ -41,7 +41,8 @@ _MAX_PLANS: Final = 50_000
 def hop_request(row: Row, heads: Mapping[str, str]) -> Request:
     """Return the put of a row of `hops`.
 
-    `heads` maps each snapshot to the first snapshot of its timeline.
+    `heads` maps each snapshot to the first snapshot of its timeline. It is needed only to work out
+    a missing `via`.
     """
     request = Request(*(row[name] for name in PUT))
     # Before format 7 there is no `via`.
@@ -50,7 +51,11 @@ def hop_request(row: Row, heads: Mapping[str, str]) -> Request:
 
 
 def _via_of_plan(plan_id: int, request: Request, heads: Mapping[str, str]) -> str:
-    """Find the `via` with which a request has a plan ID, which is a hash of the whole request."""
+    """Return the `via` of an old hop that did not store it, worked out from the hop's plan ID.
+
+    A plan ID is a hash of the whole request, so each possible `via` is tried until the hash
+    matches. `heads` maps each snapshot to the first snapshot of its timeline.
+    """
     # The plan can be that of any step of the timeline.
     head = heads.get(request.snapshot_id, request.snapshot_id)
     timeline = (snapshot_id for snapshot_id, its_head in heads.items() if its_head == head)
@@ -105,9 +110,10 @@ def with_later_plans(
 
 
 def _hops_without_plans(counts: Counts, busiest: int | None) -> list[Row]:
-    """Return one later hop for each plan that is not stored.
+    """Return an example hop for each plan that later hops use but the lake does not store.
 
-    With `busiest`, these are that many plans with the most messages. Otherwise they are the newest.
+    `busiest` limits the result to that many plans with the most messages. Without it, the limit is
+    _MAX_PLANS, and the most recently used are kept.
     """
     rank = F.sum(WEIGHT) if busiest else F.unix_micros(F.max(c.PUT_TIME))
     # The plans of first hops are always stored, and a successful local delivery needs none.

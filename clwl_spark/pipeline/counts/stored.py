@@ -51,8 +51,8 @@ def stored_counts(lake: Lake) -> StoredCounts | None:
     # A bucket is cut if it has times both outside and inside the period.
     cut = (~period).rounded(BUCKET) & period.rounded(BUCKET) & ~outdated
     if cut:  # A bucket can still be used if all of its puts are in the period.
-        # The query is made only once for these versions of the tables, however often a command
-        # asks.
+        # Keep only the buckets that do have puts outside. A command can ask many times, so the
+        # result is cached for these versions of the tables.
         cache_key = (lake.root, *mark.versions.values(), period, cut)
         cut_counts = counts.where(cut.condition)
         cut = once_per_block(cache_key, partial(_buckets_beyond, cut_counts, period))

@@ -102,7 +102,10 @@ class PathCounter:
     def _describe_sequences(
         self, sequences: list[bytes], last_hop_by_shape: dict[bytes, Row]
     ) -> dict[str, pa.Array]:
-        """Return columns with the path, the put's options and the codes of each sequence."""
+        """Return each sequence's path ID, bind option, persistence and codes, as columns by name.
+
+        `last_hop_by_shape` is a cache, which gains the new shapes.
+        """
         shapes, first_legs = self._shapes(sequences)
         # A shape's last hop has the put's options, and the path's ID without its snapshot.
         last_hops = self._last_hops(shapes, last_hop_by_shape)
@@ -219,7 +222,11 @@ def _rows_of(codes: list[int], legs: dict[int, Row]) -> list[Row]:
 
 
 def _cells_of_hop(leg: Row, code: int) -> Row:
-    """Return the cells in which a hop differs from its leg, apart from those of the first put."""
+    """Return the columns of a hop that cannot be copied from its leg.
+
+    They say where its put is made, whether the message has been there before, and how its path
+    ends. `code` has the message's flags for this leg.
+    """
     # This flag means that the message was put to the same object here before. If the hop limit then
     # cuts its path off, it is in a loop.
     came_back = bool(code & walk.CAME_BACK)

@@ -83,7 +83,7 @@ class RoutedBatch(Protocol):
         """The numbers of messages routed and rejected in this batch, and its duration so far."""
 
     def members(self) -> DataFrame | None:
-        """Return the puts that were routed by class of names; None if the batch has no classes."""
+        """Return the puts that shared the plan of a name pattern, such as AMQ.*; None if none."""
 
     def endings(self) -> Sequence[Row]:
         """Return the rows of `hop_endings` that the batch's hops refer to."""
@@ -186,10 +186,11 @@ def _write_all_results(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bo
 
 
 def _prepare_counts(lake: Lake, run: Run, batch: RoutedBatch) -> Callable[[], object]:
-    """Count a walk's messages by path, and store the plans of their later hops.
+    """Count the batch's messages by path, and return a function that stores those counts.
 
-    Return a function that stores the counts, to be called once the results are written. It does
-    nothing if there is nothing to count, or if the batch's own counts would not match the tables.
+    The caller calls it once the outcomes and hops are written. It does nothing if the batch has no
+    hops, or if its counts might not match those tables. Readers then count from the tables
+    themselves. The plans of later hops are stored at once.
     """
     if batch.walk is None or not batch.summary.outcomes:
         return lambda: None
@@ -198,8 +199,8 @@ def _prepare_counts(lake: Lake, run: Run, batch: RoutedBatch) -> Callable[[], ob
     _store_later_plans(lake, batch.walk, paths)
 
     period = run.restates
-    # With `stragglers` or `kept` puts, a period is not simply all put times from its start, which
-    # is what counts can replace.
+    # Counts are replaced by put time only. `stragglers` and `kept` add or exclude some senders'
+    # puts by put_seq, so counts cannot replace such a period.
     is_irregular_period = period and (period.stragglers or period.kept)
     # A killed attempt may have stored rows already.
     if run.resumed or is_irregular_period:
@@ -218,10 +219,11 @@ def _replaced_times(restated: Period | None) -> TimeRanges:
 
 
 def _store_later_plans(lake: Lake, walk: WalkPlan, paths: pa.Table) -> None:
-    """Store the new plans of the later hops in `paths` that send a message on or fail.
+    """Store the plans of the hops after the first, so that rows of `hops` can be joined to them.
 
-    Those of publications are left out. Their IDs can also be those of first puts, which are planned
-    differently (`RuleSet.is_onward`).
+    `paths` has the hops that the batch's messages took. A successful local delivery needs no plan.
+    Publications are left out too, because an application's own publication can have the same plan
+    ID but another plan (`RuleSet.is_onward`).
     """
     # `walk.plans` has, by table name, the rows of the plans that the walk may use.
     if not walk.plans:
@@ -270,7 +272,11 @@ def _copy_class_plans(lake: Lake, members: DataFrame) -> None:
 
 
 def _without_stored_plan(lake: Lake, members: DataFrame, class_plans: pa.Table) -> DataFrame:
-    """Select the members whose copy of their class's plan is not stored yet."""
+    """Select the `members` that have no row in `route_plans` yet.
+
+    A member is a queue name that was routed with a shared plan, such as that of AMQ.*.
+    `class_plans` has those shared plans.
+    """
     # A member's plan has the snapshot of its class, so the other days' plans are not read.
     snapshot_ids = class_plans[c.SNAPSHOT_ID].unique().to_pylist()
     stored = lake.read(ROUTE_PLANS.name, c.SNAPSHOT_ID, snapshot_ids)
@@ -278,7 +284,11 @@ def _without_stored_plan(lake: Lake, members: DataFrame, class_plans: pa.Table) 
 
 
 def _append_copies(lake: Lake, class_rows: Mapping[str, pa.Table], members: DataFrame) -> None:
-    """Append a copy of its class's rows for each member. `class_rows` has them by table name."""
+    """Store a copy of a shared plan, such as that of AMQ.*, for each name that used it.
+
+    `members` has those names. `class_rows` has the shared plans and their candidates, by table
+    name.
+    """
     member_count = members.count()
     if not member_count:
         return
@@ -293,7 +303,10 @@ def _append_copies(lake: Lake, class_rows: Mapping[str, pa.Table], members: Data
 
 
 def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
-    """Store those rows of `hop_endings` whose ending the lake does not have yet."""
+    """Store the endings that `hop_endings` does not have yet.
+
+    An ending says where a hop's messages end up, and why. Rows of `hops` refer to it by its ID.
+    """
     if not rows:
         return
     table = HOP_ENDINGS.name
@@ -312,9 +325,10 @@ def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
 
 
 def used_endings(walk: WalkPlan | None, statistics_of_blocks: Iterable[str]) -> list[Row]:
-    """Return those of a walk's possible endings that any message has.
+    """Return the rows of `hop_endings` that the batch's hops refer to.
 
-    The statistics of each block are a JSON text, which lists the IDs of its messages' endings.
+    The walk has prepared every ending that a message could have, and only the used ones are stored.
+    Each block's statistics are a JSON text, which lists the IDs that it used.
     """
     if walk is None:
         return []
@@ -325,15 +339,16 @@ def used_endings(walk: WalkPlan | None, statistics_of_blocks: Iterable[str]) -> 
 
 
 def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) -> None:
-    """Write the results of a batch that was routed again to the tables that have lost them.
+    """Repair the tables named in `lost`, which have lost the rows of a finished batch.
 
-    `lost` has the names of those tables.
+    `batch` has that batch's results, which the caller has routed again.
     """
     for table in _RESULTS:
         if table not in lost:
             continue
         transaction = _unused_transaction(lake, run, table)
-        # Checking keys would also drop a message that was put twice, so it is avoided if possible.
+        # A table without any row of this batch gets all of them. Finding the missing rows by key is
+        # the fallback, because it would also drop a message that was really put twice.
         missing_only = not ends_before(lake, run, table)
         _write_results(lake, run, batch, table, _Write(transaction, missing_only))
     if ROUTER_MEMORY.name in lost:
@@ -451,14 +466,19 @@ def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -
         lake.replace(BALANCE_HISTORY.name, history_rows(lake, states), c.QMGR, states)
         lake.merge(ROUTER_MEMORY.name, state_rows(lake, run.batch_id, states))
 
-    # From now on, this run also answers for the outcomes that it kept (`ledger.staleness`).
+    # `ledger.staleness` ignores the runs before a restatement, so this run's newest put time must
+    # cover the outcomes before the period too.
     newest = max([run.newest_put_time, *_newest_puts_before(period, states.values())])
     # A `stale_from` of LAST says that nothing is stale any more.
     return replace(run, newest_put_time=newest, stale_from=LAST)
 
 
 def _newest_puts_before(period: Period, states: Iterable[bytes]) -> Iterator[int]:
-    """Yield the time of the newest put in each routing state from the start of a period."""
+    """Yield the time of each queue manager's last put before a period.
+
+    `states` are their routing states at its start. If a state records no time, the last microsecond
+    before the period stands in.
+    """
     latest_possible = FIRST if period.since is None else period.since - 1
     for put_seq, span in map(read_state_position, states):
         # NO_PUT_SEQ means that the queue manager has no put before the period.
@@ -504,7 +524,7 @@ def with_put_times(run: Run, statistics_of_blocks: Iterable[str]) -> Run:
     times_by_bucket = [block[TIMES] for block in blocks if TIMES in block]
     if not times_by_bucket:
         return run
-    newest, overtaken, oldest = zip(*times_by_bucket, strict=True)
+    newest, stale_from, oldest = zip(*times_by_bucket, strict=True)
     return replace(
-        run, oldest_put_time=min(oldest), newest_put_time=max(newest), stale_from=min(overtaken)
+        run, oldest_put_time=min(oldest), newest_put_time=max(newest), stale_from=min(stale_from)
     )

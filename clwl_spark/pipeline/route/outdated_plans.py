@@ -81,6 +81,10 @@ def _changed_plans(
 
 
 def _first_restatable_day(lake: Lake) -> int:
-    """Return the start of the first whole day after the horizon; FIRST if there is no horizon."""
+    """Return the start of the first day that can be routed again, in microseconds.
+
+    That is the first whole day after the horizon, before which messages were deleted. It is FIRST
+    if none were.
+    """
     oldest = horizon(lake)
     return FIRST if oldest is None else (to_epoch_micros(oldest) + DAY - 1) // DAY * DAY

@@ -223,7 +223,7 @@ def _route_one_batch(call: _Call) -> RunSummary:
 def _restate_batch(call: _Call, period: Period, upto: IntakeMark | None) -> RunSummary:
     """Route the messages of a put-time range again as one batch that replaces their results.
 
-    It takes the period's messages as of the version `upto` of `messages`.
+    It reads `messages` at the version `upto`, or at the last routed version if that is later.
     """
 
     def as_restatement(run: Run) -> Run:
@@ -231,6 +231,7 @@ def _restate_batch(call: _Call, period: Period, upto: IntakeMark | None) -> RunS
         # Messages that were routed after `upto` must keep their results, so they are included.
         if run.taken and run.taken.table_id == end.table_id and run.taken.version > end.version:
             end = run.taken
+        # A restatement does not advance through `messages`, so it starts and ends at one version.
         return replace(run, restates=period, taken=end, upto=end)
 
     _, summary = _route_batch(call, as_restatement)
@@ -306,7 +307,7 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
         runs_embedded = requires_embedded(call.lake, call.options.engine)
         return RunSummary(run.run_id, engine=EMBEDDED if runs_embedded else SparkEngine.name)
 
-    # So far, the run has the previous run's exit and hop limit.
+    # `run` still has the exit and hop limit of the previous run, until `_with_options` below.
     _warn_of_other_exit(run, call.options)
     call = _with_binding_ttl_of(run, call)
     # Spark keeps a walk's state in one group, so the checkpoint cannot serve both kinds of run.
@@ -327,7 +328,10 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
 
 
 def _warn_of_other_exit(run: Run, options: RouteOptions) -> None:
-    """Warn if the options have another workload exit than `run`, where None means unknown."""
+    """Warn if the cluster workload exit has changed, because stored plans keep the old one.
+
+    `run` has the exit of the previous run, or None if that was not recorded.
+    """
     if run.exit_function not in (None, options.exit_function):
         structlog.get_logger().warning(
             "other exit", was=run.exit_function, now=options.exit_function, why=_PLANS_STAY
@@ -335,7 +339,10 @@ def _warn_of_other_exit(run: Run, options: RouteOptions) -> None:
 
 
 def _with_binding_ttl_of(run: Run, call: _Call) -> _Call:
-    """Keep a resumed run's `binding_ttl`, with which it may have written results already."""
+    """Return the call, with the `binding_ttl` of the killed run if it resumes one.
+
+    That run may have written results already, and the rest must match them.
+    """
     if run.binding_ttl is None:  # Only a resumed run has one at this point.
         return call
     options = replace(call.options, binding_ttl=parse_duration(run.binding_ttl))
@@ -351,7 +358,10 @@ def _prepare_tables(call: _Call, run: Run) -> None:
 
 
 def _with_options(run: Run, options: RouteOptions) -> Run:
-    """Note in a run the options that its row of `runs` records. A resumed one keeps its hops."""
+    """Return the run with the options that its row of `runs` records.
+
+    A resumed run keeps the hop limit with which it began.
+    """
     return replace(
         run,
         hop_limit=run.hop_limit if run.resumed else options.hops,
@@ -451,8 +461,9 @@ def _with_checkpoint(call: _Call, run: Run, *, regroups: bool) -> Run:
         )
 
     run = _replace_unusable_checkpoint(call, run, regroups=regroups)
-    # Such a lake marks a run DONE only after Spark's commit. After a kill in between, that commit
-    # is deleted, so that the stream repeats the batch.
+    # If each write takes Spark jobs, a run is marked DONE only after Spark's commit to the
+    # checkpoint. After a kill in between, that commit is deleted, so that the stream repeats the
+    # batch.
     if run.resumed and call.lake.backend.needs_jobs:
         reopen_batch(call.lake, run)
     require_matching_checkpoint(call.lake, run)
@@ -460,7 +471,10 @@ def _with_checkpoint(call: _Call, run: Run, *, regroups: bool) -> Run:
 
 
 def _replace_unusable_checkpoint(call: _Call, run: Run, *, regroups: bool) -> Run:
-    """Give a run a new checkpoint if its own is missing, lost or made for another kind of query."""
+    """Give a run a new checkpoint if its own is missing, lost or made for another kind of query.
+
+    `regroups` means that this run walks all hops and the last one did not, or the reverse.
+    """
     # A batch whose end is recorded must finish with the operator that it began with.
     may_change_operator = run.upto is None
     is_incompatible = regroups or (may_change_operator and _has_other_operator(call, run))

@@ -231,7 +231,10 @@ def import_routing_state(
 
 
 def _without_span(payload: bytes, qmgr: str) -> bytes:
-    """Return a serialized routing state without the put times of the lake that exported it."""
+    """Return a serialized routing state without the put times of the lake that exported it.
+
+    They describe that lake's messages, which the importing lake does not have.
+    """
     state = parse_state(payload, qmgr)
     state.span = Span()
     # Of the puts that were forwarded to it, only their number is kept.

@@ -64,9 +64,10 @@ def recorded_crossings(lake: Lake, since: int) -> Crossings:
 
 
 def first_crossed_put(lake: Lake, since: int) -> int | None:
-    """Return the earliest put whose stored wait the crossings from a time on can end.
+    """Return the earliest put time of the waiting messages that a new crossing may release.
 
-    The result is None if there is no such put.
+    Results from that put on have to be decided again. The crossings from `since` on count as new.
+    The result is None if they fall into no stored wait.
     """
     counts = lake.read_or_empty(HELD_COUNTS.name)
     crossings = None if is_known_empty(counts) else _crossings(lake, since)

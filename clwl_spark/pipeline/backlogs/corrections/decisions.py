@@ -127,7 +127,11 @@ def _endings_by_length(
 
 
 def _decide_publication(group: Group, paths_of: OpenPaths) -> Iterator[Decision]:
-    """Yield a decision if the records change a publication, or show that MQ refused it."""
+    """Yield the decision for a group of publications; nothing if the prediction stands.
+
+    If the publisher's own put was refused, or was predicted to be, its record decides the result.
+    Otherwise the evidence on the subscribers' copies does.
+    """
     predicted = group.path
     first_put = next(iter(group.records.puts), None)
     expects_refusal = predicted.ending.disposition == Disposition.REFUSED
@@ -210,10 +214,10 @@ def _decide(group: Group, closest: Path, paths_of: OpenPaths) -> Decision:
 
 
 def _without_overflow_doubts(path: Path, records: Records) -> Path:
-    """Clear `is_over_limit` in the waits up to the last recorded put.
+    """Return the path without its warnings of a full queue, as far as MQ recorded the message.
 
-    That flag means that the queue may have been full, but the records show that it took the
-    message.
+    IS_OVER_LIMIT marks a wait whose transmission queue may have been full. The records show that
+    each queue up to the last recorded put took the message.
     """
     reached = [row[HOP] for row in path.hops if row[AT_QMGR] == records.last.qmgr]
     last_hop = max(reached, default=path.hops[-1][HOP])

@@ -140,9 +140,11 @@ def correct_messages(
 def _days_with_evidence(
     lake: Lake, since: int, held: DataFrame | None
 ) -> tuple[set[int], DataFrame | None]:
-    """Return the midnights of the days to decide, and the held messages whose channel was crossed.
+    """Return the days whose predictions MQ's records may correct, and the `crossed` messages.
 
-    A day is decided if any of its puts from `since` on has records, or is such a held message.
+    Those are the `held` messages that wait for a channel which another message has crossed, or None
+    if there are none. A day is given as its midnight. It counts if one of its puts from `since` on
+    has records, or is among those messages.
     """
     days = set(recorded_days(lake, since))
     crossed = None
@@ -198,9 +200,12 @@ def _rows_of_new_paths(results: Sequence[Decision | Exchange]) -> dict[Path, lis
 
 
 def _dated_by_crossings(results: DataFrame) -> DataFrame:
-    """Move RECORDED_AT to the time of the crossing, for results that rest on a later crossing."""
-    # If the crossing's record is unloaded, this time is how its results are found. A message whose
-    # own records show its end does not rest on a crossing.
+    """Set each result's RECORDED_AT to the time of its crossing, if it rests on a later one.
+
+    When records are unloaded, the results to decide again are found by RECORDED_AT. So it must
+    cover the record of the other message too.
+    """
+    # A message whose own records show its end (SHOWS_END) does not rest on a crossing.
     is_crossed = ~F.col(SHOWS_END) & (F.col(CROSSED_AT) > F.col(RECORDED_AT))
     recorded_at = F.when(is_crossed, F.col(CROSSED_AT)).otherwise(F.col(RECORDED_AT))
     return results.withColumn(RECORDED_AT, recorded_at)
@@ -209,10 +214,10 @@ def _dated_by_crossings(results: DataFrame) -> DataFrame:
 def _length_limits(
     lake: Lake, rule_set: RuleSet, paths: pa.Table, held: DataFrame | None
 ) -> list[int]:
-    """Return the length limits of the snapshots under which messages were put or routed again.
+    """Return the message lengths above which some MAXMSGL can change a result.
 
-    These are the lengths above which some MAXMSGL rejects a message. With `held`, the snapshots
-    under which those messages were routed after a wait are included.
+    They come from the snapshots of `paths`. With `held`, the snapshots under which those messages
+    were routed again after a wait count too.
     """
     snapshots = set(paths[c.SNAPSHOT_ID].unique().to_pylist())
     if held is not None:
@@ -324,7 +329,8 @@ def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group
     rows = to_arrow(sums).sort_by(_GROUP).to_pylist()
     pairs = {(row[PATH_ID], row[PREDICTED_PATH_ID]) for row in rows}
     predicted = _read_paths(lake, paths, pairs) if pairs else {}
-    # Messages that exceed the same limits behave alike, so one length represents them all.
+    # Messages that exceed the same number of limits behave alike, so one length represents them
+    # all. For those that exceed none, it is 0.
     lengths = {row[_LIMITS_EXCEEDED]: row["longest"] for row in rows} | {0: 0}
 
     groups = []
@@ -379,9 +385,10 @@ def _read_held_paths(lake: Lake, held_ids: list[int]) -> Mapping[int, list[Row]]
 
 
 def _real_queue_managers(lake: Lake, paths: Iterable[Sequence[Row]]) -> set[str]:
-    """Return the names that are no aliases, which a record's destination can be.
+    """Return the names that are known to be queue managers, and not queue manager aliases.
 
-    They are the defined queue managers, and those that a cluster channel of the paths leads to.
+    A recorded destination shows MQ's choice of route only if it is one of them. They are the
+    defined queue managers, and those that a cluster channel in `paths` leads to.
     """
     defined = lake.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR])[c.QMGR].unique().to_pylist()
     reached = {row[c.DEST_QMGR] for rows in paths for row in rows if row[c.CHANNEL]}

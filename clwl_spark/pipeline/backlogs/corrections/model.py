@@ -209,12 +209,10 @@ class Path:
         return Path([row for row in self.as_put if row[HAPPENS]], self.as_put, self.hosts)
 
     def agreement(self, records: Records) -> tuple[bool, ...]:
-        """Return how well the route agrees with the records, as two flags for each recorded put.
+        """Return a sort key that says how well this route agrees with the records.
 
-        The first flag says that the put's queue manager is on the route. The second says that the
-        route can be the one that MQ chose there.
-
-        The latest put comes first, so that it weighs most when two results are compared.
+        It has two flags for each recorded put: its queue manager is on the route, and the route can
+        be the one that MQ chose there. The latest put comes first, so that it weighs most.
         """
         places = {self.ending.qmgr, *(row[AT_QMGR] for row in self.route)}
         facts = []
@@ -232,7 +230,7 @@ class Path:
         return any(self._can_lead_to(put, row) for row in rows if row[AT_QMGR] == put.qmgr)
 
     def _can_lead_to(self, put: RecordedPut, hop: Row) -> bool:
-        """Return whether a hop on a put's queue manager allows the put's recorded destination."""
+        """Return whether a predicted hop agrees with the destination that MQ recorded there."""
         # Through a queue manager alias, MQ can record the addressee instead of the gateway.
         addressees = {later[c.OBJECT_QMGR] for later in self.route if later[HOP] > hop[HOP]}
         # The destination is not compared if the hop uses a sender channel to another host.
@@ -240,7 +238,10 @@ class Path:
         return bool(is_point_to_point) or put.dest in (hop[c.DEST_QMGR], *addressees)
 
     def fits(self, records: Records) -> bool:
-        """Return whether the records leave nothing to correct."""
+        """Return whether the path ends as the last record shows, and with a matching delay.
+
+        A path without records always fits.
+        """
         return not records.puts or (self.ends_like(records) and self.waits_like(records))
 
     def ends_like(self, records: Records) -> bool:

@@ -98,7 +98,11 @@ def after_new_records(lake: Lake, mark: Mark) -> TimeRanges:
 
 
 def _first_decided_put(lake: Lake, since: int) -> int | None:
-    """Return the earliest put whose stored result rests on a record from a time on."""
+    """Return the earliest put time of the stored results whose last record is from `since` on.
+
+    If such records have changed, results from that put on have to be decided again. It is None if
+    there is no such result.
+    """
     results = lake.read_or_empty(RECORDED_RESULTS.name)
     if is_known_empty(results):
         return None
@@ -109,9 +113,9 @@ def _first_decided_put(lake: Lake, since: int) -> int | None:
 
 
 def _first_puts_by_day(lake: Lake, since: int) -> dict[int, int]:
-    """Find the puts that have a record from a time on, and return each day's earliest one.
+    """Return {midnight: earliest put time} for the puts that MQ recorded from `since` on.
 
-    The key is the day's midnight.
+    A channel's later record counts for the application's put, which can be before `since`.
     """
     routes = lake.read_times(OBSERVED_ROUTES.name, TimeRanges.of([(since, END)]))
     sightings = _channel_puts(lake, TimeRanges.of([(since, END)]))
@@ -231,9 +235,9 @@ def _origin_key(qmgr: str, time: str) -> Column:
 def _other_than(queue: Column, first_name: str) -> Column:
     """Return a queue's name, or null if it equals the name that the application used.
 
-    Each dynamic queue has its own name. Leaving that out lets their messages share one group.
-
-    `first_name` is the column that has the application's name.
+    Messages with equal records are decided together. Each dynamic queue has its own name, so
+    keeping that name would separate them all. `first_name` is the column that has the application's
+    name.
     """
     return F.when(queue != F.col(first_name), queue)
 

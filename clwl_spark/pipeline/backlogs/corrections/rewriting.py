@@ -99,7 +99,7 @@ def rewritten(path: Path, group: Group, paths_of: OpenPaths) -> Path:
 
 
 def _waits_before(last_hop: Row, waits: Sequence[Row]) -> list[Row]:
-    """Keep the predicted waits that a message can have had on its way to a new last hop."""
+    """Return the predicted waits that still apply once a path ends at `last_hop`."""
     # FAILS_NEXT says whether it fails after a wait, which now depends on that hop.
     fails_next = {FAILS_NEXT: bool(last_hop["final_reason"])}
     # The message got this far, so no full queue refused it on the way.
@@ -127,7 +127,12 @@ def _hops_to_last_record(path: Path, records: Records) -> list[Row]:
 
 
 def _passed_hop(hop: Row, following: Row, path: Path, recorded: Mapping[str, RecordedPut]) -> Row:
-    """Return a hop as one that really leads on to `following`. `recorded` is by queue manager."""
+    """Return a hop, changed so that the message passes it and goes on to `following`.
+
+    The records show that the message got further, so any predicted ending is removed. If
+    `following` is off the predicted `path`, the hop also gets the recorded route. `recorded` has
+    the recorded puts by queue manager.
+    """
     # A null ENDS means that the path continues.
     row = with_endings(hop, []) | {HAPPENS: True, ENDS: None}
     if following in path.route:
@@ -305,7 +310,10 @@ def _recorded_ending(
 
 
 def _is_for_all_subscribers(put: RecordedPut, hop: Row) -> bool:
-    """Return whether a put is of the one copy that a hop forwards for all subscribers there."""
+    """Return whether a recorded put is a publication that `hop` forwarded to its destination.
+
+    That one message serves all subscribers there, so its record applies to each of their copies.
+    """
     is_forwarded = not put.queue or put.queue.startswith("SYSTEM.INTER.QMGR.")
     return is_forwarded and put.qmgr == hop[c.DEST_QMGR]
 
@@ -335,7 +343,10 @@ def predicted_endings(paths: Paths, put: Put, length: int = 0) -> list[Ending]:
 
 
 def _channel_to(paths: Paths, hop: Row) -> str | None:
-    """Return a cluster channel to a hop's destination, even if the rules eliminate it."""
+    """Return a cluster channel from a hop's queue manager to its destination; None if none.
+
+    MQ recorded that destination, so a channel counts even if the predicted rules eliminate it.
+    """
     put = put_of(hop)
     paths.flows([put])  # This adds the put's plan to `paths.plans`.
     plan = paths.plans.get(put.request(paths.network.snapshot_id))
@@ -408,7 +419,10 @@ def _ending_beyond(paths: Paths, hop: Row, bind: str | None, length: int) -> End
 
 
 def _has_chosen_destination(hop: Row) -> bool:
-    """Return whether a hop has a destination that a cluster channel or a record stands for."""
+    """Return whether MQ's choice of destination is known for a hop.
+
+    It is if the hop uses a cluster channel, or if its route comes from a record.
+    """
     is_chosen = hop[c.CHANNEL] or hop[c.ROUTE_SOURCE] == RouteSource.RECORDED
     return bool(hop[c.DEST_QMGR] and is_chosen)
 
@@ -465,9 +479,10 @@ def _is_unbound(bind: str | None, defbind: str | None) -> bool:
 
 
 def _is_disproved_at_sender(ending: Ending, sender: str, *, is_outdated: bool) -> bool:
-    """Return whether the record of an accepted put disproves an obstacle on its queue manager.
+    """Return whether a predicted `ending` is wrong, given that MQ accepted the put on `sender`.
 
-    It always disproves a refusal. It disproves a channel's outage if that status `is_outdated`.
+    A predicted refusal is always wrong. So is a wait for a channel that is down, if the snapshot's
+    status `is_outdated`: MQ has chosen a route that routing would have avoided.
     """
     waits_for_channel = ending.qmgr == sender and ending.cause == "CHANNEL_DOWN"
     return (is_outdated and waits_for_channel) or ending.disposition == Disposition.REFUSED
@@ -491,15 +506,20 @@ def _with_recorded_delay(hops: Sequence[Row], waits: Sequence[Row], records: Rec
 
 
 def _hop_of_last_record(hops: Sequence[Row], records: Records) -> int:
-    """Return the number of the last hop on the last record's queue manager, or else of the last."""
+    """Return the number of the hop that the last record describes.
+
+    That is the last hop on the record's queue manager, or the path's last hop if none is there.
+    """
     visits = [hop for hop in hops if hop[AT_QMGR] == records.last.qmgr]
     return int((visits or hops)[-1][HOP])
 
 
 def _recorded_delay(earlier_waits: Sequence[Row], records: Records) -> tuple[Row, list[Row]]:
-    """Return the cells for the delay that the last record shows, and the wait that it ends, if any.
+    """Return the delay that the last record shows, and the predicted wait that explains it.
 
-    `earlier_waits` are the waits that were predicted before that record's hop.
+    The delay is a dict of columns for the hops, which are null if the record came promptly. The
+    wait is a list of at most one row, changed to end at the record's time. `earlier_waits` are the
+    waits that were predicted before that record's hop.
     """
     no_delay: Row = dict.fromkeys((*DELAY, REACHED_AT))
     # `is_late` means that the record came later than different clocks can explain, and `until` is

@@ -97,15 +97,16 @@ def _with_delay(hop: Row, wait: Row, delay: Row) -> Row:
 
 
 def _depends_on(row: Row, wait: Row) -> bool:
-    """Return whether a row is a hop that changes when a wait ends earlier.
+    """Return whether a path's row has to change when `wait` ends earlier than predicted.
 
-    That is the hop at which the message waits. If the wait already has an end, it is also each
-    later hop that is delayed until that end.
+    The hop at which the message waits does. If the wait had a predicted end, so do the later hops
+    that it delayed.
     """
     if row[PART] == Part.WAIT:
         return False
     is_same_hop = all(row[name] == wait[name] for name in (HOP, AT_QMGR, c.DEST_QMGR))
-    # The hop of a message that still waits has the wait's ending, unlike a row of local copies.
+    # A publication has a second row for this hop, with its local subscribers' copies. Only the row
+    # with the wait's own ending is the one that waits.
     if not wait[WAIT_END]:
         return is_same_hop and row[ENDING_ID] == wait[ENDING_ID]
     return bool(row.get(DELAYED_UNTIL) == wait[LEFT_AT] and (is_same_hop or row[HOP] > wait[HOP]))

@@ -129,17 +129,18 @@ def _shifts_by_records(chosen: Chosen) -> _Shifts:
 
 
 def _other_turns(chosen: Chosen) -> Iterator[tuple[Group, Path]]:
-    """Yield the unbound groups that only took another turn of the round robin than predicted.
+    """Yield the groups that only took another turn of the round robin, each with its real path.
 
-    Each comes with the path that it really took.
+    Other messages must take the turns that they left. That does not apply to a bound group, or to
+    one whose records show that a predicted failure did not happen on either route.
     """
     predicted_reaches = {_reach(group.path) for group, _ in chosen}
     for group, path in chosen:
         predicted = group.path
         if predicted.is_bound or path.destinations == predicted.destinations:
             continue
-        # An obstacle that both routes share was not avoided by taking the other. So the records
-        # correct that prediction, and no other message inherits it.
+        # If the same end was predicted on the new route too, changing the route cannot explain
+        # another end. The prediction itself was wrong, so no other message should inherit it.
         same_end_on_new_route = _reach(predicted)._replace(destinations=path.destinations)
         is_predicted_on_both = same_end_on_new_route in predicted_reaches
         passed_shared_obstacle = is_predicted_on_both and same_end_on_new_route != _reach(path)
@@ -175,11 +176,11 @@ def _can_take(group: Group, path: Path) -> bool:
 
 
 def _path_in_place(group: Group, path: Path, place: _Place, paths_of: OpenPaths) -> Path:
-    """Return the path that a group's messages get when they move from `path` to a place.
+    """Return the path that a group's messages get when they take over a vacated `place`.
 
-    That is the place's path, with the waits ended for which a crossing shows that the channel ran.
-    The group's own crossings always apply. The place's crossings apply too, except those that would
-    also end a wait on the group's old path.
+    It is the place's path, with each wait ended whose channel is known to have run. The evidence is
+    the group's own crossings, and those of the messages that left the place. The latter are ignored
+    for a channel that the group also waited for on its old `path`.
     """
     inherited = [
         crossing for crossing in place.crossings if not any(map(crossing.ends, path.waits))

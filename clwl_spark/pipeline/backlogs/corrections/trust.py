@@ -181,6 +181,7 @@ def _count_results(counts: Counts) -> list[tuple[str, str, int]]:
             results = results.where(counts.condition)
         return [tuple(row) for row in results.groupBy(EVIDENCE, MISMATCH).count().collect()]
     except (PySparkException, Py4JJavaError) as error:
+        # A reader that was not granted these newer tables sees only the predictions.
         if not is_missing_or_denied(error):
             raise
         return []

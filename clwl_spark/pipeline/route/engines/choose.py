@@ -163,7 +163,8 @@ def routes_embedded(lake: Lake, run: Run, engine: str) -> bool:
         EngineError: the embedded engine is required, and a table does not allow it.
     """
     is_required = requires_embedded(lake, engine)
-    # A restatement uses no stream, so Spark can always route it.
+    # Only Spark's streams have limits that call for the embedded engine, and a restatement uses no
+    # stream.
     if run.restates is not None and not is_required:
         return False
     was_begun_embedded = run.resumed and not run.checkpoint  # A stream would have one.
@@ -192,10 +193,11 @@ def why_not_embedded(lake: Lake, *, has_hops: bool = False) -> str:
 
 
 def _is_beyond_streams(lake: Lake, run: Run) -> bool:
-    """Return whether the embedded engine has to take a batch that Spark would otherwise route.
+    """Return whether the embedded engine should take over a batch from Spark.
 
-    That is so if a Spark stream would miss new messages or could not repeat a killed batch exactly,
-    and the embedded engine can read the lake.
+    It does if it can read the lake, and a Spark stream would read the wrong messages. A stream
+    misses the rows that a MERGE adds, and cannot repeat a killed batch once its checkpoint has lost
+    where that batch ended.
     """
     # The embedded engine needs the lake's files, and the routing state in a table. With
     # `is_first_here`, the state is still only in the checkpoint of an early release.

@@ -233,7 +233,10 @@ class EmbeddedResult:
         return self.batch.engine.workers.folder
 
     def members(self) -> DataFrame | None:
-        """Return the puts that were routed with the plan of their name's class; None if none."""
+        """Return the puts that shared the plan of a name pattern, such as AMQ.*; None if none.
+
+        The commit stores a copy of that plan for each of their names.
+        """
         if not self.has_classes:
             return None
 
@@ -569,7 +572,10 @@ class _EmbeddedBatch:
 
 
 def _with_earlier_keys(task: BucketTask, keys: Mapping[str, list[SpilledKeys]]) -> BucketTask:
-    """Give a bucket the keys that earlier batches have routed for its own queue managers."""
+    """Return a routing task that knows which of its senders' suspects are real duplicates.
+
+    `keys` has, by queue manager, the keys of the suspects that earlier batches have routed.
+    """
     own_keys = {qmgr: keys[qmgr] for qmgr in task.facts if qmgr in keys}
     return replace(task, earlier_keys=own_keys)
 
@@ -731,11 +737,10 @@ class _CombineTask(NamedTuple):
 
 
 def _combine_splits(task: _CombineTask) -> Sequence[Split]:
-    """Copy small splits into one file for each series of equal schemas, and return the copies.
+    """Merge small splits into larger files, and return the splits to read in their place.
 
-    Splits that are not worth copying, or cannot be copied, are returned as they are.
-
-    The copies have only the columns that routing reads.
+    A new file starts wherever the schema changes, and has only the columns that routing reads.
+    Splits that are too few to be worth it, or cannot be copied, are returned as they are.
     """
     if len(task.splits) < _MIN_SPLITS_TO_COMBINE:
         return task.splits
@@ -757,10 +762,10 @@ def _combine_splits(task: _CombineTask) -> Sequence[Split]:
 def missing_results(
     lake: Lake, table: str, files: Sequence[DataFile], scratch: Path
 ) -> list[DataFile]:
-    """Replace uncommitted result files by copies that have only the messages a table lacks.
+    """Return result files that have only the messages which `table` does not have yet.
 
-    A resumed batch commits these copies, because its killed attempt may have stored some of the
-    rows. The original files are deleted.
+    A killed attempt at the batch may have stored some of the rows. The result is filtered copies of
+    the uncommitted `files`, in the table's folder. The originals are deleted.
     """
     folder = lake.path(table)
     originals = [(join_path(folder, file.name), file.statistics["numRecords"]) for file in files]
@@ -796,13 +801,15 @@ def _files_with_new_keys(lake: Lake, table: str, files: Files, scratch: Path) ->
 
     Both `files` and the copies are given as (path, number of rows).
     """
-    present = lake.dataset(table)
-    if present is None:
+    stored_rows = lake.dataset(table)
+    if stored_rows is None:
         raise EngineError(
             f"cannot resume routing: the embedded engine cannot read table {lake.name_of(table)} "
             f"of lake {lake.root} to see which results are already stored. Restore the table's "
             "files, or use --engine spark"
         )
+    # `routed` has the keys to leave out. No loose files have any (`taken`), and a key that occurs
+    # in several of `files` is kept each time (`rewritten`).
     return copy_unrouted(
-        files, taken=[], routed=[present], folder=scratch / "missing", rewritten=False
+        files, taken=[], routed=[stored_rows], folder=scratch / "missing", rewritten=False
     )

@@ -215,14 +215,20 @@ class PlanProvider:
         return requests
 
     def messages(self) -> DataFrame:
-        """Return the run's normalized messages, skipping the columns that were found clean."""
+        """Return the run's messages, normalized and ready to be routed.
+
+        Columns that the survey found clean are not normalized again, which saves time.
+        """
         # Other programs append to `messages` too, and the survey knows nothing of their later rows.
         if self.surveyed_upto is not None and self.surveyed_upto != newest_mark(self._lake):
             self.forget_survey()
         return replace(new_messages(self._lake, self._run), clean=self._clean_columns).messages
 
     def forget_survey(self) -> None:
-        """Normalize and validate every message from now on."""
+        """Stop trusting that any column is clean, because rows have arrived since the survey.
+
+        `messages()` then normalizes and validates every column.
+        """
         self._clean_columns = frozenset()
         self.surveyed_upto = None
 
@@ -246,7 +252,8 @@ class PlanProvider:
     def _new_puts(self) -> DistinctPuts:
         """Return the distinct puts of the unrouted messages, and note which columns are clean.
 
-        A stream skips the messages that the stream of a killed run has read already.
+        After a kill, the planning stream skips the messages that it has read before, so puts can be
+        missing. `plan_missing` plans those if routing needs them.
         """
         frame = new_messages(self._lake, self._run)
         # New messages come as a stream. Those of a restatement come as a plain DataFrame.
@@ -298,8 +305,9 @@ class PlanProvider:
         puts = collect_puts(unplanned, self._lake, self._rule_set)
         self._plan(self._add_puts(puts))
         if self._cached is not None:
-            # The cached facts lack the new plans. The run's other plans came from that cache and
-            # were never noted as used, so the set is emptied, which means that it may use any plan.
+            # The cached facts lack the new plans, so they must be read again. The plans that came
+            # from the cache are not in `_used_plan_ids`. An empty set makes `_plan_scope` ask for
+            # all stored plans.
             self._cached = None
             self._used_plan_ids = frozenset()
 

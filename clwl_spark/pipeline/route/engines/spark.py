@@ -374,7 +374,10 @@ class SparkEngine:
 
 
 def _bound_routes(lake: Lake, run: Run) -> pa.Table:
-    """Return the distinct routes of the bindings that a run starts with."""
+    """Return the routes to which handles and message groups are bound when a run starts.
+
+    A walk must plan these too, because the batch's messages may still follow them.
+    """
     if run.restates is not None:
         return bound_routes(starting_states(lake, run).items())
     if run.operator == NO_OPERATOR:  # The state may be too large for the driver.
@@ -389,8 +392,8 @@ def _bound_routes(lake: Lake, run: Run) -> pa.Table:
 def _with_starting_state(lake: Lake, run: Run, facts: DataFrame) -> DataFrame:
     """Add to each queue manager's facts the routing state that it starts the batch with.
 
-    The state is null if Spark's checkpoint has it already. It does not for a restatement, for
-    imported state, or if the checkpoint began at a later batch or keeps no state.
+    The state is null if Spark's checkpoint has it already. It comes from the lake's tables for a
+    restatement, after an import, and if the checkpoint lacks early batches or keeps no state.
 
     Grain: one row per queue manager, (qmgr, facts, memory).
     """
@@ -479,9 +482,11 @@ class _MicroBatch:
                 return write_batch(self.lake, timed_run, result)
 
     def _fix_end_of_batch(self, run: Run, messages: int) -> None:
-        """Make sure that every attempt at this batch has the same messages, before it writes any.
+        """Record where the batch ends, so that a retry after a kill takes the same messages.
 
-        `run.upto` is where the batch ends now, and `messages` is how many it has.
+        If the batch was finished before and Spark only repeats it, raise unless it has as many
+        `messages` as it had then. `run.upto` is where it ends now, and `self.run` has what was
+        recorded.
         """
         messages_when_finished = self.run.written
         recorded_end = self.run.upto
@@ -536,7 +541,9 @@ class _MicroBatch:
         if offered > run.batch_id:
             raise self._foreign_checkpoint_error(offered)
 
-        # A lost checkpoint starts again at 0. That is trusted only if the lake has just one batch.
+        # The checkpoint is behind the lake. That is harmless if it only missed the commit of the
+        # previous batch. But Spark also offers 0 after losing the checkpoint, so a 0 is accepted
+        # only if the previous batch really was the lake's first.
         is_checkpoint_intact = batch_id > 0 or run.batch_id == 1
         if is_checkpoint_intact and not run.resumed and offered == run.batch_id - 1:
             # Spark repeats the previous batch, which the lake has but the checkpoint lacks.
@@ -633,7 +640,7 @@ class _SparkResult:
         return replace(self.counts, seconds=seconds, engine=self.batch.engine.name)
 
     def members(self) -> DataFrame | None:
-        """Return the puts that were routed with the plan of their name's class; None if none."""
+        """Return the puts that shared the plan of a name pattern, such as AMQ.*; None if none."""
         if not self.batch.has_classes:
             return None
         reader = ResultReader(self.batch.walk and self.batch.walk.legs)

@@ -200,7 +200,7 @@ class _PackCache:
     def take_unreported(self, plan_ids: NDArray[np.int64]) -> list[Request]:
         """Return the valid requests with these plan IDs that no earlier call has returned.
 
-        A process thus reports each request for planning only once in a batch.
+        The caller reports them for planning, and need report each only once in a batch.
         """
         requests = self.requests
         # Requests are numbered as they are first seen, so the new ones follow `looked_at`.
@@ -223,10 +223,10 @@ class _PackCache:
         return messages
 
     def starts(self, messages: pa.Table, refs: Sequence[SnapshotRef]) -> pa.Table:
-        """Return the distinct starts of valid messages that were just read, with their requests.
+        """Return the distinct first puts of some valid messages, from which a walk is planned.
 
-        Each row has the columns of a request in place of its plan ID. `refs` are the run's
-        snapshots.
+        Each row names its put by the columns of a request, and not by a plan ID. `refs` are the
+        run's snapshots.
         """
         starts = count_packed_starts(messages, refs)
         requests = self._requests_of(starts[c.PLAN_ID])
@@ -234,7 +234,7 @@ class _PackCache:
         return pa.table(requests.columns + details.columns, [*REQUEST, *details.column_names])
 
     def _requests_of(self, plan_ids: pa.ChunkedArray) -> pa.Table:
-        """Return the columns of the valid request of each plan ID, in the same order."""
+        """Look up each plan ID in the cache, and return a table with a row for its request."""
         known_ids = self.requests.plan_ids
         # A request's number is its position in `known_ids`.
         is_wanted = np.isin(known_ids, plan_ids.unique()) & (self.requests.errors == NO_ERROR)
@@ -253,7 +253,11 @@ class _PackCache:
 
 @lru_cache(maxsize=1)
 def _requests_seen(_packing: str, refs: tuple[SnapshotRef, ...]) -> _PackCache:
-    """Return this process's cache of validated requests. Another `_packing` gets a new one."""
+    """Return this process's cache of validated requests.
+
+    `_packing` identifies the batch. It is only a key for `lru_cache`, so that each batch starts
+    with an empty cache.
+    """
     return _PackCache(Requests.under(refs))
 
 
@@ -295,6 +299,7 @@ class _Packer:
                 self._store_rejected(rejected, split)
 
     def _store_routable(self, messages: pa.Table, split: Split) -> None:
+        """Divide valid messages into blocks by bucket, and append those to the task's file."""
         task = self._task
         # This adds where each message starts in the walk, or the plan of its name's class.
         if task.add_keys and messages.num_rows:
@@ -310,14 +315,17 @@ class _Packer:
     def _store_rejected(self, rejected: pa.Table, split: Split) -> None:
         # Only the keys were read so far, but a rejected message is stored whole.
         positions = rejected[SPLIT_ROW].to_numpy()
+        # Only the keys were read so far, but a rejected message is stored whole. Its block is never
+        # routed, so its bucket is blank.
         block = reject_block("", rejected_rows(split, positions, rejected[REJECT]))
         self.result.rejected.append(self._store_block(block))
 
     def _read(self, split: Split) -> Iterator[pa.Table]:
-        """Yield the messages to pack.
+        """Yield a split's messages to pack, in the first or the second pass over the batch.
 
-        A batch is first read to find what has to be planned, which is stored on the way. If its
-        messages need keys from the plans, it is then read again with `add_keys`.
+        The first pass also stores the distinct puts, for planning. A second pass follows if the
+        messages need a key that only planning gives: their class, or their start in a walk. Its
+        tasks have `add_keys`.
         """
         task = self._task
         for messages in _read_keys(split, self._cache.requests, task):

@@ -97,9 +97,9 @@ class WalkPlanner:
 
 
 def _plan_ids_of_stored_paths(lake: Lake, puts: DistinctPuts) -> list[int]:
-    """Return the plans that table `paths` refers to in the snapshots of some puts.
+    """Return the IDs of the plans that earlier messages used under the snapshots of `puts`.
 
-    That table has the paths that earlier messages took, with the plan ID of each hop.
+    The new messages probably take the same paths, so these plans are worth loading.
     """
     snapshot_ids = puts.rows[c.SNAPSHOT_ID].unique().to_pylist()
     paths = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshot_ids, names=[c.PLAN_ID])

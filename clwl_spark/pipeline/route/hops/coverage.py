@@ -93,8 +93,12 @@ def _gaps_after(run: Row, gaps: list[HopGap], committed_batch: int) -> list[HopG
 
 
 def _survives_restatement(gap: HopGap, start: int | None, stored_hops: int) -> bool:
-    """Return whether a gap remains after `stored_hops` hops were routed again from `start` on."""
-    # A gap with fewer hops than the restatement stored is closed, or else it is before the horizon.
+    """Return whether a gap remains after `stored_hops` hops were routed again from `start` on.
+
+    `start` is a put time, and None for the whole lake.
+    """
+    # A restatement to more hops starts early enough to close every gap with fewer, unless the gap's
+    # messages are deleted. Such a gap is therefore dropped whatever its time.
     has_as_many_hops = gap.stored_hops >= stored_hops
     starts_earlier = start is not None and gap.since < start
     return has_as_many_hops and starts_earlier
@@ -121,9 +125,10 @@ def record_lost_hops(lake: Lake) -> None:
 
 
 def _last_committed_batch(lake: Lake) -> int:
-    """Return the newest batch that table `hops` can have.
+    """Return the newest batch that has committed to table `hops`; NO_BATCH if none has.
 
-    That is the batch of the last run, unless the table was replaced and has lost commits.
+    The hops of any later run are lost, as after a RESTORE. Without evidence of such a loss, the
+    result is the batch of the last run.
     """
     last_run = newest_run(lake) if lake.exists(RUNS.name) else None
     if last_run is None or not lake.exists(HOPS.name):

@@ -69,7 +69,8 @@ class _Target(NamedTuple):
 def gateways_with_own_puts(lake: Lake, rule_set: RuleSet) -> list[str]:
     """Return queue managers that balance own and forwarded puts over a common channel.
 
-    Only the snapshot of the last run's newest put is checked, and only if Arrow can read the lake.
+    The result is only for a warning, so the check is kept cheap and can miss some. It covers the
+    snapshot of the last run's newest put, and is skipped if reading the lake takes Spark jobs.
     """
     last_run = None if lake.backend.needs_jobs else newest_run(lake)
     if not last_run or not last_run[NEWEST_PUT_TIME]:
@@ -117,7 +118,7 @@ def _shares_balancing(hop: Hop, own_choices: Mapping[str, set[_Channels]]) -> bo
 
 
 def _forwarded_hops(flows: Iterable[Flow]) -> Iterator[Hop]:
-    """Yield the hops on queue managers that channels take the messages to."""
+    """Yield the hops of some flows that are forwarded puts, which a channel makes on arrival."""
     for flow in flows:
         # A branch is one route of a hop. Its `to` is the next hop's place, or None if it ends.
         reached = {
@@ -173,7 +174,11 @@ def _puts_to_aliases(
 
 
 def _read_first_puts(lake: Lake, snapshot_id: str) -> dict[int, _FirstPut]:
-    """Return a snapshot's puts by plan; none if they are too many, or all on one queue manager."""
+    """Return the distinct puts that were planned under a snapshot, by plan ID.
+
+    An empty result skips the check for gateways. That happens if there are too many puts for a
+    quick check, or if only one queue manager makes puts, so that no other has any of its own.
+    """
     names = [c.PLAN_ID, c.KIND, c.RESOLVED_QMGR, *REQUEST]
     rows = lake.few_in_memory(
         ROUTE_PLANS.name, c.SNAPSHOT_ID, [snapshot_id], _MAX_PLANS, names=names
@@ -195,7 +200,7 @@ def _read_aliases(lake: Lake, snapshot_id: str) -> set[tuple[str, ...]]:
 
 
 def _remaining_routes(lake: Lake, puts: Mapping[int, _FirstPut]) -> Iterator[_Route]:
-    """Yield the routes of some puts, which are given by plan ID."""
+    """Yield the routes of some puts that no rule eliminates. `puts` is by plan ID."""
     names = [c.PLAN_ID, c.CHOICE, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL]
     candidates = lake.in_memory(
         ROUTE_CANDIDATES.name, c.PLAN_ID, list(puts), names=[*names, c.ELIMINATED_BY]
@@ -211,8 +216,8 @@ def _choices_by_sender(routes: Iterable[_Route]) -> dict[str, set[_Channels]]:
     for route in routes:
         choices[route.put.request, route.copy].add((route.dest, route.channel))
 
-    # A gateway whose forwarded puts were traced has them among its first hops, so it is left out.
-    # Its traced puts are those that it received over a cluster channel.
+    # A put via a cluster channel among the first hops means that a gateway's forwarded puts were
+    # captured too. Its shares then include them, so it is left out.
     traced = {request.qmgr for request, _ in choices if request.via == Via.CLUSTER}
     by_sender = defaultdict(set)
     for (request, _), channels in choices.items():

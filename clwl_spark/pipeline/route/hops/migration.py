@@ -215,9 +215,10 @@ def followed_earlier(lake: Lake) -> EarlierHops:
 
 
 def _earliest_of_each_day(gaps: Sequence[HopGap]) -> list[HopGap]:
-    """Keep each day's earliest gap for each number of stored hops, in order.
+    """Shorten a list of gaps to the earliest of each day, for each number of stored hops.
 
-    One for all days would not do, because a gap before the horizon must not hide later ones.
+    The earliest of all days would not do. Its messages may be deleted by now, and the later gaps
+    must still be known then.
     """
     earliest_by_day = {
         (gap.since // DAY, gap.stored_hops): gap
@@ -245,7 +246,7 @@ def migrate_hops(lake: Lake, options: RouteOptions) -> None:
         earlier = followed_earlier(lake)
         log = _batch_log(lake)
         current = _current_states(lake, log)
-        # Without that state no later hop can be trusted, so all count as missing.
+        # If any later hop's state is damaged, no later hop can be trusted, so all count as missing.
         if any(map(is_damaged, current.values())):
             earlier = earlier._replace(unfinished=[_ALL_MISSING, *earlier.unfinished])
         _merge_states(lake, log, current)
@@ -316,7 +317,10 @@ def _merge_states(lake: Lake, log: Sequence[Row], later: Mapping[_Key, bytes]) -
 
 
 def _unmerged_receivers(first_hop: Mapping[str, bytes], later: Mapping[_Key, bytes]) -> list[str]:
-    """Return the queue managers of the later hops, except those that a killed migration merged."""
+    """Return the queue managers whose states at the later hops still have to be merged.
+
+    `first_hop` has the current states. A killed migration may have merged some of those already.
+    """
     receivers = sorted({qmgr for _, qmgr in later})
     return [
         qmgr for qmgr in receivers if qmgr not in first_hop or not _is_merged(first_hop[qmgr], qmgr)
@@ -402,9 +406,9 @@ def _states_by_hop(
 
 
 def migrated_states(lake: Lake) -> tuple[int, dict[str, bytes]]:
-    """Return the batch that the migration followed, and the states that it merged, if any.
+    """Return the last batch before the migration, and the merged states as of that batch.
 
-    The states are by queue manager. Without a migration, the batch is -1.
+    A repair starts from these states, which are by queue manager. Without any, the batch is -1.
     """
     rows = lake.in_memory(HOP_STATES.name, HOP, [_MIGRATED]).to_pylist()
     batch_id = max((row[BATCH_ID] for row in rows), default=-1)
@@ -444,11 +448,11 @@ def _position(state: bytes) -> Position:
 
 
 def _chain_of_states(saved: Sequence[bytes], current: bytes, end: int) -> list[bytes]:
-    """Return one hop's states that continue from each other, the oldest first.
+    """Return the history of a queue manager's state at one hop, the oldest state first.
 
-    A state is left out if it is superseded, has no put, or has a put from the time `end` on.
-
-    `saved` has its end-of-day states, and `current` its last one.
+    It is built from the end-of-day states in `saved` and the last state, `current`. A state is left
+    out if it has no put, has a put from the time `end` on, or was superseded because its puts were
+    routed again.
     """
     states = sorted(saved, key=_position)
     if not is_damaged(current):
@@ -466,12 +470,11 @@ def _chain_of_states(saved: Sequence[bytes], current: bytes, end: int) -> list[b
 def _with_first_state_dated(
     days: list[bytes], qmgr: str, last_arrivals: Callable[[], Mapping[str, int]]
 ) -> list[bytes]:
-    """Give a time to a later hop's first state, if its release recorded none.
+    """Return a later hop's states, with an estimated time for the first if it has none.
 
-    Only its time distinguishes the merged state of a pure gateway from an unused one.
-
-    `days` has the hop's states, the oldest first. `last_arrivals` returns the latest put time of
-    the messages that were forwarded to each queue manager.
+    Some releases recorded no put time. If the queue manager has no puts of its own, its merged
+    state would then look unused. `days` has the hop's states, the oldest first. `last_arrivals`
+    returns the latest put time of the messages that were forwarded to each queue manager.
     """
     if not days or _position(days[0]).span.newest != FIRST:
         return days
@@ -522,7 +525,11 @@ def _merge_days(qmgr: str, by_hop: Mapping[int, Sequence[bytes]]) -> Iterator[by
 
 
 def _ends_of_days(positions: Mapping[int, Sequence[Position]]) -> Iterator[int]:
-    """Yield the end of each day that has a state's newest put. `positions` are by hop."""
+    """Yield the midnight after each day for which some hop has a state, in order.
+
+    A state belongs to the day of its newest put. `positions` has each hop's states, after a first
+    entry that stands for no state.
+    """
     days = {position.span.newest // DAY for chain in positions.values() for position in chain[1:]}
     for day in sorted(days):
         yield (day + 1) * DAY
@@ -565,7 +572,10 @@ def oldest_put(batch: Row) -> int:
 
 
 def _lacking_batches(lake: Lake, log: Sequence[Row]) -> list[Row]:
-    """Return the batches of format 5 that were killed, or that a table has lost."""
+    """Return the batches in format 5's `log` whose states or hops are not stored.
+
+    Such a batch was killed, or a table has lost its commit.
+    """
     if not log:
         return []
     # The only row of hop 1 in `hop_states` names the last finished batch.
@@ -674,17 +684,18 @@ def _progress(lake: Lake, hops: DataFrame) -> tuple[int, int]:
 
 
 def _last_batch_and_first_missing(messages: DataFrame, hops: DataFrame) -> tuple[int, int]:
-    """Return the last batch with a followed message, and the first put time that lacks its hops.
+    """Return the last batch that has hops, and the first put time from which hops are missing.
 
-    They are -1 and LAST if there is none. `messages` is the result of `_count_followed`.
+    They are -1 and LAST if there is none. `messages` has a row for each message, with its batch and
+    its numbers of outcomes (`routed`) and of first hops (`followed`).
     """
     # Users may have deleted the oldest hops, which must not look like hops that are missing.
     first_hop_time = first_put_time(hops)
     kept_from = FIRST if first_hop_time == LAST else first_hop_time
     time = F.unix_micros(c.PUT_TIME)
     batch = F.col(BATCH_ID)
-    # A message was followed if each of its outcomes has a first hop. A null batch means that it is
-    # checked by put time.
+    # A message was followed if each of its outcomes has a first hop. Only a message without a known
+    # batch counts as missing here, because the last batch accounts for the others.
     is_followed = F.coalesce("followed", F.lit(0)) >= F.col("routed")
     is_missing = ~is_followed & batch.isNull() & (time >= kept_from)
     summary = messages.agg(F.max(F.when(is_followed, batch)), F.min(F.when(is_missing, time)))
@@ -696,9 +707,10 @@ def _last_batch_and_first_missing(messages: DataFrame, hops: DataFrame) -> tuple
 
 
 def _count_followed(lake: Lake, hops: DataFrame, runs: pa.Table) -> DataFrame:
-    """Count each message's outcomes as `routed`, and its first hops as `followed`.
+    """Return a row per message, with its numbers of outcomes and of first rows in `hops`.
 
-    Its batch is null unless it belongs to one of `runs`.
+    These are the columns `routed` and `followed`. A message whose hops were never stored has fewer
+    of the second. Its batch ID is null unless one of `runs` has routed it.
     """
     batches = frame_from_arrow(lake.spark, runs.select([c.RUN_ID, BATCH_ID]))
     outcomes = lake.read_or_empty(OUTCOMES.name).join(F.broadcast(batches), c.RUN_ID, "left")
