@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from math import log2
 from typing import Any, Final
 
-from pyspark.sql import Window
+from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.conform.choices import Plan
@@ -86,20 +86,8 @@ def _describe_record(
         candidate for candidate in fitting if candidate[c.ELIMINATED_BY] in _CAUSES_BY_RULE
     ]
     if eliminated:
-        # If several candidates fit the record, explain the one that survived the most rules.
-        order = rule_numbers_in_order(algorithm)
-        last = max(eliminated, key=lambda candidate: order.index(candidate[c.ELIMINATED_BY]))
-        whys = elimination_reasons(plan.candidates, plan.put.qmgr, plan.put.via, algorithm)
-        causes: tuple[str, ...] = _CAUSES_BY_RULE[last[c.ELIMINATED_BY]]
-        # Another MQ version has another order of the rules, which can matter if a candidate is
-        # local or put-disabled.
-        if "WEIGHT" in causes and any(
-            candidate[c.IS_LOCAL] or not candidate[c.PUT_ENABLED] for candidate in plan.candidates
-        ):
-            causes += ("VERSION",)
-        if plan.row[c.BIND_DEFAULT] != DefBind.NOTFIXED:  # It may have been opened earlier.
-            causes += ("BINDING",)
-        why = whys[plan.candidates.index(last)]
+        rule, why = _last_elimination(eliminated, plan, algorithm)
+        causes = _causes_of_eliminated_route(rule, plan)
         return "eliminated route", f"they went {seen}, although {why}", causes
 
     # No eliminated candidate fits. Either the put was predicted to fail, or only the transmission
@@ -109,6 +97,29 @@ def _describe_record(
     if plan.fitting(record | {SEEN[c.XMITQ]: None}, plan.routes):
         return "other result", f"they used another XMITQ, {record[SEEN[c.XMITQ]]}", ()
     return "unknown route", f"they went {seen}, which is not a candidate", ("PARTIAL_VIEW",)
+
+
+def _last_elimination(
+    eliminated: Sequence[Row], plan: Plan, algorithm: Algorithm
+) -> tuple[int, str]:
+    """Return the rule and the reason that eliminated the candidate that survived the longest."""
+    order = rule_numbers_in_order(algorithm)
+    last = max(eliminated, key=lambda candidate: order.index(candidate[c.ELIMINATED_BY]))
+    whys = elimination_reasons(plan.candidates, plan.put.qmgr, plan.put.via, algorithm)
+    return last[c.ELIMINATED_BY], whys[plan.candidates.index(last)]
+
+
+def _causes_of_eliminated_route(rule: int, plan: Plan) -> tuple[str, ...]:
+    """Return what can make MQ take a route that this rule eliminates from a plan."""
+    causes: tuple[str, ...] = _CAUSES_BY_RULE[rule]
+    # Another MQ version has another order of the rules, which can matter if a candidate is local or
+    # put-disabled.
+    order_matters = any(row[c.IS_LOCAL] or not row[c.PUT_ENABLED] for row in plan.candidates)
+    if "WEIGHT" in causes and order_matters:
+        causes += ("VERSION",)
+    if plan.row[c.BIND_DEFAULT] != DefBind.NOTFIXED:  # It may have been opened earlier.
+        causes += ("BINDING",)
+    return causes
 
 
 def gateway_difference(
@@ -149,24 +160,32 @@ def share_difference(split: Split, ruled_out: Collection[str] = ()) -> Differenc
     A split is how one put's choices are divided among its hosts, both as MQ recorded them and as
     the simulation routed them.
     """
-    routed = as_shares(split.routed)
-    total = split.recorded.total()
-    # This counts the choices that hosts got beyond their simulated shares.
-    surplus = sum(
-        max(count - total * routed.get(host, 0), 0) for host, count in split.recorded.items()
-    )
-    causes: tuple[str, ...] = ("WEIGHT", "STATUS_KNOWN_LATE", "BINDING", "OTHER_PUTTERS")
-    # The sender may not know a host that got no message at all.
-    if any(not split.recorded[host] for host in split.weights):
-        causes += ("PARTIAL_VIEW",)
-    names = (split.put.qmgr, split.put.object_name)
-    causes = tuple(cause for cause in causes if cause not in ruled_out)
+    causes = _causes_of_shares(split, ruled_out)
     text = split.text
     if causes == ("WEIGHT",):
         ratio = ", ".join(f"{host} {weight}" for host, weight in fitting_weights(split).items())
         text += f". The records fit CLWLWGHT in about the ratio {ratio}"
-    advice = _advice("each gateway", "*", causes) if split.is_end else _advice(*names, causes)
-    return Difference("share", *names, max(round(surplus), split.mismatched), text, causes, advice)
+    qmgr = split.put.qmgr
+    name = split.put.object_name
+    advice = _advice("each gateway", "*", causes) if split.is_end else _advice(qmgr, name, causes)
+    messages = max(_surplus(split), split.mismatched)
+    return Difference("share", qmgr, name, messages, text, causes, advice)
+
+
+def _causes_of_shares(split: Split, ruled_out: Collection[str]) -> tuple[str, ...]:
+    causes = ["WEIGHT", "STATUS_KNOWN_LATE", "BINDING", "OTHER_PUTTERS"]
+    # The sender may not know a host that got no message at all.
+    if any(not split.recorded[host] for host in split.weights):
+        causes.append("PARTIAL_VIEW")
+    return tuple(cause for cause in causes if cause not in ruled_out)
+
+
+def _surplus(split: Split) -> int:
+    """Count the choices that hosts got beyond their simulated shares."""
+    shares = as_shares(split.routed)
+    total = split.recorded.total()
+    excess = (max(count - total * shares.get(host, 0), 0) for host, count in split.recorded.items())
+    return round(sum(excess))
 
 
 def with_hypotheses(disagreement: Disagreement, possible: Sequence[str]) -> Disagreement:
@@ -320,8 +339,7 @@ def with_status_events(
 def with_history(lake: TableSource, disagreements: Sequence[Disagreement]) -> list[Disagreement]:
     """Add to each explained disagreement its sender's balancing counters just before the message.
 
-    The counters are rebuilt from the sender's earlier outcomes. A channel's sequence number is the
-    last turn on which it was chosen. Its factor is the sum of its steps since the last reset.
+    The counters are rebuilt from the sender's earlier outcomes.
     """
     # A disagreement that was not explained has a blank cause.
     firsts = [
@@ -331,47 +349,67 @@ def with_history(lake: TableSource, disagreements: Sequence[Disagreement]) -> li
     ]
     if not firsts:
         return [*disagreements]
-    bounds = F.broadcast(frame_from_rows(lake.spark, firsts, f"{c.QMGR} string, {FIRST_SEQ} long"))
 
-    # RESET_EPOCH counts the resets of the balancing history, so a put with the highest value was
-    # made after the last reset. Bound messages are left out, because they make no choice.
-    epochs = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESET_EPOCH)
-    puts = lake.read(OUTCOMES.name).join(bounds, c.QMGR).where(F.col(c.PUT_SEQ) <= F.col(FIRST_SEQ))
-    sender = Window.partitionBy(c.QMGR)
-    is_current = F.col(c.RESET_EPOCH) == F.max(c.RESET_EPOCH).over(sender)
-    taken = F.when(F.col(c.IS_LOCAL), "").otherwise(F.col(c.CHANNEL)).alias("taken")
-    puts = (
-        puts.join(epochs, c.PLAN_ID)
-        .withColumn("is_current", is_current)
-        .where((F.col(c.PUT_SEQ) < F.col(FIRST_SEQ)) & ~F.col(c.BOUND))
-        .select(c.QMGR, c.PUT_SEQ, c.PLAN_ID, c.DEST_QMGR, taken, "is_current")
-    )
-    remaining = lake.read_or_empty(ROUTE_CANDIDATES.name).where(F.col(c.ELIMINATED_BY).isNull())
-    # Keep only the plans that have a remote route.
-    routes = (
-        remaining.join(
-            remaining.where(~F.col(c.IS_LOCAL)).select(c.PLAN_ID), c.PLAN_ID, "left_semi"
-        )
-        .groupBy(c.PLAN_ID, c.DEST_QMGR, taken)
-        .agg(*(F.min(column).alias(column) for column in (c.CHANNEL, c.CLWLWGHT)))
-    )
-
-    # Each choice adds LARGEST_STEP divided by CLWLWGHT to the channel's factor.
-    step = F.when(F.col("is_current"), F.floor(LARGEST_STEP / F.col(c.CLWLWGHT))).otherwise(0)
-    counters = (
-        puts.join(routes, [c.PLAN_ID, c.DEST_QMGR, "taken"])
-        .withColumn("turn", F.row_number().over(sender.orderBy(c.PUT_SEQ, c.DEST_QMGR)))
-        .groupBy(c.QMGR, c.DEST_QMGR, c.CHANNEL)
-        .agg(F.max("turn").alias(c.DEST_SEQ_NUMBER), F.sum(step).alias(c.DEST_SEQ_FACTOR))
-    )
+    counters = _balancing_counters(_choices_before(lake, firsts), _balanced_routes(lake))
     by_qmgr: dict[str, list[Row]] = {}
     for counter in sorted(counters.collect()):
         row = counter.asDict()
-        by_qmgr.setdefault(row.pop(c.QMGR), []).append(row)
+        qmgr = row.pop(c.QMGR)
+        by_qmgr.setdefault(qmgr, []).append(row)
     return [
         replace(disagreement, history=by_qmgr.get(disagreement.qmgr, []))
         for disagreement in disagreements
     ]
+
+
+def _taken_channel() -> Column:
+    """Return a route's channel as the join key `taken`, which is blank for a local route."""
+    return F.when(F.col(c.IS_LOCAL), "").otherwise(F.col(c.CHANNEL)).alias("taken")
+
+
+def _choices_before(lake: TableSource, firsts: Sequence[tuple[str, int]]) -> DataFrame:
+    """Return the unbound puts before each pair of a sender and a put_seq.
+
+    `is_current` marks those that were made after the last reset of the balancing history.
+    """
+    bounds = F.broadcast(frame_from_rows(lake.spark, firsts, f"{c.QMGR} string, {FIRST_SEQ} long"))
+    epochs = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESET_EPOCH)
+    puts = lake.read(OUTCOMES.name).join(bounds, c.QMGR).where(F.col(c.PUT_SEQ) <= F.col(FIRST_SEQ))
+    # RESET_EPOCH counts the resets, up to and including the put at the bound.
+    is_current = F.col(c.RESET_EPOCH) == F.max(c.RESET_EPOCH).over(Window.partitionBy(c.QMGR))
+    return (
+        puts.join(epochs, c.PLAN_ID)
+        .withColumn("is_current", is_current)
+        .where((F.col(c.PUT_SEQ) < F.col(FIRST_SEQ)) & ~F.col(c.BOUND))
+        .select(c.QMGR, c.PUT_SEQ, c.PLAN_ID, c.DEST_QMGR, _taken_channel(), "is_current")
+    )
+
+
+def _balanced_routes(lake: TableSource) -> DataFrame:
+    """Return the remaining routes, with their weights, of the plans that have a remote route."""
+    remaining = lake.read_or_empty(ROUTE_CANDIDATES.name).where(F.col(c.ELIMINATED_BY).isNull())
+    remote_plans = remaining.where(~F.col(c.IS_LOCAL)).select(c.PLAN_ID)
+    return (
+        remaining.join(remote_plans, c.PLAN_ID, "left_semi")
+        .groupBy(c.PLAN_ID, c.DEST_QMGR, _taken_channel())
+        .agg(F.min(c.CHANNEL).alias(c.CHANNEL), F.min(c.CLWLWGHT).alias(c.CLWLWGHT))
+    )
+
+
+def _balancing_counters(choices: DataFrame, routes: DataFrame) -> DataFrame:
+    """Return each sender's two counters for each channel, after some choices.
+
+    A channel's sequence number is the last turn on which it was chosen. Its factor is the sum of
+    its steps since the last reset.
+    """
+    turn = F.row_number().over(Window.partitionBy(c.QMGR).orderBy(c.PUT_SEQ, c.DEST_QMGR))
+    step = F.when(F.col("is_current"), F.floor(LARGEST_STEP / F.col(c.CLWLWGHT))).otherwise(0)
+    return (
+        choices.join(routes, [c.PLAN_ID, c.DEST_QMGR, "taken"])
+        .withColumn("turn", turn)
+        .groupBy(c.QMGR, c.DEST_QMGR, c.CHANNEL)
+        .agg(F.max("turn").alias(c.DEST_SEQ_NUMBER), F.sum(step).alias(c.DEST_SEQ_FACTOR))
+    )
 
 
 def with_candidates(disagreement: Disagreement, plan: Plan, algorithm: Algorithm) -> Disagreement:
@@ -405,19 +443,24 @@ def _status_events(
     }
     if not channels or not lake.exists(STATUS_EVENTS.name):
         return {}
-    keys = frame_from_rows(lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string")
-    rows = lake.read(STATUS_EVENTS.name).join(F.broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
+
     put_times = {disagreement.qmgr: disagreement.put_time for disagreement in disagreements}
     by_qmgr: dict[str, list[Row]] = {}
-    micros_of = F.unix_micros(AT).alias("micros")
-    details = (c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)
-    names = (c.QMGR, *details)
-    for row in rows.select(micros_of, *names).orderBy("micros", *names).collect():
-        at = format_timestamp(from_epoch_micros(row["micros"]))
-        if _is_near(at, put_times[row[c.QMGR]]):
-            event = {AT: at, **{name: row[name] for name in details}}
-            by_qmgr.setdefault(row[c.QMGR], []).append(event)
+    for row in _events_of_channels(lake, channels).collect():
+        details = row.asDict()
+        qmgr = details.pop(c.QMGR)
+        at = format_timestamp(from_epoch_micros(details.pop("micros")))
+        if _is_near(at, put_times[qmgr]):
+            by_qmgr.setdefault(qmgr, []).append({AT: at, **details})
     return by_qmgr
+
+
+def _events_of_channels(lake: TableSource, channels: Collection[tuple[str, str]]) -> DataFrame:
+    """Return the status events of some (queue manager, channel) pairs, in order of `micros`."""
+    keys = frame_from_rows(lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string")
+    events = lake.read(STATUS_EVENTS.name).join(F.broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
+    names = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)
+    return events.select(F.unix_micros(AT).alias("micros"), *names).orderBy("micros", *names)
 
 
 def _is_near(at: str, put: str | None) -> bool:

@@ -161,7 +161,9 @@ class Plan:
         A field that the record lacks matches any candidate, and so does the transmission queue of a
         channel for which none is known. A local candidate has no channel or transmission queue.
         """
-        dest, channel, xmitq = (record[SEEN[name]] for name in (c.DEST_QMGR, c.CHANNEL, c.XMITQ))
+        dest = record[SEEN[c.DEST_QMGR]]
+        channel = record[SEEN[c.CHANNEL]]
+        xmitq = record[SEEN[c.XMITQ]]
         return [
             row
             for row in candidates
@@ -176,9 +178,10 @@ class Plan:
 
         The SEEN columns of `record` are what MQ recorded.
         """
-        # Leaving a bound route is never allowed. Otherwise, the predicted result always is.
-        if record[HAS_MOVED] or record[AGREES]:
-            return not record[HAS_MOVED]
+        if record[HAS_MOVED]:  # A message must never leave its handle's route.
+            return False
+        if record[AGREES]:
+            return True
         if not any(record[name] for name in SEEN.values()):
             return True  # Only its end is known, and that is checked by itself.
         reason = record[SEEN[c.REASON]]
@@ -194,76 +197,95 @@ def read_plans(lake: Lake, tally: Sequence[Row]) -> dict[int, Plan]:
     """Read the plans of some counted records, by plan_id."""
     if not tally:
         return {}
-    ids = frame_from_rows(
-        lake.spark, {(record[c.PLAN_ID],) for record in tally}, f"{c.PLAN_ID} long"
-    )
-    plan_rows, candidates = (
-        lake.read_or_empty(table.name).join(F.broadcast(ids), c.PLAN_ID, "left_semi")
-        for table in (ROUTE_PLANS, ROUTE_CANDIDATES)
-    )
+    plan_ids = {(record[c.PLAN_ID],) for record in tally}
+    ids = F.broadcast(frame_from_rows(lake.spark, plan_ids, f"{c.PLAN_ID} long"))
+    plan_rows = lake.read_or_empty(ROUTE_PLANS.name).join(ids, c.PLAN_ID, "left_semi")
+    candidates = lake.read_or_empty(ROUTE_CANDIDATES.name).join(ids, c.PLAN_ID, "left_semi")
+
+    plans = _plans_with_clwlmruc(lake, plan_rows)
+    for record in tally:
+        _complete_from_record(plans, record)
+    for candidate in sorted(to_arrow(candidates).to_pylist(), key=candidate_order):
+        plans[candidate[c.PLAN_ID]].candidates.append(candidate)
+    return plans
+
+
+def _plans_with_clwlmruc(lake: Lake, plan_rows: DataFrame) -> dict[int, Plan]:
+    """Collect rows of `route_plans`, and add each sender's CLWLMRUC from the snapshot."""
     rows = to_arrow(plan_rows).to_pylist()
     topology = read_topology(lake, sorted({row[c.SNAPSHOT_ID] for row in rows}))
     limits = {
         (snapshot_id, qmgr): limit
         for snapshot_id, qmgr, limit in clwlmruc_of_senders(plan_rows, topology).collect()
     }
-
-    # `route_plans` lacks the sender's CLWLMRUC, so add it from the snapshot.
     plans = {}
     for row in rows:
         limit = limits.get((row[c.SNAPSHOT_ID], row[c.QMGR]))
         plans[row[c.PLAN_ID]] = Plan(row | {c.CLWLMRUC: limit})
-
-    for record in tally:
-        plan_id = record[c.PLAN_ID]
-        if plan_id not in plans:  # Without its plan, a record can only match its outcome.
-            plans[plan_id] = Plan(defaultdict(str, record))
-        # This plan stands for many merged names, so it must not show its own.
-        if record[c.OBJECT_NAME] == OTHER_NAMES:
-            plans[plan_id].row[c.OBJECT_NAME] = OTHER_NAMES
-        # The transmission queue of each channel is taken from the predicted outcomes.
-        if record[c.CHANNEL] and record[c.XMITQ]:
-            plans[plan_id].xmitqs.setdefault(record[c.CHANNEL], set()).add(record[c.XMITQ])
-    for candidate in sorted(to_arrow(candidates).to_pylist(), key=candidate_order):
-        plans[candidate[c.PLAN_ID]].candidates.append(candidate)
     return plans
+
+
+def _complete_from_record(plans: dict[int, Plan], record: Row) -> None:
+    """Add to a record's plan what only the tally shows, and create the plan if it is missing."""
+    plan_id = record[c.PLAN_ID]
+    if plan_id not in plans:  # Without its plan, a record can only match its outcome.
+        plans[plan_id] = Plan(defaultdict(str, record))
+    plan = plans[plan_id]
+    # This plan stands for many merged names, so it must not show its own.
+    if record[c.OBJECT_NAME] == OTHER_NAMES:
+        plan.row[c.OBJECT_NAME] = OTHER_NAMES
+    # The transmission queue of each channel is taken from the predicted outcomes.
+    if record[c.CHANNEL] and record[c.XMITQ]:
+        plan.xmitqs.setdefault(record[c.CHANNEL], set()).add(record[c.XMITQ])
 
 
 def first_hop_splits(tally: Sequence[Row], plans: Mapping[int, Plan]) -> list[Split]:
     """Count the valid choices by put and host. Snapshots with the same routes count together.
 
-    A split is one put's counts by host. In a row of `tally`, the SEEN columns are what MQ recorded,
-    and the other route columns are the prediction.
+    A split is one put's counts by host.
     """
     splits: dict[object, Split] = {}
     by_plan = {}
     for plan_id, plan in plans.items():
         # A publication with several copies makes several choices, and gets no split.
         if plan.routes and plan.row["choices"] == 1:
-            new = _empty_split(plan)
-            by_plan[plan_id] = splits.setdefault((new.put, new.channels, new.doubt), new)
-            by_plan[plan_id].plan_ids.append(plan_id)
+            empty = _empty_split(plan)
+            split = splits.setdefault((empty.put, empty.channels, empty.doubt), empty)
+            split.plan_ids.append(plan_id)
+            by_plan[plan_id] = split
+
     for record in tally:
-        plan = plans[record[c.PLAN_ID]]
-        split = by_plan.get(record[c.PLAN_ID])
-        # A mismatch is a valid route other than the predicted one.
-        if split and not record[AGREES] and plan.allows(record):
-            split.mismatched += record[RECORD_COUNT]
-        # Only the records of successful choices count towards the shares.
-        if not (split and record[IS_CHOICE]) or record[SEEN[c.REASON]]:
-            continue
-        split.switches += record[SWITCHES]
-        if record[c.DEST_QMGR]:
-            split.routed[record[c.DEST_QMGR]] += record[RECORD_COUNT]
+        plan_id = record[c.PLAN_ID]
+        if plan_id in by_plan:
+            _count_in_split(by_plan[plan_id], record, plans[plan_id])
+    return list(splits.values())
+
+
+def _count_in_split(split: Split, record: Row, plan: Plan) -> None:
+    """Add a row of the tally to its put's split.
+
+    The row's SEEN columns are what MQ recorded, and the other route columns are the prediction.
+    """
+    count = record[RECORD_COUNT]
+    # A mismatch is a valid route other than the predicted one.
+    if not record[AGREES] and plan.allows(record):
+        split.mismatched += count
+    # Only the records of successful choices count towards the shares.
+    has_failed = record[SEEN[c.REASON]]
+    if has_failed or not record[IS_CHOICE]:
+        return
+
+    split.switches += record[SWITCHES]
+    if record[c.DEST_QMGR]:
+        split.routed[record[c.DEST_QMGR]] += count
+    hosts = {route[c.DEST_QMGR] for route in plan.fitting(record, plan.routes)}
+    if len(hosts) == 1:
+        (host,) = hosts
+        split.recorded[host] += count
+        split.may_be_bound[host] += record[MAY_BE_BOUND]
+    elif hosts:
         # A record that fits the routes to several hosts cannot be counted for any of them.
-        hosts = {route[c.DEST_QMGR] for route in plan.fitting(record, plan.routes)}
-        if len(hosts) == 1:
-            (host,) = hosts
-            split.recorded[host] += record[RECORD_COUNT]
-            split.may_be_bound[host] += record[MAY_BE_BOUND]
-        elif hosts:
-            split.unplaced += record[RECORD_COUNT]
-    return [*splits.values()]
+        split.unplaced += count
 
 
 def _empty_split(plan: Plan) -> Split:

@@ -7,9 +7,11 @@ whereas a *disagreement* can be just another turn on a valid route.
 """
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
+
+from pyspark.sql import DataFrame
 
 from clwl_spark.analyses.conform.causes import (
     route_differences,
@@ -20,6 +22,7 @@ from clwl_spark.analyses.conform.causes import (
     with_status_events,
 )
 from clwl_spark.analyses.conform.choices import (
+    Plan,
     first_hop_splits,
     read_plans,
     with_choices,
@@ -41,7 +44,7 @@ from clwl_spark.analyses.conform.match import (
 )
 from clwl_spark.analyses.conform.model import Conformity, Difference, Disagreement
 from clwl_spark.analyses.conform.names import collect_tally
-from clwl_spark.analyses.conform.prediction import predict
+from clwl_spark.analyses.conform.prediction import Prediction, predict
 from clwl_spark.analyses.conform.real_destinations import (
     REAL_DESTINATION,
     RealDestinations,
@@ -99,124 +102,181 @@ def conform(
     if not has_routes:
         return Conformity(0, 0, 0, [], [], [], [], [], counts)
 
+    rule_set = rule_set or RuleSet(lake_semantics(lake))
     # This frees the frames that the comparison checkpoints.
     with releasing():
-        conformity = _compare_routes(
-            lake, selection, most, rule_set or RuleSet(lake_semantics(lake))
-        )
+        conformity = _RouteComparison(lake, selection, most, rule_set).run()
     return replace(conformity, counts=counts)
 
 
-def _compare_routes(
-    lake: Lake, selection: RecordFilter, most: int, rule_set: RuleSet
-) -> Conformity:
-    """Compare the records of single messages with the predictions, and explain what differs.
+class _Records(NamedTuple):
+    """A period's records next to their predictions, for all senders and objects.
 
-    It matches the records, tests the splits at the first hop, at gateways and at the end of the
-    path, and collects the differences. It then explains each queue manager's first disagreement.
-    `most` limits how many differing splits and disagreements are explained.
+    Attributes:
+        tally: WHY_NOT is the reason why a row cannot be compared, or None if it can.
+        plans: those of the rows that can be compared, by plan_id.
+        real_destinations: what a user's column shows about the puts that MQ did not record.
     """
+
+    period: RecordFilter
+    predicted: Prediction
+    pairs: DataFrame
+    tally: Sequence[Row]
+    plans: Mapping[int, Plan]
+    real_destinations: RealDestinations
+
+
+def _read_records(lake: Lake, selection: RecordFilter, rule_set: RuleSet) -> _Records:
+    """Pair each record of the selected period with its predicted outcome, and count the pairs."""
     # The other objects and senders are needed too, because they take turns on the same channels.
     period = replace(selection, object_name=None, qmgr=None)
     predicted = predict(lake, period, rule_set)
-
-    # Pair each record with its predicted outcome. A put that MQ did not record can still have a
-    # `real_destination`, a user's column with the queue manager on which it ended. `add_records`
-    # turns those into pairs too, and keeps what they show about later hops for the steps below.
     pairs = match_records(lake, predicted.outcomes, period)
+
+    # A put that MQ did not record can still have a `real_destination`, a user's column with the
+    # queue manager on which it ended. Those become pairs too.
     real_destinations = RealDestinations(lake, rule_set)
     pairs = real_destinations.add_records(pairs, predicted, period, selection.object_name)
     pairs = checkpoint(with_choices(lake, predicted, pairs), on_disk=True)
 
-    # Count the pairs. WHY_NOT is the reason why a record cannot be compared, or None if it can.
-    period_tally = collect_tally(lake, pairs, selection.object_name)
-    period_compared = [row for row in period_tally if row[WHY_NOT] is None]
-    plans = read_plans(lake, period_compared)
+    tally = collect_tally(lake, pairs, selection.object_name)
+    plans = read_plans(lake, _comparable(tally))
+    return _Records(period, predicted, pairs, tally, plans, real_destinations)
 
-    # Count the choices of the senders and of the gateways, which are the queue managers that
-    # forward messages. `count` stores its result in `gateways`.
-    gateways = Gateways(lake, rule_set)
-    gateways.count(real_destinations.with_routes(predicted), period, plans)
-    first_hops = first_hop_splits(period_compared, plans)
 
-    # This sets the verdict of each split in place. The splits at the end of the path need those.
-    compare_splits(first_hops + gateways.splits)
-    real_ends = real_destinations.ends(first_hops + gateways.splits)
-    # If no record shows the gateway, the split at the end takes the place of the first hop's.
-    puts_with_end_split = {split.put for split in real_ends}
-    shown_first_hops = [
-        split for split in first_hops if split.recorded or split.put not in puts_with_end_split
-    ]
-    splits = _reported_splits(
-        [*shown_first_hops, *gateways.ends(first_hops), *real_ends], selection
-    )
+def _comparable(tally: Sequence[Row]) -> list[Row]:
+    return [row for row in tally if row[WHY_NOT] is None]
 
-    # From here on, only the selected sender and object count. Collect the differences: invalid
-    # routes at the first hop, invalid routes at later hops, and splits that differ.
-    selected_tally = [
-        row for row in period_tally if selection.selects(row[c.QMGR], row[c.OBJECT_NAME])
-    ]
-    selected_compared = [row for row in selected_tally if row[WHY_NOT] is None]
-    invalid_records = [row for row in selected_compared if not plans[row[c.PLAN_ID]].allows(row)]
-    later_hop_differences = [*gateways.differences(), *real_destinations.differences()]
-    differences = list(route_differences(invalid_records, plans, rule_set.algorithm))
-    differences += [
-        difference
-        for difference in later_hop_differences
-        if selection.selects(difference.qmgr, difference.object_name)
-    ]
-    for at, split in enumerate(splits):
-        if split.verdict == ShareVerdict.DIFFERS:
-            ruled_out = ruled_out_causes(lake, pairs, split) if at < most else set()
-            differences.append(share_difference(split, ruled_out))
-    differences.sort(key=_largest_first)
 
-    # Explain the first disagreement of each sender. Those after the first `most` get a blank cause.
-    disagreements = []
-    for at, row in enumerate(_first_disagreements(selected_compared)):
-        if at < most:
-            explained = _explained(row, selected_compared, differences)
-            disagreements.append(
-                with_candidates(explained, plans[row[c.PLAN_ID]], rule_set.algorithm)
-            )
-        else:
-            disagreements.append(_disagreement(row))
+class _RouteComparison:
+    """Compares the records of single messages with the predictions, and explains what differs.
 
-    # Only a sender without a fault can be explained by its earlier history.
-    suspect = _suspect_messages(splits)
-    faulty_senders = {*suspect, *(difference.qmgr for difference in differences)}
-    healthy_senders = [
-        disagreement.qmgr
-        for disagreement in disagreements
-        if disagreement.cause and disagreement.qmgr not in faulty_senders
-    ]
-    choices_by_sender = first_choices(pairs, healthy_senders)
-    by_factor = rule_set.semantics.by_factor
-    disagreements = [
-        with_start(disagreement, choices_by_sender[disagreement.qmgr], plans, by_factor=by_factor)
-        for disagreement in disagreements
-    ]
+    `most` limits how many differing splits and disagreements are explained.
+    """
 
-    return Conformity(
-        seen=_count_records(selected_tally),
-        compared=_count_records(selected_compared),
-        agree=_count_records([row for row in selected_compared if row[AGREES]]),
-        by_object=_agreement_by(selected_compared, [c.QMGR, c.OBJECT_NAME]),
-        by_queue_manager=_agreement_by(selected_compared, [c.QMGR]),
-        by_channel=_agreement_by_channel(selected_compared),
-        not_compared=_count_skip_reasons(
-            selected_tally, lambda: count_without_message(lake, pairs.where(selection.condition()))
-        ),
-        first_disagreements=with_status_events(lake, with_history(lake, disagreements)),
-        differences=differences,
-        shares=[split.to_json() for split in splits],
-        suspect=suspect,
-        undecided=sum(
-            split.mismatched
-            for split in splits
-            if split.verdict in _UNDECIDED and not split.is_suspect
-        ),
-        may_hide_fault=any(split.may_hide_fault for split in splits),
+    def __init__(self, lake: Lake, selection: RecordFilter, most: int, rule_set: RuleSet) -> None:
+        self._lake = lake
+        self._selection = selection
+        self._most = most
+        self._rule_set = rule_set
+        self._records = _read_records(lake, selection, rule_set)
+        self._gateways = Gateways(lake, rule_set)
+        self._selected = [
+            row for row in self._records.tally if selection.selects(row[c.QMGR], row[c.OBJECT_NAME])
+        ]
+        self._compared = _comparable(self._selected)
+
+    def run(self) -> Conformity:
+        """Test the splits, collect the differences, and explain each sender's first mismatch."""
+        splits = _reported_splits(self._tested_splits(), self._selection)
+        differences = self._invalid_routes() + self._differing_shares(splits)
+        differences.sort(key=_largest_first)
+
+        suspect = _suspect_messages(splits)
+        faulty_senders = {*suspect, *(difference.qmgr for difference in differences)}
+        disagreements = self._disagreements(differences)
+        disagreements = self._with_starts(disagreements, faulty_senders)
+
+        compared = self._compared
+        return Conformity(
+            seen=_count_records(self._selected),
+            compared=_count_records(compared),
+            agree=_count_records([row for row in compared if row[AGREES]]),
+            by_object=_agreement_by(compared, [c.QMGR, c.OBJECT_NAME]),
+            by_queue_manager=_agreement_by(compared, [c.QMGR]),
+            by_channel=_agreement_by_channel(compared),
+            not_compared=_count_skip_reasons(self._selected, self._count_without_message),
+            first_disagreements=self._with_context(disagreements),
+            differences=differences,
+            shares=[split.to_json() for split in splits],
+            suspect=suspect,
+            undecided=_count_undecided(splits),
+            may_hide_fault=any(split.may_hide_fault for split in splits),
+        )
+
+    def _tested_splits(self) -> list[Split]:
+        """Return the splits at the first hop and at the end of the path, with their verdicts."""
+        records = self._records
+        gateways = self._gateways
+        predicted = records.real_destinations.with_routes(records.predicted)
+        gateways.count(predicted, records.period, records.plans)
+        first_hops = first_hop_splits(_comparable(records.tally), records.plans)
+
+        # This sets each split's verdict in place. The splits at the end of the path need those.
+        compare_splits(first_hops + gateways.splits)
+        real_ends = records.real_destinations.ends(first_hops + gateways.splits)
+
+        # If no record shows the gateway, the split at the end takes the place of the first hop's.
+        puts_with_end_split = {split.put for split in real_ends}
+        shown_first_hops = [
+            split for split in first_hops if split.recorded or split.put not in puts_with_end_split
+        ]
+        return [*shown_first_hops, *gateways.ends(first_hops), *real_ends]
+
+    def _invalid_routes(self) -> list[Difference]:
+        """Return the invalid routes that the selected messages took, at any hop."""
+        plans = self._records.plans
+        invalid = [row for row in self._compared if not plans[row[c.PLAN_ID]].allows(row)]
+        later_hops = [*self._gateways.differences(), *self._records.real_destinations.differences()]
+        selected_later_hops = [
+            difference
+            for difference in later_hops
+            if self._selection.selects(difference.qmgr, difference.object_name)
+        ]
+        return [*route_differences(invalid, plans, self._rule_set.algorithm), *selected_later_hops]
+
+    def _differing_shares(self, splits: Sequence[Split]) -> list[Difference]:
+        """Return a difference for each split that differs. The first `most` are examined."""
+        pairs = self._records.pairs
+        differences = []
+        for at, split in enumerate(splits):
+            if split.verdict == ShareVerdict.DIFFERS:
+                ruled_out = ruled_out_causes(self._lake, pairs, split) if at < self._most else set()
+                differences.append(share_difference(split, ruled_out))
+        return differences
+
+    def _disagreements(self, differences: Sequence[Difference]) -> list[Disagreement]:
+        """Return each sender's first disagreement. Only the first `most` get a cause."""
+        disagreements = []
+        for at, row in enumerate(_first_disagreements(self._compared)):
+            if at < self._most:
+                explained = _explained(row, self._compared, differences)
+                plan = self._records.plans[row[c.PLAN_ID]]
+                disagreements.append(with_candidates(explained, plan, self._rule_set.algorithm))
+            else:
+                disagreements.append(_disagreement(row))
+        return disagreements
+
+    def _with_starts(
+        self, disagreements: Sequence[Disagreement], faulty_senders: set[str]
+    ) -> list[Disagreement]:
+        """Name the earlier history as the cause where it fits, for the senders without a fault."""
+        healthy_senders = [
+            disagreement.qmgr
+            for disagreement in disagreements
+            if disagreement.cause and disagreement.qmgr not in faulty_senders
+        ]
+        choices = first_choices(self._records.pairs, healthy_senders)
+        plans = self._records.plans
+        by_factor = self._rule_set.semantics.by_factor
+        return [
+            with_start(disagreement, choices[disagreement.qmgr], plans, by_factor=by_factor)
+            for disagreement in disagreements
+        ]
+
+    def _with_context(self, disagreements: list[Disagreement]) -> list[Disagreement]:
+        """Add the history and the channel status events that surround each disagreement."""
+        return with_status_events(self._lake, with_history(self._lake, disagreements))
+
+    def _count_without_message(self) -> dict[str, int]:
+        selected_pairs = self._records.pairs.where(self._selection.condition())
+        return count_without_message(self._lake, selected_pairs)
+
+
+def _count_undecided(splits: Sequence[Split]) -> int:
+    """Count the mismatched messages of the splits that have no verdict and are not suspect."""
+    return sum(
+        split.mismatched for split in splits if split.verdict in _UNDECIDED and not split.is_suspect
     )
 
 
@@ -286,17 +346,14 @@ def _agreement_by_channel(compared: Sequence[Row]) -> list[Row]:
     for row in compared:
         agreed = row[c.CHANNEL] if row[AGREES] else None
         seen = row[f"seen_{c.CHANNEL}"] or agreed
-        for count, channel in (("predicted", row[c.CHANNEL]), ("seen", seen), ("agree", agreed)):
-            if channel is not None:
-                zero = {
-                    c.QMGR: row[c.QMGR],
-                    c.CHANNEL: channel,
-                    "predicted": 0,
-                    "seen": 0,
-                    "agree": 0,
-                }
-                sums = entries.setdefault((row[c.QMGR], channel), zero)
-                sums[count] += int(row[RECORD_COUNT])
+        channel_by_count = {"predicted": row[c.CHANNEL], "seen": seen, "agree": agreed}
+        zeros = dict.fromkeys(channel_by_count, 0)
+        for count, channel in channel_by_count.items():
+            if channel is None:
+                continue
+            empty_entry = {c.QMGR: row[c.QMGR], c.CHANNEL: channel, **zeros}
+            entry = entries.setdefault((row[c.QMGR], channel), empty_entry)
+            entry[count] += int(row[RECORD_COUNT])
     return [entries[key] for key in sorted(entries)]
 
 

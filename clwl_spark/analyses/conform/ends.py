@@ -9,10 +9,10 @@ snapshot, plan, bind option and recorded route, and so make the same visits.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -24,7 +24,12 @@ from clwl_spark.analyses.conform.match import FIRST_SEQ, RECORD_COUNT, RecordFil
 from clwl_spark.analyses.conform.model import Difference
 from clwl_spark.analyses.conform.names import OTHER_NAMES
 from clwl_spark.analyses.conform.prediction import Prediction
-from clwl_spark.analyses.conform.recorded_paths import Visit, follow_record, valid_hosts
+from clwl_spark.analyses.conform.recorded_paths import (
+    Visit,
+    follow_record,
+    valid_hosts,
+    valid_routes,
+)
 from clwl_spark.analyses.shares.comparison import (
     FINAL_QMGR,
     ShareVerdict,
@@ -32,7 +37,6 @@ from clwl_spark.analyses.shares.comparison import (
     arrival_shares,
     as_shares,
 )
-from clwl_spark.analyses.shares.expected import as_routes
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import Bind, DefBind
 from clwl_spark.paths.model import Put
@@ -130,6 +134,46 @@ class _Passage(NamedTuple):
         }
 
 
+_EndsByKind = dict[_Kind, Counter[str]]
+"""For each kind, its messages by the host on which they end in the simulation."""
+
+
+class _Fault(NamedTuple):
+    """A gateway's use of an invalid host for a put. `host` is None for a handle that moved."""
+
+    put: Put
+    gateway: str
+    host: str | None
+
+
+def _count_routed(hops: DataFrame) -> dict[tuple[str, ...], Counter[str]]:
+    """Count simulated hops by their values of _PLACE, and then by host."""
+    routed: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
+    for *place, host, count in hops.groupBy(*_PLACE, c.DEST_QMGR).count().dropna().collect():
+        routed[tuple(place)][host] = count
+    return routed
+
+
+def _deciding_splits(gateways: Iterable[_Gateway], first_hops: Sequence[Split]) -> list[Split]:
+    """Return the splits of the gateways that have a choice of hosts, or else of the first hop."""
+    of_gateways = [gateway.split for gateway in gateways if len(gateway.split.weights) > 1]
+    return of_gateways or [split for split in first_hops if split.verdict != ShareVerdict.DIFFERS]
+
+
+def _with_worst_verdict(end_split: Split, deciding: Sequence[Split]) -> Split:
+    worst = min(
+        deciding, key=lambda split: (_WORST_FIRST.index(split.verdict), not split.is_suspect)
+    )
+    return replace(
+        end_split,
+        verdict=worst.verdict,
+        doubt=worst.doubt,
+        totals=worst.totals,
+        is_suspect=worst.is_suspect,
+        may_hide_fault=any(split.may_hide_fault for split in deciding),
+    )
+
+
 def _mark_as_bound(split: Split, used: set[tuple[str, str]]) -> None:
     """Set a split's verdict to unknown, because a channel's handle binds its messages.
 
@@ -178,44 +222,53 @@ class Gateways:
         # This fills `_passages`, `_gateways` and `_ends`.
         self._follow(messages)
         if self._passages:
-            visits = [passage.as_row(at) for at, passage in enumerate(self._passages)]
-            self._opens = count_opens(messages, later, visits)
-        # Each open of a handle is one choice, and so is each unbound message.
+            self._add_recorded(messages, later)
+        self._add_routed(later)
+
+    def _add_recorded(self, messages: DataFrame, later: DataFrame) -> None:
+        """Count each gateway's recorded choices: one per open of a handle, or unbound message."""
+        visits = [passage.as_row(at) for at, passage in enumerate(self._passages)]
+        self._opens = count_opens(messages, later, visits)
         for row in self._opens:
             passage = self._passages[row["visit"]]
             split = passage.gateway.split
             split.switches += row["switches"]
             if passage.visit.host and passage.visit.is_valid:
                 split.recorded[passage.visit.host] += row["opens"]
-        self._add_routed(later)
 
     def _follow(self, messages: DataFrame) -> None:
         """Follow each kind of forwarded message along its recorded route, and note its visits."""
-        # For each snapshot and kind, count the messages by the host on which they end in the
-        # simulation.
-        kinds: dict[str, dict[_Kind, Counter[str]]] = defaultdict(dict)
         counted = to_arrow(messages.groupBy(*KIND, FINAL_QMGR).count())
+        by_snapshot: dict[str, _EndsByKind] = defaultdict(dict)
         for snapshot, plan_id, bind, record, end, count in as_tuples(counted):
-            ends = kinds[snapshot].setdefault(_Kind(plan_id, bind, record), Counter())
+            ends = by_snapshot[snapshot].setdefault(_Kind(plan_id, bind, record), Counter())
             ends[end] = count
-        ids = counted[c.PLAN_ID].unique().to_pylist()
-        plans = self._lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, ids).select([c.PLAN_ID, *REQUEST])
-        requests = {plan_id: Request(*request) for plan_id, *request in as_tuples(plans)}
 
+        requests = self._read_requests(counted[c.PLAN_ID].unique().to_pylist())
         for snapshot in self._snapshots:
-            if snapshot not in kinds:
-                continue
-            puts = {
-                kind: Put.of(requests[kind.plan_id], kind.bind or Bind.AS_Q_DEF.value)
-                for kind in sorted(kinds[snapshot])
-                if kind.plan_id in requests
-            }
-            flows = self._paths_of(snapshot).flows(puts.values())
-            for kind, put in puts.items():
-                if not flows[put].is_publication:
-                    kind_row = dict(zip(KIND, (snapshot, *kind), strict=True))
-                    weights = as_shares(arrival_shares(flows[put]))
-                    self._add(put, kind_row, weights, kinds[snapshot][kind])
+            if snapshot in by_snapshot:
+                self._follow_in_snapshot(snapshot, by_snapshot[snapshot], requests)
+
+    def _read_requests(self, plan_ids: Sequence[Any]) -> dict[int, Request]:
+        plans = self._lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids)
+        rows = as_tuples(plans.select([c.PLAN_ID, *REQUEST]))
+        return {plan_id: Request(*request) for plan_id, *request in rows}
+
+    def _follow_in_snapshot(
+        self, snapshot: str, kinds: _EndsByKind, requests: Mapping[int, Request]
+    ) -> None:
+        """Add one snapshot's kinds of message, except publications. `requests` is by plan_id."""
+        puts = {
+            kind: Put.of(requests[kind.plan_id], kind.bind or Bind.AS_Q_DEF.value)
+            for kind in sorted(kinds)
+            if kind.plan_id in requests
+        }
+        flows = self._paths_of(snapshot).flows(puts.values())
+        for kind, put in puts.items():
+            if not flows[put].is_publication:
+                kind_row = dict(zip(KIND, (snapshot, *kind), strict=True))
+                weights = as_shares(arrival_shares(flows[put]))
+                self._add(put, kind_row, weights, kinds[kind])
 
     def _add(self, put: Put, kind: Row, weights: dict[str, float], routed: Counter[str]) -> None:
         """Add one kind of message to the split at the end of its path, and note its visits.
@@ -241,18 +294,22 @@ class Gateways:
         # choose is only a mismatch.
         if last:
             end_split.recorded[last] += routed.total()
-            end_split.mismatched += (routed.total() - routed[last]) * (last in weights)
+            if last in weights:
+                end_split.mismatched += routed.total() - routed[last]
         for visit in visits:
             gateway = self._gateway(visit)
             passed_gateways[id(gateway)] = gateway
-            passage = _Passage(put, kind, visit, gateway)
-            gateway.places.add(passage.place)
-            # A visit has no host if the record does not show where the gateway sent the message.
-            if visit.host:
-                gateway.is_inferred |= not visit.is_traced
-                self._passages.append(passage)
-            else:
-                gateway.split.unplaced += routed.total()
+            self._add_passage(_Passage(put, kind, visit, gateway), routed.total())
+
+    def _add_passage(self, passage: _Passage, messages: int) -> None:
+        gateway = passage.gateway
+        gateway.places.add(passage.place)
+        # A visit has no host if the record does not show where the gateway sent the message.
+        if passage.visit.host:
+            gateway.is_inferred |= not passage.visit.is_traced
+            self._passages.append(passage)
+        else:
+            gateway.split.unplaced += messages
 
     def _gateway(self, visit: Visit) -> _Gateway:
         """Return the gateway whose split a visit counts for, and create it if it is new.
@@ -261,14 +318,11 @@ class Gateways:
         """
         hop = visit.hop
         weights = defaultdict[str, float](float)
-        # A route counts if no rule eliminates it, and a put on it succeeds (it has no PUT_REASON).
-        routes = [
-            row for row in hop.candidates if row[c.ELIMINATED_BY] is None and not row[c.PUT_REASON]
-        ]
+        # A route counts if a put on it succeeds (it has no PUT_REASON).
         for route in hop.routes:
             if not route.get(c.PUT_REASON):
                 weights[route[c.DEST_QMGR]] += route[EXPECTED_SHARE]
-        split = Split(hop.place, as_shares(weights), channels=frozenset(as_routes(routes)))
+        split = Split(hop.place, as_shares(weights), channels=valid_routes(hop))
         # Only CLWLMRUC leaves a valid host without a share.
         if not all(weights.values()):
             split.doubt = "with CLWLMRUC, earlier puts decide which hosts are used"
@@ -283,9 +337,7 @@ class Gateways:
         """
         names = ["", *{split.put.object_name for split in self.splits}]
         chosen = later.where(~F.col(c.BOUND) & F.col(c.OBJECT_NAME).isin(names))
-        routed: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
-        for *place, host, count in chosen.groupBy(*_PLACE, c.DEST_QMGR).count().dropna().collect():
-            routed[tuple(place)][host] = count
+        routed = _count_routed(chosen)
         for gateway in self._gateways.values():
             split = gateway.split
             counts = sum((routed[place] for place in gateway.places), Counter[str]())
@@ -301,7 +353,20 @@ class Gateways:
         `first_hops` are the splits of the senders. They and `splits` must already have their
         verdicts.
         """
-        # These are the pairs of a queue manager and a host that it chose at least once.
+        self._mark_bound_gateways(first_hops)
+        by_plan = {plan_id: split for split in first_hops for plan_id in split.plan_ids}
+        for end_split, passed_gateways in self._ends.values():
+            own_first_hops = [
+                by_plan[plan_id] for plan_id in end_split.plan_ids if plan_id in by_plan
+            ]
+            deciding = _deciding_splits(passed_gateways.values(), own_first_hops)
+            if deciding:
+                yield _with_worst_verdict(end_split, deciding)
+
+    def _mark_bound_gateways(self, first_hops: Sequence[Split]) -> None:
+        """Mark the gateways that make too few choices because a channel's handle binds them."""
+        # These are the pairs of a queue manager and a host that it chose at least once. Unary plus
+        # drops the zero counts.
         used = {
             (split.put.qmgr, host)
             for split in (*first_hops, *self.splits)
@@ -311,71 +376,53 @@ class Gateways:
             if gateway.is_bound and gateway.split.verdict == ShareVerdict.TOO_FEW:
                 _mark_as_bound(gateway.split, used)
 
-        by_plan = {plan_id: split for split in first_hops for plan_id in split.plan_ids}
-        for end_split, passed_gateways in self._ends.values():
-            # The verdict comes from the gateways that have a choice of hosts, or else from the
-            # first hop.
-            deciding_splits = [
-                gateway.split
-                for gateway in passed_gateways.values()
-                if len(gateway.split.weights) > 1
-            ]
-            first_hop_splits = [
-                by_plan[plan_id] for plan_id in end_split.plan_ids if plan_id in by_plan
-            ]
-            deciding_splits = deciding_splits or [
-                split for split in first_hop_splits if split.verdict != ShareVerdict.DIFFERS
-            ]
-            if not deciding_splits:
-                continue
-            worst = min(
-                deciding_splits,
-                key=lambda split: (_WORST_FIRST.index(split.verdict), not split.is_suspect),
-            )
-            yield replace(
-                end_split,
-                verdict=worst.verdict,
-                doubt=worst.doubt,
-                totals=worst.totals,
-                is_suspect=worst.is_suspect,
-                may_hide_fault=any(split.may_hide_fault for split in deciding_splits),
-            )
-
     def differences(self) -> Iterator[Difference]:
-        """Yield a difference for each invalid host that a gateway used, or handle that moved.
-
-        A host that is invalid now is no difference if the handle can have been bound to it earlier.
-        """
-        # A lane is a gateway's put, together with the channel's handle that binds it. A move is a
-        # change of host while that handle should have stayed open. Count the moves and the messages
-        # of each lane.
-        lanes: dict[str, Counter[str]] = defaultdict(Counter)
-        for row in self._opens:
-            lanes[self._passages[row["visit"]].lane].update(
-                moves=row["moves"], all=row[RECORD_COUNT]
-            )
-        # The key is the put, the gateway and the invalid host, or None for a handle that moved.
-        # Each item is a number of messages and the first one's put_seq.
-        counts_by_key: dict[tuple[Put, str, str | None], list[tuple[int, int]]] = defaultdict(list)
+        """Yield a difference for each invalid host that a gateway used, or handle that moved."""
+        spread_lanes = self._spread_lanes()
+        messages = Counter[_Fault]()
+        put_seqs: dict[_Fault, list[int]] = defaultdict(list)
         for row in self._opens:
             passage = self._passages[row["visit"]]
-            opener = self._passages[row["opener"]]
-            visit = passage.visit
-            lane = lanes[passage.lane]
-            gateway = passage.place.qmgr
-            # `opener` is the visit whose choice these messages follow. If "is_first" is set, that
-            # is the handle's first recorded open, and the real one may have been earlier.
-            is_valid = visit.is_valid or opener.visit.is_valid
-            if not (is_valid or (row["is_first"] and self._was_valid(opener))):
-                counts_by_key[passage.put, gateway, visit.host].append(
-                    (row[RECORD_COUNT], row[FIRST_SEQ])
-                )
-            elif lane["moves"] > max(_UNSEEN_RESTARTS, _UNSEEN_RESTARTS_PER_MESSAGE * lane["all"]):
-                counts_by_key[passage.put, gateway, None].append((row["moves"], row[FIRST_SEQ]))
-        for key, counts in counts_by_key.items():
-            count = sum(messages for messages, _ in counts)
+            if not self._has_valid_host(row):
+                fault = _Fault(passage.put, passage.place.qmgr, passage.visit.host)
+                messages[fault] += row[RECORD_COUNT]
+            elif passage.lane in spread_lanes:
+                fault = _Fault(passage.put, passage.place.qmgr, None)
+                messages[fault] += row["moves"]
+            else:
+                continue
+            put_seqs[fault].append(row[FIRST_SEQ])
+
+        for fault, count in messages.items():
             if count:
-                yield gateway_difference(*key, count, min(put_seq for _, put_seq in counts))
+                yield gateway_difference(*fault, count, min(put_seqs[fault]))
+
+    def _spread_lanes(self) -> set[str]:
+        """Return the lanes whose handle moved more often than unseen restarts can explain.
+
+        A lane is a gateway's put, together with the channel's handle that binds it. A move is a
+        change of host while that handle should have stayed open.
+        """
+        moves = Counter[str]()
+        messages = Counter[str]()
+        for row in self._opens:
+            lane = self._passages[row["visit"]].lane
+            moves[lane] += row["moves"]
+            messages[lane] += row[RECORD_COUNT]
+        return {
+            lane
+            for lane in moves
+            if moves[lane] > max(_UNSEEN_RESTARTS, _UNSEEN_RESTARTS_PER_MESSAGE * messages[lane])
+        }
+
+    def _has_valid_host(self, row: Row) -> bool:
+        """Return whether the host in a row of `_opens` is valid, or was when its handle opened."""
+        passage = self._passages[row["visit"]]
+        # `opener` is the visit whose choice these messages follow.
+        opener = self._passages[row["opener"]]
+        is_valid = passage.visit.is_valid or opener.visit.is_valid
+        # The real open may have been earlier than the handle's first recorded one.
+        return is_valid or (row["is_first"] and self._was_valid(opener))
 
     def _was_valid(self, passage: _Passage) -> bool:
         """Return whether a handle can have been bound to its host before the compared records.

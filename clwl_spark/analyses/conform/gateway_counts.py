@@ -6,7 +6,7 @@ A *gateway* is a queue manager that forwards messages, and a *visit* is a messag
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from pyspark.sql import DataFrame, Window
+from pyspark.sql import Column, DataFrame, Window, WindowSpec
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.conform.match import FIRST_SEQ, RECORD_COUNT, RecordFilter
@@ -42,33 +42,37 @@ def forwarded_messages(
     that waited are left out, because they were forwarded under another snapshot.
     """
     hops = predicted.hops.where(period.condition())
-    # Keep the first plans that lead to a gateway: a later hop that sends a message on, or is bound.
-    onward = hops.where((F.col(hop_columns.HOP) > 1) & (~F.col(c.IS_LOCAL) | F.col(c.BOUND)))
-    rows = predicted.outcomes.where(period.condition()).withColumn(
-        hop_columns.FIRST_PLAN_ID, F.col(c.PLAN_ID)
-    )
-    rows = rows.join(onward.select(hop_columns.FIRST_PLAN_ID).distinct(), hop_columns.FIRST_PLAN_ID)
-    rows = without_held(lake, rows, only_waits=True) if has_held(lake) else rows
+    rows = _reaching_a_gateway(predicted.outcomes.where(period.condition()), hops)
+    if has_held(lake):
+        rows = without_held(lake, rows, only_waits=True)
     queues = lake.read_or_empty(QUEUES.name).select(c.QUEUE).distinct()
     rows = rows.join(queues, F.col(c.QUEUE) == F.col(c.OBJECT_NAME), "left")
-
     # The 0 only keeps the list from being empty.
     rows = rows.where(F.isnotnull(c.QUEUE) | F.col(c.PLAN_ID).isin([0, *plan_ids]))
-    # Add the queue manager on which each message arrives in the simulation, its put options, and
-    # the route that MQ recorded. A message without a recorded route is dropped.
-    ends = hops.where(
-        F.col(hop_columns.DISPOSITION).isin([disposition.value for disposition in ARRIVED])
-    )
-    for other, names in (
-        (ends, [FINAL_QMGR]),
-        (predicted.messages.where(period.condition()), [c.BIND, c.GROUP_ID, c.RECORDED_ROUTE]),
-    ):
-        rows = rows.join(
-            other.groupBy(*_KEY).agg(*(F.max(name).alias(name) for name in names)), _KEY, "left"
-        )
+
+    arrived = [disposition.value for disposition in ARRIVED]
+    arrivals = hops.where(F.col(hop_columns.DISPOSITION).isin(arrived))
+    rows = _with_columns_of(rows, arrivals, [FINAL_QMGR])
+    messages = predicted.messages.where(period.condition())
+    rows = _with_columns_of(rows, messages, [c.BIND, c.GROUP_ID, c.RECORDED_ROUTE])
+
     rows = rows.join(_routes_by_id(lake), c.MESSAGE_ID, "left").fillna({c.BIND: ""})
     rows = rows.withColumn(c.RECORDED_ROUTE, F.coalesce(c.RECORDED_ROUTE, "by_id"))
     return rows.dropna(subset=[c.RECORDED_ROUTE]).select(*_KEY, *KIND, c.GROUP_ID, FINAL_QMGR)
+
+
+def _reaching_a_gateway(outcomes: DataFrame, hops: DataFrame) -> DataFrame:
+    """Keep the outcomes whose plan leads to a later hop that sends a message on, or is bound."""
+    onward = hops.where((F.col(hop_columns.HOP) > 1) & (~F.col(c.IS_LOCAL) | F.col(c.BOUND)))
+    first_plans = onward.select(hop_columns.FIRST_PLAN_ID).distinct()
+    rows = outcomes.withColumn(hop_columns.FIRST_PLAN_ID, F.col(c.PLAN_ID))
+    return rows.join(first_plans, hop_columns.FIRST_PLAN_ID)
+
+
+def _with_columns_of(rows: DataFrame, other: DataFrame, names: Sequence[str]) -> DataFrame:
+    """Add to each message some columns from its rows in `other`, without repeating the message."""
+    by_message = other.groupBy(*_KEY).agg(*(F.max(name).alias(name) for name in names))
+    return rows.join(by_message, _KEY, "left")
 
 
 def _routes_by_id(lake: Lake) -> DataFrame:
@@ -95,50 +99,65 @@ def count_opens(messages: DataFrame, hops: DataFrame, visits: Sequence[Row]) -> 
     `visits` has a row with the columns of _VISITS for each visit of each KIND of message. `hops`
     are the simulated ones.
     """
-    # `chooses` marks the visits at which the simulation makes a new choice.
-    chosen = (
-        hops.where((F.col(hop_columns.HOP) > 1) & ~F.col(c.BOUND))
-        .select(*_KEY, hop_columns.AT_QMGR)
-        .distinct()
-    )
-    rows = messages.join(
-        F.broadcast(frame_from_rows(messages.sparkSession, visits, _VISITS)), [*KIND]
-    )
-    rows = rows.join(chosen.withColumn("chooses", F.lit(True)), chosen.columns, "left")
-    rows = rows.withColumn(c.GROUP_ID, F.when(F.col("by_group"), F.col(c.GROUP_ID)))
-
-    # Compare each message with the one before it in its lane. With DEFBIND(GROUP), each message
-    # group has a lane of its own.
+    rows = _message_visits(messages, hops, visits)
     lane = Window.partitionBy("lane", c.GROUP_ID).orderBy(c.PUT_TIME, c.QMGR, c.PUT_SEQ)
-    so_far = lane.rowsBetween(Window.unboundedPreceding, Window.currentRow)
-    time = F.unix_micros(c.PUT_TIME)
-    gap = F.col("gap")
-    switches = F.col("switches")
-    changes = {"switches": "host", "is_new_snapshot": c.SNAPSHOT_ID}
-    rows = rows.withColumns(
-        {name: F.col(column) != F.lag(column).over(lane) for name, column in changes.items()}
-    )
-    rows = rows.withColumn("gap", time - F.lag(time).over(lane))
-    is_pause = (gap > _PAUSE * F.lag(gap).over(lane)) & (gap > _PAUSE * F.lead(gap).over(lane))
-    in_group = F.isnotnull(c.GROUP_ID)
-    idle = F.col("idle")
-    # `idle` is the idle limit of the channel whose handle binds the message, or 0 if none does.
-    is_bound = in_group | (idle > 0)
-    opens = ~is_bound | gap.isNull() | switches | (F.col("chooses") & is_pause)
-    stayed_open = in_group | (gap <= idle) & ~F.col("is_new_snapshot")
-    rows = rows.withColumns({"opens": opens, "moves": switches & is_bound & stayed_open})
-
-    # Each message follows the choice of the last open in its lane.
-    opener = F.when(F.col("opens"), F.col("visit"))
-    rows = rows.withColumns(
-        {
-            "opener": F.last(opener, ignorenulls=True).over(so_far),
-            "is_first": is_bound & (F.count(opener).over(so_far) == 1),
-        }
-    )
+    rows = _compared_with_previous(rows, lane)
+    rows = _with_opens_and_moves(rows, lane)
+    rows = _with_opener(rows, lane)
     counts = rows.groupBy("visit", "opener", "is_first").agg(
         F.count("*").alias(RECORD_COUNT),
         F.min(c.PUT_SEQ).alias(FIRST_SEQ),
         *(F.count(F.when(F.col(name), 1)).alias(name) for name in ("opens", "switches", "moves")),
     )
     return [*to_arrow(counts).to_pylist()]
+
+
+def _message_visits(messages: DataFrame, hops: DataFrame, visits: Sequence[Row]) -> DataFrame:
+    """Return a row for each visit of each message. `chooses` marks a simulated choice."""
+    unbound_hops = hops.where((F.col(hop_columns.HOP) > 1) & ~F.col(c.BOUND))
+    chosen = unbound_hops.select(*_KEY, hop_columns.AT_QMGR).distinct()
+    visits_by_kind = F.broadcast(frame_from_rows(messages.sparkSession, visits, _VISITS))
+    rows = messages.join(visits_by_kind, [*KIND])
+    rows = rows.join(chosen.withColumn("chooses", F.lit(True)), chosen.columns, "left")
+    # Only with DEFBIND(GROUP) does each message group have a lane of its own.
+    return rows.withColumn(c.GROUP_ID, F.when(F.col("by_group"), F.col(c.GROUP_ID)))
+
+
+def _compared_with_previous(rows: DataFrame, lane: WindowSpec) -> DataFrame:
+    """Add how each message differs from the one before it in its lane."""
+    time = F.unix_micros(c.PUT_TIME)
+    rows = rows.withColumns(
+        {
+            "switches": F.col("host") != F.lag("host").over(lane),
+            "is_new_snapshot": F.col(c.SNAPSHOT_ID) != F.lag(c.SNAPSHOT_ID).over(lane),
+        }
+    )
+    return rows.withColumn("gap", time - F.lag(time).over(lane))
+
+
+def _is_bound() -> Column:
+    # `idle` is the idle limit of the channel whose handle binds the message, or 0 if none does.
+    return F.isnotnull(c.GROUP_ID) | (F.col("idle") > 0)
+
+
+def _with_opens_and_moves(rows: DataFrame, lane: WindowSpec) -> DataFrame:
+    """Mark the messages that make a choice, and those that change the host of an open handle."""
+    gap = F.col("gap")
+    switches = F.col("switches")
+    is_pause = (gap > _PAUSE * F.lag(gap).over(lane)) & (gap > _PAUSE * F.lead(gap).over(lane))
+    opens = ~_is_bound() | gap.isNull() | switches | (F.col("chooses") & is_pause)
+    channel_kept_running = (gap <= F.col("idle")) & ~F.col("is_new_snapshot")
+    stayed_open = F.isnotnull(c.GROUP_ID) | channel_kept_running
+    return rows.withColumns({"opens": opens, "moves": switches & _is_bound() & stayed_open})
+
+
+def _with_opener(rows: DataFrame, lane: WindowSpec) -> DataFrame:
+    """Add the visit of the last open in each message's lane, and whether that was the first."""
+    so_far = lane.rowsBetween(Window.unboundedPreceding, Window.currentRow)
+    opener = F.when(F.col("opens"), F.col("visit"))
+    return rows.withColumns(
+        {
+            "opener": F.last(opener, ignorenulls=True).over(so_far),
+            "is_first": _is_bound() & (F.count(opener).over(so_far) == 1),
+        }
+    )

@@ -410,19 +410,7 @@ def compare_channel_counts(
     """
     if not lake.exists(OBSERVED_COUNTS.name) or selection.object_name is not None:
         return []
-    rows = lake.read(OBSERVED_COUNTS.name).where(F.col(c.OBJECT_TYPE) == _CHANNEL)
-    if selection.qmgr is not None:
-        rows = rows.where(F.col(c.QMGR) == selection.qmgr)
-    if selection.since is not None:
-        rows = rows.where(F.col(_FROM) >= F.lit(from_epoch_micros(selection.since)))
-    if selection.until is not None:
-        rows = rows.where(F.col(_TO) <= F.lit(from_epoch_micros(selection.until)))
-    # A duplicate count is used once, as in `clwl validate --observed`.
-    keyed = rows.fillna({c.REMOTE_QMGR: ""}).groupBy(*OBSERVED_COUNTS.keys)
-    once = keyed.agg(F.max(_MESSAGES).alias(_MESSAGES))
-    counts = once.groupBy(c.QMGR, F.col(c.OBJECT_NAME).alias(c.CHANNEL), _FROM, _TO).agg(
-        F.sum(_MESSAGES).alias(_COUNTED)
-    )
+    counts = _observed_channel_counts(lake, selection)
     both = _with_predicted(counts, lake.read(OUTCOMES.name) if puts is None else puts)
     documents = [
         {
@@ -436,6 +424,22 @@ def compare_channel_counts(
         for row in both.collect()
     ]
     return sorted(documents, key=_largest_difference_first)
+
+
+def _observed_channel_counts(lake: TableSource, selection: RecordFilter) -> DataFrame:
+    """Return MQ's selected message counts, by queue manager, channel and interval."""
+    rows = lake.read(OBSERVED_COUNTS.name).where(F.col(c.OBJECT_TYPE) == _CHANNEL)
+    if selection.qmgr is not None:
+        rows = rows.where(F.col(c.QMGR) == selection.qmgr)
+    if selection.since is not None:
+        rows = rows.where(F.col(_FROM) >= F.lit(from_epoch_micros(selection.since)))
+    if selection.until is not None:
+        rows = rows.where(F.col(_TO) <= F.lit(from_epoch_micros(selection.until)))
+    # A duplicate count is used once, as in `clwl validate --observed`.
+    keyed = rows.fillna({c.REMOTE_QMGR: ""}).groupBy(*OBSERVED_COUNTS.keys)
+    once = keyed.agg(F.max(_MESSAGES).alias(_MESSAGES))
+    by_interval = once.groupBy(c.QMGR, F.col(c.OBJECT_NAME).alias(c.CHANNEL), _FROM, _TO)
+    return by_interval.agg(F.sum(_MESSAGES).alias(_COUNTED))
 
 
 def _with_predicted(counts: DataFrame, outcomes: DataFrame) -> DataFrame:

@@ -6,7 +6,7 @@ A lake binds handles where MQ recorded them, so such a lake's messages are simul
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from pyspark.sql import DataFrame, Window
+from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.conform.match import ROUTE_FIELDS, STORED_REASON, RecordFilter
@@ -46,29 +46,40 @@ def predict(lake: Lake, period: RecordFilter, rule_set: RuleSet) -> Prediction:
     The stored results are used if none of them depends on a record. The period is simulated again
     if a result was copied from a record, or if a recorded message's bind option is unknown.
     """
-    messages, hops = (lake.read_or_empty(table.name) for table in (MESSAGES, HOPS))
+    messages = lake.read_or_empty(MESSAGES.name)
+    hops = lake.read_or_empty(HOPS.name)
     outcomes = lake.read(OUTCOMES.name).withColumn(STORED_REASON, F.col(c.REASON))
 
-    # A message's bind option is unknown if MQ recorded its route, but not how its queue was opened.
-    is_unknown = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_ROUTE)
-    is_recorded = F.col(c.ROUTE_SOURCE).eqNullSafe(RouteSource.RECORDED.value)
-    has_unknown = not messages.where(is_unknown & period.condition()).isEmpty()
-    if has_unknown:
+    if _has_unknown_binds(messages, period):
         messages = _with_inferred_binds(messages)
     else:
         messages = messages.withColumns({RUN: F.lit(None).cast("bigint"), _ROTATES: F.lit(False)})
-    copied = (frame.where(is_recorded & period.condition()) for frame in (outcomes, hops))
-    if not has_unknown and all(frame.isEmpty() for frame in copied):
-        return Prediction(messages, outcomes, hops)
+        is_copied = _is_copied_from_record() & period.condition()
+        if outcomes.where(is_copied).isEmpty() and hops.where(is_copied).isEmpty():
+            return Prediction(messages, outcomes, hops)
 
-    # Simulate the period with the options of the lake's last run. The result has a row for each hop
-    # if that run followed hops, and otherwise only the first hops.
     last_run = lake.greatest(RUNS.name, hop_columns.BATCH_ID)[0]
     simulated = _simulate(lake, messages, period, rule_set, last_run)
     first_hops = simulated
+    # The simulation has later hops only if the last run followed them.
     if hop_columns.HOP in simulated.columns:
         hops = simulated
         first_hops = simulated.where(F.col(hop_columns.HOP) == 1)
+    return Prediction(messages, _with_simulated_routes(outcomes, first_hops, last_run), hops)
+
+
+def _has_unknown_binds(messages: DataFrame, period: RecordFilter) -> bool:
+    """Return whether MQ recorded some message's route, but not how its queue was opened."""
+    is_unknown = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_ROUTE)
+    return not messages.where(is_unknown & period.condition()).isEmpty()
+
+
+def _is_copied_from_record() -> Column:
+    return F.col(c.ROUTE_SOURCE).eqNullSafe(RouteSource.RECORDED.value)
+
+
+def _with_simulated_routes(outcomes: DataFrame, first_hops: DataFrame, last_run: Row) -> DataFrame:
+    """Replace the stored route of each outcome with its simulated first hop."""
     # A publication with several copies is never bound, and keeps its stored outcomes.
     simulated_route = F.max(F.struct(*ROUTE_FIELDS, c.BOUND, _ROTATES)).alias("own")
     single_copies = (
@@ -76,9 +87,10 @@ def predict(lake: Lake, period: RecordFilter, rule_set: RuleSet) -> Prediction:
         .agg(simulated_route, F.count("*").alias("copies"))
         .where("copies = 1")
     )
-    # The simulation cannot call a message exit, so the choices of one are kept too.
-    is_replaced = is_recorded if last_run.get("message_exit") else is_recorded | F.isnotnull("own")
-    # Replace the stored route of each message with the simulated one, which is in the struct `own`.
+    is_replaced = _is_copied_from_record()
+    # The simulation cannot call a message exit, so the choices of one are kept.
+    if not last_run.get("message_exit"):
+        is_replaced |= F.isnotnull("own")
     cells = {
         name: F.when(is_replaced, F.col(f"own.{name}")).otherwise(F.col(name))
         for name in ROUTE_FIELDS
@@ -89,7 +101,7 @@ def predict(lake: Lake, period: RecordFilter, rule_set: RuleSet) -> Prediction:
     was_bound = F.col(c.BOUND) & ~F.col(f"own.{_ROTATES}")
     cells[c.BOUND] = F.coalesce(F.col(f"own.{c.BOUND}") | was_bound, c.BOUND)
     rows = outcomes.join(single_copies, _KEY, "left").withColumns(cells)
-    return Prediction(messages, rows.select(*outcomes.columns), hops)
+    return rows.select(*outcomes.columns)
 
 
 def _with_inferred_binds(messages: DataFrame) -> DataFrame:

@@ -152,14 +152,7 @@ class RealDestinations:
         compared = puts.where(F.isnull(WHY_NOT) & F.isnotnull("route"))
         self._routes = compared.groupBy(*_KEY).agg(F.max("route").alias("route"))
 
-        first_host = F.col("first_host")
-        has_same_end = F.col("is_only_end") | F.col(REAL_DESTINATION).eqNullSafe(F.col(FINAL_QMGR))
-        has_same_start = (F.col(c.REASON) == 0) & first_host.eqNullSafe(F.col(c.DEST_QMGR))
-        # Compare the first hop if the end shows it, and otherwise compare the ends.
-        agrees = F.when(first_host.isNull(), has_same_end).otherwise(has_same_start)
-        puts = puts.withColumns(
-            {SEEN[c.DEST_QMGR]: first_host, AGREES: F.when(F.isnull(WHY_NOT), agrees)}
-        )
+        puts = _with_agreement(puts)
         own = puts.select(*(name for name in pairs.columns if name in puts.columns))
         return pairs.unionByName(own, allowMissingColumns=True)
 
@@ -215,25 +208,14 @@ class RealDestinations:
         Reading a kind can also add its messages to a split at the end of the path, or note its end
         as invalid.
         """
-        comparable = puts.where(F.isnull(WHY_NOT))
-        destinations = comparable.select(REAL_DESTINATION).distinct().limit(_MAX_DESTINATIONS + 1)
-        if destinations.count() > _MAX_DESTINATIONS:
-            raise InputError(
-                f"the kept column {REAL_DESTINATION} has over {_MAX_DESTINATIONS:,} different "
-                "values, but must name queue managers. Unload the puts, and keep another field"
-            )
-        counted = comparable.groupBy(*_KIND, FINAL_QMGR).agg(
-            F.count("*").alias(RECORD_COUNT), F.min(c.PUT_SEQ).alias(FIRST_SEQ)
-        )
-        counts = to_arrow(counted).sort_by(FIRST_SEQ).to_pylist()
-        plan_ids = sorted({count[_PLAN] for count in counts})
-        plans = self._lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids).to_pylist()
-        requests = {plan[c.PLAN_ID]: Request(*(plan[name] for name in REQUEST)) for plan in plans}
+        counts = _count_kinds(puts.where(F.isnull(WHY_NOT)))
+        requests = _read_requests(self._lake, sorted({count[_PLAN] for count in counts}))
 
         readings = {}
         for count in counts:
             put = Put.of(requests[count[_PLAN]], count[c.BIND])
-            readings[tuple(count[name] for name in _KIND)] = self._read(put, count)
+            kind = tuple(count[name] for name in _KIND)
+            readings[kind] = self._read(put, count)
         return [(*kind, *reading) for kind, reading in readings.items()]
 
     def _read(self, put: Put, count: Row) -> _Reading:
@@ -331,6 +313,36 @@ class RealDestinations:
             split.routed[count[FINAL_QMGR]] += messages
 
 
+def _count_kinds(puts: DataFrame) -> Sequence[Row]:
+    """Count puts by _KIND and simulated end, in the order of their first put."""
+    destinations = puts.select(REAL_DESTINATION).distinct().limit(_MAX_DESTINATIONS + 1)
+    if destinations.count() > _MAX_DESTINATIONS:
+        raise InputError(
+            f"the kept column {REAL_DESTINATION} has over {_MAX_DESTINATIONS:,} different "
+            "values, but must name queue managers. Unload the puts, and keep another field"
+        )
+    counted = puts.groupBy(*_KIND, FINAL_QMGR).agg(
+        F.count("*").alias(RECORD_COUNT), F.min(c.PUT_SEQ).alias(FIRST_SEQ)
+    )
+    return list(to_arrow(counted).sort_by(FIRST_SEQ).to_pylist())
+
+
+def _read_requests(lake: Lake, plan_ids: Sequence[int]) -> dict[int, Request]:
+    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids).to_pylist()
+    return {plan[c.PLAN_ID]: Request(*(plan[name] for name in REQUEST)) for plan in plans}
+
+
+def _with_agreement(puts: DataFrame) -> DataFrame:
+    """Add AGREES, which compares the first hop if the end shows it, and otherwise the ends."""
+    first_host = F.col("first_host")
+    has_same_end = F.col("is_only_end") | F.col(REAL_DESTINATION).eqNullSafe(F.col(FINAL_QMGR))
+    has_same_start = (F.col(c.REASON) == 0) & first_host.eqNullSafe(F.col(c.DEST_QMGR))
+    agrees = F.when(first_host.isNull(), has_same_end).otherwise(has_same_start)
+    return puts.withColumns(
+        {SEEN[c.DEST_QMGR]: first_host, AGREES: F.when(F.isnull(WHY_NOT), agrees)}
+    )
+
+
 def _shown(put: Put, count: Row) -> Put:
     """Return the put under which the results list some messages.
 
@@ -366,6 +378,24 @@ def _stated_ends(lake: Lake, messages: DataFrame) -> DataFrame:
     return puts.where(F.isnotnull(REAL_DESTINATION))
 
 
+def _simulated_ends(hops: DataFrame) -> DataFrame:
+    """Return where each message arrives or is dead-lettered, and whether any hop binds it."""
+    arrived = [disposition.value for disposition in ARRIVED]
+    has_arrived = F.col(hop_columns.DISPOSITION).isin(arrived)
+    is_dead_letter = F.col(hop_columns.DISPOSITION) == Disposition.DEAD_LETTERED.value
+    return hops.groupBy(*_KEY).agg(
+        F.max(F.when(has_arrived, F.col(FINAL_QMGR))).alias(FINAL_QMGR),
+        F.max(F.when(is_dead_letter, F.col(FINAL_QMGR))).alias("dead_letter_qmgr"),
+        F.max(F.coalesce(c.BOUND, F.lit(False))).alias(_ANY_BOUND),
+    )
+
+
+def _is_topic_by_plan(lake: Lake) -> DataFrame:
+    is_topic = (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value) | F.isnotnull(c.TOPICSTR)
+    by_plan = lake.read_or_empty(ROUTE_PLANS.name).groupBy(c.PLAN_ID)
+    return by_plan.agg(F.max(is_topic).alias("is_topic"))
+
+
 def _with_predictions(
     lake: Lake, puts: DataFrame, predicted: Prediction, period: RecordFilter, selected: str | None
 ) -> DataFrame:
@@ -377,23 +407,9 @@ def _with_predictions(
     same_put = [*_KEY, c.OBJECT_NAME]
     outcomes = predicted.outcomes.where(period.condition())
     puts = puts.join(outcomes.drop(c.MESSAGE_ID).dropDuplicates(same_put), same_put, "left")
-
-    has_arrived = F.col(hop_columns.DISPOSITION).isin(
-        [disposition.value for disposition in ARRIVED]
-    )
-    is_dead_letter = F.col(hop_columns.DISPOSITION) == Disposition.DEAD_LETTERED.value
-    hops = predicted.hops.where(period.condition())
-    paths = hops.groupBy(*_KEY).agg(
-        F.max(F.when(has_arrived, F.col(FINAL_QMGR))).alias(FINAL_QMGR),
-        F.max(F.when(is_dead_letter, F.col(FINAL_QMGR))).alias("dead_letter_qmgr"),
-        F.max(F.coalesce(c.BOUND, F.lit(False))).alias(_ANY_BOUND),
-    )
-    is_topic = (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value) | F.isnotnull(c.TOPICSTR)
-    by_plan = lake.read_or_empty(ROUTE_PLANS.name).groupBy(c.PLAN_ID)
-    plans = by_plan.agg(F.max(is_topic).alias("is_topic"))
     puts = (
-        puts.join(paths, _KEY, "left")
-        .join(plans, c.PLAN_ID, "left")
+        puts.join(_simulated_ends(predicted.hops.where(period.condition())), _KEY, "left")
+        .join(_is_topic_by_plan(lake), c.PLAN_ID, "left")
         .join(shared_plans(lake, selected), c.PLAN_ID, "left")
     )
 

@@ -9,7 +9,9 @@ Source: SEMANTICS P51, P52.
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from clwl_spark.analyses.shares.expected import as_routes
 from clwl_spark.mq.algorithm.resolution import binds_channel
+from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import MAX_HOPS, Hop, Put
 from clwl_spark.paths.put_plans import topic_string
@@ -46,34 +48,54 @@ def valid_hosts(hop: Hop) -> set[str]:
     return {route[c.DEST_QMGR] for route in hop.routes if not route.get(c.PUT_REASON)}
 
 
+def valid_routes(hop: Hop) -> frozenset[Route]:
+    """Return the routes of a hop that no rule eliminates, and on which its put succeeds."""
+    rows = [row for row in hop.candidates if row[c.ELIMINATED_BY] is None and not row[c.PUT_REASON]]
+    return frozenset(as_routes(rows))
+
+
 def follow_record(
     paths: Paths, put: Put, record: Sequence[RecordedPut]
 ) -> tuple[list[Visit], str | None]:
     """Return a message's visits, and its last queue manager if the record shows that."""
     visits: list[Visit] = []
-    before: Transfer | None = None
+    arrived_by: Transfer | None = None
     for _ in range(MAX_HOPS):
         step = paths.steps_at([put])[put]
         hop = step.hop
-        host = _recorded_host(paths, step.hop, record)
-        # A publication has no single path, and a put that fails has no further one.
-        if topic_string(hop.plan) is not None or hop.plan[c.REASON]:
+        host = _recorded_host(paths, hop, record)
+        if not _has_single_path(hop):
             break
-        # `before` is the transfer that led here, so the first hop is never a visit.
-        if before and valid_hosts(hop) - {put.qmgr}:
-            # Loading adds the host's put only where it derived the gateway's from that.
-            is_traced = host == put.qmgr or all(recorded.qmgr != host for recorded in record)
-            visits.append(Visit(hop, host, is_traced, *_channel_handle(paths, hop, before)))
-        before = _transfer_to(step, host)
-        # The path cannot be followed further, so the recorded host is the last one known.
-        if before is None:
-            return visits, host if visits else None
-        if before.wait:  # Its later hops are those of another time.
+
+        # The first hop did not arrive from anywhere, so it is never a visit.
+        can_forward = valid_hosts(hop) - {put.qmgr}
+        if arrived_by and can_forward:
+            is_traced = _is_traced(record, put.qmgr, host)
+            visits.append(Visit(hop, host, is_traced, *_channel_handle(paths, hop, arrived_by)))
+
+        transfer = _transfer_to(step, host)
+        if transfer is None:
+            # The path cannot be followed further, so the recorded host is the last one known.
+            last_qmgr = host if visits else None
+            return visits, last_qmgr
+        if transfer.wait:  # Its later hops are those of another time.
             break
-        if before.next_hop is None:
+        if transfer.next_hop is None:
             return visits, host or put.qmgr
-        put = before.next_hop
+        put = transfer.next_hop
+        arrived_by = transfer
     return visits, None
+
+
+def _has_single_path(hop: Hop) -> bool:
+    """Return False for a publication, which can have many paths, and for a put that fails."""
+    return topic_string(hop.plan) is None and not hop.plan[c.REASON]
+
+
+def _is_traced(record: Sequence[RecordedPut], gateway: str, host: str | None) -> bool:
+    """Return whether a gateway's own record shows the host, and not only an arrival there."""
+    # Loading adds the host's put only where it derived the gateway's from that.
+    return host == gateway or all(recorded.qmgr != host for recorded in record)
 
 
 def _recorded_host(paths: Paths, hop: Hop, record: Sequence[RecordedPut]) -> str | None:
@@ -87,16 +109,18 @@ def _recorded_host(paths: Paths, hop: Hop, record: Sequence[RecordedPut]) -> str
     # A hop that cannot send the message to another queue manager has no choice to find.
     if not valid - {qmgr}:
         return None
-    hosts = recorded_hosts(record, qmgr)
+    named = recorded_hosts(record, qmgr)
+    recording_qmgrs = {put.qmgr for put in record}
     possible = {candidate[c.DEST_QMGR] for candidate in hop.candidates}
     # The hop's own record is trusted even if it names a known queue manager that is not a
     # candidate.
-    if any(put.qmgr == qmgr for put in record):
-        possible |= {host for host in hosts if host in paths.network.defined}
+    if qmgr in recording_qmgrs:
+        possible |= named & paths.network.defined
     # MQ can record the name that the message is addressed to, instead of the next queue manager.
-    hosts = hosts & valid or hosts & possible - {hop.plan[c.RESOLVED_QMGR]}
-    # Failing that, a put on a valid host shows that the message arrived there.
-    hosts = hosts or valid & {put.qmgr for put in record} - {qmgr}
+    possible.discard(hop.plan[c.RESOLVED_QMGR])
+    # If the record names no such host, a put on a valid host shows that the message arrived there.
+    reached = (valid & recording_qmgrs) - {qmgr}
+    hosts = (named & valid) or (named & possible) or reached
     return hosts.pop() if len(hosts) == 1 else None
 
 

@@ -29,6 +29,8 @@ _CAUSE: Final = "HISTORY_BEFORE_TRACE"
 _Channel = tuple[str, str]
 _Choice = tuple[_Channel, Mapping[_Channel, int]]
 """The chosen destination and channel, and the CLWLWGHT of each one that was eligible."""
+_Leads = dict[tuple[_Channel, _Channel], int]
+"""By (chosen, other), the least by which the initial factor of `other` exceeds that of `chosen`."""
 
 
 def first_choices(pairs: DataFrame, qmgrs: Sequence[str]) -> defaultdict[str, list[Row]]:
@@ -65,26 +67,19 @@ def with_start(
     """
     weights_by_plan = _weights_by_plan(plans, disagreement.qmgr)
     records = [record for record in records if record[c.PLAN_ID] in weights_by_plan]
-    choices = []
-    for record in records:
-        channel = _chosen_channel(record, plans[record[c.PLAN_ID]])
-        if channel is None:
-            return disagreement
-        choices.append((channel, weights_by_plan[record[c.PLAN_ID]]))
+    choices = _recorded_choices(records, plans, weights_by_plan)
     total = len(records)
     agree = sum(bool(record[AGREES]) for record in records)
-
     # If every choice was predicted, the earlier history has nothing to explain.
-    start = initial_counters(choices, by_factor=by_factor) if agree != total else []
+    if choices is None or agree == total:
+        return disagreement
+
+    start = initial_counters(choices, by_factor=by_factor)
     if not start:
         return disagreement
 
-    # Each explanation costs the bits that are needed to state it, and the cheaper one is the
-    # simpler. The cost of this one grows with the values of the counters.
-    bits = sum(
-        log2(counter[c.DEST_SEQ_NUMBER] * (1 + counter[c.DEST_SEQ_FACTOR])) for counter in start
-    )
-    by_history = hypothesis(_CAUSE, total, total, bits)
+    # Each explanation costs the bits that are needed to state it. The cheaper one is the simpler.
+    by_history = hypothesis(_CAUSE, total, total, _bits_to_state(start))
     by_unseen_puts = hypothesis("OTHER_PUTTERS", agree, total, 0)
     if by_unseen_puts["bits"] < by_history["bits"]:
         return disagreement
@@ -100,13 +95,32 @@ def with_start(
     )
 
 
+def _recorded_choices(
+    records: Sequence[Row],
+    plans: Mapping[int, Plan],
+    weights_by_plan: Mapping[int, Mapping[_Channel, int]],
+) -> list[_Choice] | None:
+    """Return the choice that each record shows; None if the counters cannot explain one of them."""
+    choices: list[_Choice] = []
+    for record in records:
+        plan_id = record[c.PLAN_ID]
+        channel = _chosen_channel(record, plans[plan_id])
+        if channel is None:
+            return None
+        choices.append((channel, weights_by_plan[plan_id]))
+    return choices
+
+
+def _bits_to_state(counters: Sequence[Row]) -> float:
+    return sum(log2(row[c.DEST_SEQ_NUMBER] * (1 + row[c.DEST_SEQ_FACTOR])) for row in counters)
+
+
 def _weights_by_plan(plans: Mapping[int, Plan], qmgr: str) -> dict[int, dict[_Channel, int]]:
     """Return each route's CLWLWGHT, for a sender's plans that have a weighted remote route."""
     weights = {}
     for plan_id, plan in plans.items():
-        if plan.put.qmgr == qmgr and any(
-            route[c.CLWLWGHT] and not route[c.IS_LOCAL] for route in plan.routes
-        ):
+        is_balanced = any(route[c.CLWLWGHT] and not route[c.IS_LOCAL] for route in plan.routes)
+        if plan.put.qmgr == qmgr and is_balanced:
             weights[plan_id] = {
                 (route[c.DEST_QMGR], route[c.CHANNEL]): route[c.CLWLWGHT] for route in plan.routes
             }
@@ -129,42 +143,64 @@ def initial_counters(choices: Sequence[_Choice], *, by_factor: bool) -> list[Row
 
     The order of first use gives the sequence numbers. Each weighted choice then sets a minimum
     for how far the other channels' factors were ahead of the chosen one's at the start.
-
-    Each of `choices` is the chosen channel, and the CLWLWGHT of every channel that was eligible. If
-    all of those weights are the default, MQ takes the least recently used channel, unless
-    `by_factor` is set. Otherwise it takes the lowest factor, and the least recently used channel
-    wins a tie.
     """
-    channels = dict.fromkeys(chosen for chosen, _ in choices)
-    channels |= dict.fromkeys(channel for _, weights in choices for channel in weights)
-    numbers = {channel: at for at, channel in enumerate(channels, 1)}
-    last_used = dict(numbers)
-    # `added` is how much each factor has grown since the start. `leads[chosen, other]` is the least
-    # by which the initial factor of `other` must exceed that of `chosen`.
-    added = Counter[_Channel]()
-    leads: dict[tuple[_Channel, _Channel], int] = {}
-    for turn, (chosen, weights) in enumerate(choices, len(channels) + 1):
-        is_weighted = by_factor or any(weight != DEFAULT_WEIGHT for weight in weights.values())
-        for other in weights:
-            wins_tie = last_used[other] < last_used[chosen]
-            if is_weighted:
-                lead = added[chosen] - added[other] + wins_tie
-                leads[chosen, other] = max(lead, leads.get((chosen, other), lead))
-            elif wins_tie:
-                return []
-        last_used[chosen] = turn
-        added[chosen] += LARGEST_STEP // weights[chosen]
+    numbers = _sequence_numbers(choices)
+    leads = _minimum_leads(choices, numbers, by_factor=by_factor)
+    if leads is None:
+        return []
 
-    # Raise the initial factors from 0 until every minimum lead is met.
-    factors = dict.fromkeys(channels, 0)
-    for _ in channels:  # Bellman-Ford
-        for (chosen, other), lead in leads.items():
-            factors[other] = max(factors[other], factors[chosen] + lead)
+    factors = _lowest_factors(list(numbers), leads)
     # If a minimum is still not met, the choices contradict each other.
     if any(factors[other] - factors[chosen] < lead for (chosen, other), lead in leads.items()):
         return []
-    names = (c.DEST_QMGR, c.CHANNEL, c.DEST_SEQ_NUMBER, c.DEST_SEQ_FACTOR)
     return [
-        dict(zip(names, (*channel, numbers[channel], factors[channel]), strict=True))
-        for channel in sorted(channels)
+        {
+            c.DEST_QMGR: qmgr,
+            c.CHANNEL: channel,
+            c.DEST_SEQ_NUMBER: numbers[qmgr, channel],
+            c.DEST_SEQ_FACTOR: factors[qmgr, channel],
+        }
+        for qmgr, channel in sorted(numbers)
     ]
+
+
+def _sequence_numbers(choices: Sequence[_Choice]) -> dict[_Channel, int]:
+    """Number the channels from 1 in order of first use, with those that are never chosen last."""
+    used = [chosen for chosen, _ in choices]
+    eligible = [channel for _, weights in choices for channel in weights]
+    return {channel: at for at, channel in enumerate(dict.fromkeys(used + eligible), 1)}
+
+
+def _minimum_leads(
+    choices: Sequence[_Choice], numbers: Mapping[_Channel, int], *, by_factor: bool
+) -> _Leads | None:
+    """Replay the choices, and return the leads that they need; None if one is out of turn.
+
+    If all eligible channels have the default weight, MQ takes the least recently used one, unless
+    `by_factor` is set. Otherwise it takes the lowest factor, and the least recently used channel
+    wins a tie.
+    """
+    last_used = dict(numbers)
+    factor_growth = Counter[_Channel]()
+    leads: _Leads = {}
+    for turn, (chosen, weights) in enumerate(choices, len(numbers) + 1):
+        is_weighted = by_factor or any(weight != DEFAULT_WEIGHT for weight in weights.values())
+        for other in weights:
+            other_wins_tie = last_used[other] < last_used[chosen]
+            if is_weighted:
+                lead = factor_growth[chosen] - factor_growth[other] + int(other_wins_tie)
+                leads[chosen, other] = max(lead, leads.get((chosen, other), lead))
+            elif other_wins_tie:
+                return None
+        last_used[chosen] = turn
+        factor_growth[chosen] += LARGEST_STEP // weights[chosen]
+    return leads
+
+
+def _lowest_factors(channels: Sequence[_Channel], leads: _Leads) -> dict[_Channel, int]:
+    """Raise the initial factors from 0 until every lead is met, if possible (Bellman-Ford)."""
+    factors = dict.fromkeys(channels, 0)
+    for _ in channels:
+        for (chosen, other), lead in leads.items():
+            factors[other] = max(factors[other], factors[chosen] + lead)
+    return factors

@@ -7,13 +7,13 @@ forwards the message. A *transfer* is the messages that take one route out of a 
 from collections import defaultdict
 from dataclasses import dataclass, field
 
-from clwl_spark.analyses.conform.recorded_paths import valid_hosts
-from clwl_spark.analyses.shares.expected import as_routes
+from clwl_spark.analyses.conform.recorded_paths import valid_hosts, valid_routes
 from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import MAX_HOPS, Put
 from clwl_spark.paths.put_plans import topic_string
+from clwl_spark.paths.steps import Step, Transfer
 from clwl_spark.routing.choice.recorded import RecordedPut
 from clwl_spark.tables import columns as c
 
@@ -70,36 +70,52 @@ def _follow(paths: Paths, puts: tuple[Put, ...], so_far: Way, ways: Ways) -> Non
         return
 
     ways.candidates.update(row[c.DEST_QMGR] for row in hop.candidates)
-    hosts = valid_hosts(hop)
-
-    # A hop after the first is a gateway if it can send the message on. Its routes are the
-    # candidates that no rule eliminates, and on which the put succeeds.
-    if so_far and (step.crossings or hosts - {put.qmgr}):
+    # A hop after the first is a gateway if it can send the message on.
+    if so_far and _can_forward(step):
         ways.gateways.add(put.qmgr)
-        remaining = [row for row in hop.candidates if row[c.ELIMINATED_BY] is None]
-        ways.channels.update(as_routes([row for row in remaining if not row[c.PUT_REASON]]))
+        ways.channels.update(valid_routes(hop))
 
-    unused_hosts = set(hosts)
     for transfer in step.transfers:
-        route = transfer.branch.route if transfer.branch else None
-        host = route[c.DEST_QMGR] if route else ""
-        unused_hosts.discard(host)
-        way = (*so_far, RecordedPut(put.qmgr, host, ""))
-        # The way continues if there is a next put. If the message takes a channel but no put
-        # follows, the way ends at the other end of that channel. A put that is refused to the
-        # application ends nowhere.
-        if transfer.next_hop:
-            if transfer.next_hop not in puts and len(puts) < MAX_HOPS:
-                _follow(paths, (*puts, transfer.next_hop), way, ways)
-        elif transfer.crossing:
-            ways.by_end[transfer.crossing.link.dest].add(way)
-            ways.has_open_end |= bool(transfer.ending and transfer.ending.is_unknown)
-        elif so_far:  # It is delivered here, or fails here.
-            ways.by_end[put.qmgr].add(so_far)
-        elif transfer.ending and transfer.ending.disposition != Disposition.REFUSED:
-            ways.by_end[put.qmgr].add(way)
+        way = (*so_far, RecordedPut(put.qmgr, _chosen_host(transfer), ""))
+        if not transfer.next_hop:
+            _end_way(way, transfer, ways)
+        elif transfer.next_hop not in puts and len(puts) < MAX_HOPS:
+            _follow(paths, (*puts, transfer.next_hop), way, ways)
 
-    # No transfer leads to a valid host that CLWLMRUC leaves without a share, but MQ may use it.
-    for host in unused_hosts:
+    for host in _idle_hosts(step):
         ways.by_end[host].add((*so_far, RecordedPut(put.qmgr, host, "")))
         ways.has_idle_routes = True
+
+
+def _can_forward(step: Step) -> bool:
+    other_hosts = valid_hosts(step.hop) - {step.hop.place.qmgr}
+    return bool(step.crossings or other_hosts)
+
+
+def _idle_hosts(step: Step) -> set[str]:
+    """Return the valid hosts that CLWLMRUC leaves without a transfer, although MQ may use them."""
+    return valid_hosts(step.hop) - set(map(_chosen_host, step.transfers))
+
+
+def _chosen_host(transfer: Transfer) -> str:
+    """Return the destination of a transfer's cluster route; blank if it has none."""
+    if transfer.branch and transfer.branch.route:
+        return str(transfer.branch.route[c.DEST_QMGR])
+    return ""
+
+
+def _end_way(way: Way, transfer: Transfer, ways: Ways) -> None:
+    """Add a way to `ways`, given the transfer out of its last put, after which no put follows."""
+    qmgr = way[-1].qmgr
+    earlier_puts = way[:-1]
+    ending = transfer.ending
+    if transfer.crossing:
+        # The message takes a channel, so the way ends at the other end of that channel.
+        ways.by_end[transfer.crossing.link.dest].add(way)
+        ways.has_open_end |= bool(ending and ending.is_unknown)
+    elif earlier_puts:
+        # A forwarded message is delivered here, or fails here.
+        ways.by_end[qmgr].add(earlier_puts)
+    elif ending and ending.disposition != Disposition.REFUSED:
+        # A put that is refused to the application ends nowhere.
+        ways.by_end[qmgr].add(way)
