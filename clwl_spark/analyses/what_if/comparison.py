@@ -197,14 +197,20 @@ def _moves(ends: pa.Table, all_ends: pa.Table, not_read: pa.Table) -> Moves:
     )
 
 
-def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
-    """Return message counts with `waits` set for puts whose non-cluster sender channel is down."""
+def _puts_waiting_for_sender(flows: Sequence[FlowChange]) -> set[tuple[object, ...]]:
+    """Return the PUT columns of each waiting hop, followed by whether it is before the change."""
     key = attrgetter(*PUT)
-    waiting = set()
+    waiting: set[tuple[object, ...]] = set()
     for change in flows:
         for flow, is_before in ((change.before, True), (change.after, False)):
             for step in filter(waits_for_sender, flow.steps):
                 waiting.add((*key(step.hop.place), is_before))
+    return waiting
+
+
+def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
+    """Return message counts with `waits` set for puts whose non-cluster sender channel is down."""
+    waiting = _puts_waiting_for_sender(flows)
     if not waiting:
         return ends
 

@@ -44,6 +44,8 @@ SMALL_NETWORK_QMGRS: Final = 25
 """Up to this size, the possible puts that a change cannot affect are counted too."""
 
 _MAXMSGL_TABLES: Final = ("queue_managers", "queues", "cluster_channels", "message_channels")
+_Counts = Mapping[Request, float]
+"""The number of messages of each request."""
 
 
 class Basis(StrEnum):
@@ -170,42 +172,66 @@ def compare_plans(
 
     It uses each route's long-run share, and does not route the messages one by one.
     """
-    snapshot_id = workload.paths.network.snapshot_id
-    # Count the messages of each request at the first hop, and at later hops on each side.
     first = workload.requests
-    counted = [change for change in flows if change.put.request(snapshot_id) in first]
-    later_before = later_requests(
-        ((change.before, change.messages) for change in counted), snapshot_id
-    )
-    later_after = later_requests(
-        ((change.after, change.messages) for change in counted), snapshot_id
-    )
-
-    # A put is touched if the change can affect its routes, or if it is a later hop that a different
-    # number of messages now reaches. Only those puts are counted again.
+    later_before, later_after = _later_hops(workload, flows)
     replanned = list(filter(effect.affects, first))
-    touched = set(replanned)
-    for request in later_before | later_after:
-        if later_before.get(request) != later_after.get(request) or effect.affects(request):
-            touched.add(request)
+    touched = {*replanned, *_touched_later_hops(effect, later_before, later_after)}
 
     # The touched requests get separate rows for each side. All others get one row for both.
-    old = workload.memo.get("routes", lambda: expected_routes(workload.paths, first, is_first=True))
-    old = pa.concat_tables([old, expected_routes(workload.paths, later_before, is_first=False)])
-    touched_keys = set(map(attrgetter(*PUT, c.VIA), touched))
-    is_touched = pa.array([key in touched_keys for key in request_keys(old)], pa.bool_())
+    old_routes = _routes_before(workload, later_before)
+    is_touched = _is_one_of(old_routes, touched)
+    changed = [
+        on_sides(old_routes.filter(is_touched), BEFORE),
+        _routes_after(effect, first, touched, is_first=True),
+        _routes_after(effect, later_after, touched, is_first=False),
+    ]
+    unchanged = on_sides(old_routes.filter(pc.invert(is_touched)), BEFORE, AFTER)
 
-    ends = [on_sides(old.filter(is_touched), BEFORE)]
-    for counts, is_first in ((first, True), (later_after, False)):
-        new = {
-            request: messages
-            for request, messages in counts.items()
-            if request in touched and request.qmgr not in effect.changed.down
-        }
-        ends.append(on_sides(expected_routes(effect.after, new, is_first=is_first), AFTER))
-
-    unchanged = on_sides(old.filter(pc.invert(is_touched)), BEFORE, AFTER)
     networks = (effect.before.network, effect.changed)
-    moves = summarize_moves(pa.concat_tables(ends), networks, flows, unchanged)
+    moves = summarize_moves(pa.concat_tables(changed), networks, flows, unchanged)
     rows = [row for row in effect.differences if row.table in COMPARED_TABLES]
     return moves, PlanDetails(workload.basis, len(first), len(replanned), rows)
+
+
+def _later_hops(workload: Workload, flows: Sequence[FlowChange]) -> tuple[_Counts, _Counts]:
+    """Count the messages of each request after the first hop, before and after the change."""
+    snapshot_id = workload.paths.network.snapshot_id
+    counted = [change for change in flows if change.put.request(snapshot_id) in workload.requests]
+    before = later_requests(((change.before, change.messages) for change in counted), snapshot_id)
+    after = later_requests(((change.after, change.messages) for change in counted), snapshot_id)
+    return before, after
+
+
+def _touched_later_hops(effect: Effect, before: _Counts, after: _Counts) -> set[Request]:
+    """Return the later hops whose number of messages changes, or whose routes can change."""
+    return {
+        request
+        for request in {**before, **after}
+        if before.get(request) != after.get(request) or effect.affects(request)
+    }
+
+
+def _routes_before(workload: Workload, later: _Counts) -> pa.Table:
+    """Return the expected messages on each route before the change, at the first and later hops."""
+    first_hops = workload.memo.get(
+        "routes", lambda: expected_routes(workload.paths, workload.requests, is_first=True)
+    )
+    return pa.concat_tables([first_hops, expected_routes(workload.paths, later, is_first=False)])
+
+
+def _is_one_of(routes: pa.Table, requests: Iterable[Request]) -> pa.BooleanArray:
+    """Return, for each row of `routes`, whether it belongs to one of the requests."""
+    keys = set(map(attrgetter(*PUT, c.VIA), requests))
+    return pa.array([key in keys for key in request_keys(routes)], pa.bool_())
+
+
+def _routes_after(
+    effect: Effect, counts: _Counts, touched: set[Request], *, is_first: bool
+) -> pa.Table:
+    """Return the routes of the touched requests after the change. An ended sender has none."""
+    sent = {
+        request: messages
+        for request, messages in counts.items()
+        if request in touched and request.qmgr not in effect.changed.down
+    }
+    return on_sides(expected_routes(effect.after, sent, is_first=is_first), AFTER)

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from clwl_spark.analyses.explain.explain import LakeVersion, PlanCache
 from clwl_spark.analyses.mqsc.changes import has_effect, run_changes
@@ -20,10 +21,11 @@ from clwl_spark.analyses.review.inputs import read_script_files, simulated_chang
 from clwl_spark.analyses.review.result import Review
 from clwl_spark.analyses.review.review import Criteria, review_change
 from clwl_spark.analyses.shares.expected import PutVolume
-from clwl_spark.analyses.what_if.comparison import compare_by_replay
+from clwl_spark.analyses.what_if.comparison import Moves, compare_by_replay
 from clwl_spark.analyses.what_if.on_plans import (
     SMALL_NETWORK_QMGRS,
     Basis,
+    PlanDetails,
     Workload,
     compare_plans,
     count_lake_puts,
@@ -39,6 +41,7 @@ from clwl_spark.paths.changes.operations import NothingHitError
 from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.verdicts import Assessment, Verdict
@@ -83,6 +86,14 @@ class Proposal:
         return (*map(str, self.scripts), *map(without_passwords, self.commands))
 
 
+class _Applied(NamedTuple):
+    """A proposal that was applied in memory. `run` is None if the change is another snapshot."""
+
+    sides: Sides
+    effect: Effect
+    run: ScriptRun | None
+
+
 def simulate_change(
     context: Context, proposal: Proposal, puts: Sequence[PutVolume], method: str
 ) -> WhatIf:
@@ -98,53 +109,19 @@ def simulate_change(
     """
     started = time.monotonic()
     lake = context.lake
-    sides, effect, run = _run_proposal(context, proposal)
-    snapshot_id = sides.original.snapshot_id
+    applied = _run_proposal(context, proposal)
+    sides, effect, _ = applied
     if method == WhatIfMethod.REPLAY:
         lake.expect(MESSAGES.name)
+
     context.progress("planning", 0, 1)
     workload = traffic_workload(lake, effect.before, puts, sides.changed)
     workload = workload or possible_workload(effect)
-    # That a stopped queue manager puts nothing is harm only if it is known to have traffic.
-    stopped_senders = () if workload.basis.is_traffic else sides.down
-    messages = {
-        put: count for put, count in workload.messages.items() if put.qmgr not in stopped_senders
-    }
-
-    def compare() -> FlowComparison:
-        return effect.comparison(messages, all_matter=bool(puts), known=workload.flows)
-
-    # If `only` is set, the review examines only these flows, and not every put that the change can
-    # affect. That applies if the user chose the puts, or if the change ends a queue manager. A
-    # review cannot end one, so that is judged as the sweep judges it.
-    only = compare() if puts or sides.down else None
-    if only is None and len(effect.before.network.defined) <= SMALL_NETWORK_QMGRS:
-        # The review follows the possible puts. Planning has mostly fixed costs, so do it once.
-        effect.before.explore([*messages, *effect.possible_puts()])
-    traffic = workload.messages if workload.basis.is_traffic else {}
-    review = _review_proposal(context, proposal, run, effect, traffic, only)
-    flows = only or compare()  # The review has planned these puts among all the others.
-    findings = [
-        finding
-        for finding in review.concerns
-        if finding.verdict != Verdict.OK or finding.kind in (Kind.STOPPED, Kind.REJECTED)
-    ]
-    unchecked = [finding.summary for finding in findings if finding.kind == Kind.NOT_CHECKED]
-    if sides.down and not workload.basis.is_traffic:
-        unchecked.append(
-            f"replies addressed to {join_names(sides.down)}, as no messages are loaded"
-        )
+    flows, findings, assessment = _judge(context, proposal, applied, workload)
     context.progress("planning", 1, 1)
-    # Count how many messages take each route on both sides.
-    is_replay = method == WhatIfMethod.REPLAY or (
-        method == WhatIfMethod.AUTO and workload.basis == Basis.MESSAGES
-    )
-    details = None
-    if is_replay:
-        options = route_options(context.settings)
-        moves = compare_by_replay(lake, effect, flows.changes, options, context.progress)
-    else:
-        moves, details = compare_plans(effect, workload, flows.changes)
+
+    moves, details = _count_moves(context, effect, workload, flows, method)
+    snapshot_id = sides.original.snapshot_id
     by_object = (moves.all_hops or moves).by_object
     new_hosts = advise_added_hosts(lake, snapshot_id, sides, by_object, effect.before.rule_set)
     return WhatIf(
@@ -157,12 +134,77 @@ def simulate_change(
         commands=sides.commands,
         plans=details,
         flows=flows,
-        assessment=_assessment(review, flows, counts_flows=only is not None),
+        assessment=assessment,
         findings=findings,
-        not_simulated=unchecked,
+        not_simulated=_not_simulated(findings, sides, workload),
         had_outage=workload.basis == Basis.MESSAGES and had_outage(lake),
         notes=_binding_notes(effect.before, flows),
     )
+
+
+def _judge(
+    context: Context, proposal: Proposal, applied: _Applied, workload: Workload
+) -> tuple[FlowComparison, list[Finding], Assessment]:
+    """Compare a workload's flows and review the change. Return the flows, findings and verdict."""
+    sides, effect, run = applied
+    messages = _judged_messages(workload, sides)
+    has_chosen_puts = workload.basis == Basis.PUTS
+
+    def compare() -> FlowComparison:
+        return effect.comparison(messages, all_matter=has_chosen_puts, known=workload.flows)
+
+    # The review is limited to the workload if the user chose the puts. It is also limited if the
+    # change ends a queue manager, which a review cannot do, so that is judged as a sweep judges it.
+    only = None
+    if has_chosen_puts or sides.down:
+        only = compare()
+    elif len(effect.before.network.defined) <= SMALL_NETWORK_QMGRS:
+        # The review follows the possible puts. Planning has mostly fixed costs, so do it once.
+        effect.before.explore([*messages, *effect.possible_puts()])
+
+    traffic = workload.messages if workload.basis.is_traffic else {}
+    review = _review_proposal(context, proposal, run, effect, traffic, only)
+    flows = only or compare()  # The review has planned these puts among all the others.
+    assessment = _assessment(review, flows, counts_flows=only is not None)
+    return flows, _reported_findings(review), assessment
+
+
+def _judged_messages(workload: Workload, sides: Sides) -> dict[Put, float]:
+    """Return a workload's messages, without the merely possible puts of an ended queue manager."""
+    # That a stopped queue manager puts nothing is harm only if it is known to have traffic.
+    if workload.basis.is_traffic:
+        return dict(workload.messages)
+    return {put: count for put, count in workload.messages.items() if put.qmgr not in sides.down}
+
+
+def _reported_findings(review: Review) -> list[Finding]:
+    """Return a review's problems, and its harmless findings about delays and rejected commands."""
+    return [
+        finding
+        for finding in review.concerns
+        if finding.verdict != Verdict.OK or finding.kind in (Kind.STOPPED, Kind.REJECTED)
+    ]
+
+
+def _not_simulated(findings: Sequence[Finding], sides: Sides, workload: Workload) -> list[str]:
+    unchecked = [finding.summary for finding in findings if finding.kind == Kind.NOT_CHECKED]
+    if sides.down and not workload.basis.is_traffic:
+        unchecked.append(
+            f"replies addressed to {join_names(sides.down)}, as no messages are loaded"
+        )
+    return unchecked
+
+
+def _count_moves(
+    context: Context, effect: Effect, workload: Workload, flows: FlowComparison, method: str
+) -> tuple[Moves, PlanDetails | None]:
+    """Count the messages on each route on both sides, by a replay or from long-run shares."""
+    replays_by_default = method == WhatIfMethod.AUTO and workload.basis == Basis.MESSAGES
+    if method == WhatIfMethod.REPLAY or replays_by_default:
+        options = route_options(context.settings)
+        moves = compare_by_replay(context.lake, effect, flows.changes, options, context.progress)
+        return moves, None
+    return compare_plans(effect, workload, flows.changes)
 
 
 def _binding_notes(paths: Paths, flows: FlowComparison) -> list[str]:
@@ -229,11 +271,8 @@ def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]
     return sides, effect
 
 
-def _run_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect, ScriptRun | None]:
-    """Apply a proposal, and also return its commands unless it is another snapshot.
-
-    A long-lived context keeps the results of recent changes.
-    """
+def _run_proposal(context: Context, proposal: Proposal) -> _Applied:
+    """Apply a proposal to its snapshot. A long-lived context keeps the recent results."""
     version = lake_version(context)
     # With --at or --until, the snapshot is the one in force then. Otherwise None means the latest.
     is_timed = proposal.at or context.lake.span.until
@@ -241,27 +280,39 @@ def _run_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect, 
     snapshot = version.snapshot(context.source, name)
     paths, cache = unchanged_paths(open_network(snapshot, snapshot.snapshot_id), context.rule_set())
 
-    def apply() -> tuple[Sides, Effect, ScriptRun | None]:
-        if proposal.to is not None:
-            other = version.catalog.chosen(proposal.to)
-            sides = sides_from_snapshots(snapshot, snapshot.snapshot_id, other)
-            run = None
-            sides.changed.check()
-        else:
-            scripts = read_script_files(list(map(Path, proposal.scripts)))
-            sides, run = run_changes(snapshot, list(map(parse_change, proposal.commands)), scripts)
+    def apply() -> _Applied:
+        sides, run = _changed_sides(version, snapshot, proposal)
         effect = Effect(paths, Network(sides.changed, paths.network.stated))
-        # A change without any effect is an error, unless the review finds fault with it.
-        is_idle = run and not (run.concerns or has_effect(sides, run))
-        if is_idle and not _review_proposal(context, proposal, run, effect, {}, None).failed:
-            hint = f". {OUTAGE_HINT}" if had_outage(context.lake) else ""
-            raise NothingHitError(NO_EFFECT + hint)
-        return sides, effect, run
+        applied = _Applied(sides, effect, run)
+        _require_effect(context, proposal, applied)
+        return applied
 
     # A proposal with scripts is not cached, because a file may have been edited since.
-    return (
-        apply() if proposal.scripts else cache.get((tuple(proposal.commands), proposal.to), apply)
-    )
+    if proposal.scripts:
+        return apply()
+    return cache.get((tuple(proposal.commands), proposal.to), apply)
+
+
+def _changed_sides(
+    version: LakeVersion, snapshot: Snapshot, proposal: Proposal
+) -> tuple[Sides, ScriptRun | None]:
+    """Return a snapshot before and after a proposal, with the commands if it has any."""
+    if proposal.to is not None:
+        other = version.catalog.chosen(proposal.to)
+        sides = sides_from_snapshots(snapshot, snapshot.snapshot_id, other)
+        sides.changed.check()
+        return sides, None
+    scripts = read_script_files(list(map(Path, proposal.scripts)))
+    return run_changes(snapshot, list(map(parse_change, proposal.commands)), scripts)
+
+
+def _require_effect(context: Context, proposal: Proposal, applied: _Applied) -> None:
+    """Raise NothingHitError for commands without effect, unless the review finds fault in them."""
+    sides, effect, run = applied
+    is_idle = run and not (run.concerns or has_effect(sides, run))
+    if is_idle and not _review_proposal(context, proposal, run, effect, {}, None).failed:
+        hint = f". {OUTAGE_HINT}" if had_outage(context.lake) else ""
+        raise NothingHitError(NO_EFFECT + hint)
 
 
 def _has_messages(lake: Lake) -> bool:
@@ -284,22 +335,31 @@ def traffic_workload(
         counts[Put.of(put.request(snapshot_id))] += put.messages
     if counts:
         return Workload(Basis.PUTS, counts, paths)
-    limits = maxmsgl_limits(snapshot, changed)
+    workload = _lake_workload(lake, paths, maxmsgl_limits(snapshot, changed))
+    if workload is None or not any(put.persistence for put in workload.messages):
+        return workload
+    return _merged_by_persistence(workload, paths, changed)
+
+
+def _lake_workload(lake: Lake, paths: Paths, limits: tuple[int, ...]) -> Workload | None:
+    """Count the lake's messages by put, with lengths grouped at `limits`; None if it has none."""
+    network = paths.network
 
     def read() -> Workload | None:
-        messages = _has_messages(lake) and count_lake_puts(lake, snapshot_id, limits)
+        messages = _has_messages(lake) and count_lake_puts(lake, network.snapshot_id, limits)
         return Workload(Basis.MESSAGES, messages, paths) if messages else None
 
     # The snapshot caches the latest counts for as long as these tables are unchanged. Without known
     # versions, nothing is cached.
     versions = table_states(lake, [MESSAGES.name, REJECTED_MESSAGES.name])
-    latest = snapshot.memo.get("traffic", lambda: Memo(1))
-    workload = (
-        read() if versions is None else latest.get((versions, lake.span, limits, id(paths)), read)
-    )
-    if workload is None or not any(put.persistence for put in workload.messages):
-        return workload
-    # Keep persistent and nonpersistent messages apart only where that matters to their paths.
+    latest = network.snapshot.memo.get("traffic", lambda: Memo(1))
+    if versions is None:
+        return read()
+    return latest.get((versions, lake.span, limits, id(paths)), read)
+
+
+def _merged_by_persistence(workload: Workload, paths: Paths, changed: Snapshot) -> Workload:
+    """Keep persistent and nonpersistent messages apart only where that matters to their paths."""
     merged = paths.merged_by_persistence(workload.messages, Network(changed))
     apart = frozenset(put for put in merged if put.persistence)
     return workload.memo.get(("merged", apart), lambda: Workload(workload.basis, merged, paths))

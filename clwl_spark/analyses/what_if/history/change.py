@@ -22,6 +22,7 @@ from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.pipeline.backlogs.channels import DOWN
 from clwl_spark.routing.plans.snapshot_paths import StatusChange, with_changes
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.store.time_ranges import END, TimeRanges
 from clwl_spark.tables import CHANNEL_STATUS, STATUS_TABLES
@@ -91,18 +92,28 @@ class TimedChange:
         if must_fit:
             _require_accepted(stage, run)
 
-        snapshot = sides.changed
-        if any(statement.keywords & _SELECTS_XMITQ for statement in run.statements):
-            # The captured status would keep each channel on its old transmission queue.
-            snapshot = after_restart(Network(snapshot), Network(original))
-        tables = {edit.table: snapshot.select(edit.table) for edit in snapshot.edits()}
+        tables = _edited_tables(original, sides.changed, run)
+        changed = replace(stage.with_tables(tables), ended=sides.down)
+        if self._involves_status(tables, run):
+            return changed, None
+        return changed, tables
+
+    def _involves_status(self, tables: Mapping[str, pa.Table], run: ScriptRun) -> bool:
+        """Return whether the change edits channel status, or stops or starts anything."""
         # An Operation stops or starts a channel or a queue manager.
-        uses_status = (
+        return (
             any(table in tables for table in STATUS_TABLES)
             or any(isinstance(command, Operation) for command in self.commands)
             or any(statement.operates_channel for statement in run.statements)
         )
-        return replace(stage.with_tables(tables), ended=sides.down), None if uses_status else tables
+
+
+def _edited_tables(original: Snapshot, changed: Snapshot, run: ScriptRun) -> dict[str, pa.Table]:
+    """Return the tables of a snapshot that some commands have edited, by name."""
+    if any(statement.keywords & _SELECTS_XMITQ for statement in run.statements):
+        # The captured status would keep each channel on its old transmission queue.
+        changed = after_restart(Network(changed), Network(original))
+    return {edit.table: changed.select(edit.table) for edit in changed.edits()}
 
 
 def _require_accepted(stage: Stage, run: ScriptRun) -> None:

@@ -68,18 +68,25 @@ def replay_history(
     first_put = to_epoch_micros(period.first_put)
     last_put = to_epoch_micros(period.last_put)
     change = TimedChange(
-        [parse_change(command) for command in proposal.commands],
-        read_script_files([Path(script) for script in proposal.scripts]),
-        change_times(lake, first_put, last_put, start, end),
+        commands=list(map(parse_change, proposal.commands)),
+        scripts=read_script_files(list(map(Path, proposal.scripts))),
+        times=change_times(lake, first_put, last_put, start, end),
     )
+    result = _replay_period(context, change, first_put, last_put)
+    return replace(result, changes=proposal.described, seconds=round(time.monotonic() - started, 3))
+
+
+def _replay_period(
+    context: Context, change: TimedChange, first_put: int, last_put: int
+) -> ReplayedHistory:
+    """Find what must be replayed and compare both sides, then free the frames that they kept."""
+    lake = context.lake
     with queries_released(lake.spark), releasing():
         extent = find_extent(lake, first_put, last_put, change.times)
-        reality = Reality(
-            context.for_all_time().lake, extent, context.rule_set(), _options(context)
-        )
+        whole_lake = context.for_all_time().lake
+        reality = Reality(whole_lake, extent, context.rule_set(), _options(context))
         with sized_for(lake, [MESSAGES], extent.replayed):
-            result = _compare(context, reality, change, last_put)
-    return replace(result, changes=proposal.described, seconds=round(time.monotonic() - started, 3))
+            return _compare(context, reality, change, last_put)
 
 
 def _options(context: Context) -> RouteOptions:
@@ -145,13 +152,6 @@ def _messages_under(reality: Reality, real: Sequence[Stage], changed: Sequence[S
     if not reality.rule_set.semantics.follows_records:
         return reality.messages
 
-    def paths_of(stage: Stage) -> Paths:
-        return Paths(open_network(stage.open(reality.lake), stage.name), reality.rule_set)
-
-    def open_paths(stage: Stage) -> tuple[Paths, Paths]:
-        started = [real_stage for real_stage in real if real_stage.start <= stage.start]
-        return paths_of(started[-1]), paths_of(stage)
-
     # A day can have hundreds of status events. Routing itself rejects what they rule out.
     times = reality.extent.changed
     stages = [
@@ -160,10 +160,24 @@ def _messages_under(reality: Reality, real: Sequence[Stage], changed: Sequence[S
     # A period gets None if the change does not apply in it, so that all of its records are kept.
     periods = [Period(FIRST, None)]
     for stage in stages:
-        paths = partial(open_paths, stage) if stage.start in times else None
+        paths = (
+            partial(_paths_on_both_sides, reality, real, stage) if stage.start in times else None
+        )
         periods.append(Period(stage.start, paths))
     queues = {name for stage in stages for name in stage.tables[QUEUES.name][QUEUE].to_pylist()}
     return without_outdated_records(reality.messages, periods, queues)
+
+
+def _paths_on_both_sides(
+    reality: Reality, real: Sequence[Stage], changed: Stage
+) -> tuple[Paths, Paths]:
+    """Return the paths under the real stage in force then, and under a changed stage."""
+
+    def paths_of(stage: Stage) -> Paths:
+        return Paths(open_network(stage.open(reality.lake), stage.name), reality.rule_set)
+
+    started = [stage for stage in real if stage.start <= changed.start]
+    return paths_of(started[-1]), paths_of(changed)
 
 
 def _outcome(reality: Reality, side: Side, stages: Sequence[Stage], before: Side) -> Outcome:

@@ -100,13 +100,14 @@ def list_stays(history: ChannelHistory, path_rows: Sequence[Row], counts: pa.Tab
         # not ended.
         since = wait.get(REACHED_AT) or count[f"{FIRST_PUT}_min"]
         is_refused = wait[WAIT_END] == WaitEnd.REFUSED
+        left_at = wait.get(LEFT_AT) or END
         stay = Stay(
-            since,
-            since if is_refused else wait.get(LEFT_AT) or END,
-            count[f"{WEIGHT}_sum"],
-            is_refused,
-            bool(wait.get(IS_OVER_LIMIT)),
-            wait[WAIT_OBJECT],
+            since=since,
+            until=since if is_refused else left_at,
+            messages=count[f"{WEIGHT}_sum"],
+            is_refused=is_refused,
+            is_over_limit=bool(wait.get(IS_OVER_LIMIT)),
+            cause=wait[WAIT_OBJECT],
         )
         # Several queue managers put to a shared transmission queue, so list it under the first.
         owner = history.hosts(wait[AT_QMGR], wait[c.XMITQ], history.in_force(since))[0]
@@ -124,28 +125,37 @@ def measure_queues(
     """
     queues = []
     for queue in sorted({*stays, *unlimited}):
-        current = _backlogs_during(unlimited.get(queue) or stays[queue], times)
-        if not current:
-            continue
-        # A queue is deepest just before some messages leave it.
-        departures = {stay.until for stay in current}
-        needed, deepest_at = max(
-            (_total_depth(history, queue, current, time), time) for time in departures
-        )
-        # The queue is full from the first of these backlogs' stays that is refused or over the
-        # limit.
-        start = min(stay.since for stay in current)
-        end = max(stay.until for stay in current)
-        excess = [stay for stay in stays.get(queue, ()) if stay.is_refused or stay.is_over_limit]
-        full_at = min((stay.since for stay in excess if start <= stay.since <= end), default=None)
-        # MAXDEPTH can change, so report the one in force when the queue fills, or else when it
-        # reaches its greatest depth.
-        last_arrival = max([start, *(stay.since for stay in current if stay.since < deepest_at)])
-        limit = history.capacity(*queue, history.in_force(full_at or last_arrival)).limit
-        queues.append(
-            QueueDepth(*queue, None if limit == math.inf else int(limit), full_at, needed)
-        )
+        backlog = _backlogs_during(unlimited.get(queue) or stays[queue], times)
+        if backlog:
+            full_at = _first_full(stays.get(queue, ()), backlog)
+            queues.append(_measure_queue(history, queue, backlog, full_at))
     return sorted(queues, key=lambda depth: (depth.full_at or END, -depth.needed))
+
+
+def _first_full(stays: Sequence[Stay], backlog: Sequence[Stay]) -> int | None:
+    """Return when the first of a queue's stays during a backlog is refused or over the limit."""
+    start = min(stay.since for stay in backlog)
+    end = max(stay.until for stay in backlog)
+    excess = [stay for stay in stays if stay.is_refused or stay.is_over_limit]
+    return min((stay.since for stay in excess if start <= stay.since <= end), default=None)
+
+
+def _measure_queue(
+    history: ChannelHistory, queue: tuple[str, str], backlog: Sequence[Stay], full_at: int | None
+) -> QueueDepth:
+    """Return the greatest depth that a backlog gives a queue, and the queue's MAXDEPTH."""
+    # A queue is deepest just before some messages leave it.
+    departures = {stay.until for stay in backlog}
+    depths = [(_total_depth(history, queue, backlog, time), time) for time in departures]
+    needed, deepest_at = max(depths)
+
+    # MAXDEPTH can change, so report the one in force when the queue fills, or else when it
+    # reaches its greatest depth.
+    arrivals = [stay.since for stay in backlog]
+    last_arrival = max((time for time in arrivals if time < deepest_at), default=min(arrivals))
+    limit = history.capacity(*queue, history.in_force(full_at or last_arrival)).limit
+    maxdepth = None if limit == math.inf else int(limit)
+    return QueueDepth(*queue, maxdepth, full_at, needed)
 
 
 def _backlogs_during(stays: Sequence[Stay], times: TimeRanges) -> list[Stay]:
@@ -193,16 +203,21 @@ def with_shifted_depths(stages: Sequence[Stage], real: Stays, other: Stays) -> l
                 queue: _depth(other.get(queue, ()), stage.start) - _depth(stays, stage.start)
                 for queue, stays in real.items()
             }
-        statuses = stage.tables[QUEUE_STATUS.name]
-        rows = statuses.to_pylist() if any(shifts.values()) else []
-        # The simulation counts any additional messages itself.
-        lower = [
-            row
-            for row in rows
-            if row[c.CURDEPTH] and shifts.get((row[c.QMGR], row[c.QUEUE]), 0) < 0
-        ]
-        for row in lower:
-            row[c.CURDEPTH] = max(row[c.CURDEPTH] + shifts[row[c.QMGR], row[c.QUEUE]], 0)
-        tables = {QUEUE_STATUS.name: pa.Table.from_pylist(rows, statuses.schema)} if lower else {}
-        shifted.append(stage.with_tables(tables))
+        shifted.append(_with_lower_depths(stage, shifts))
     return shifted
+
+
+def _with_lower_depths(stage: Stage, shifts: Mapping[tuple[str, str], int]) -> Stage:
+    """Return a stage with the negative shifts added to the CURDEPTH of their queues."""
+    statuses = stage.tables[QUEUE_STATUS.name]
+    rows = statuses.to_pylist() if any(shifts.values()) else []
+    is_lowered = False
+    for row in rows:
+        shift = shifts.get((row[c.QMGR], row[c.QUEUE]), 0)
+        # The simulation counts any additional messages itself.
+        if row[c.CURDEPTH] and shift < 0:
+            row[c.CURDEPTH] = max(row[c.CURDEPTH] + shift, 0)
+            is_lowered = True
+    if not is_lowered:
+        return stage
+    return stage.with_tables({QUEUE_STATUS.name: pa.Table.from_pylist(rows, statuses.schema)})

@@ -131,7 +131,13 @@ def _earlier_messages(before: Side, after: Side) -> Iterator[Doubt]:
 
 
 def _unproven_outages(side: Side) -> Iterator[Doubt]:
-    """Yield doubts about outages of unknown length: possible overflows, and undated stops."""
+    """Yield doubts about outages of unknown length."""
+    yield from _possible_overflows(side)
+    yield from _undated_stops(side)
+
+
+def _possible_overflows(side: Side) -> Iterator[Doubt]:
+    """Yield a doubt for each queue that would have filled if an unproven outage lasted."""
     for (qmgr, xmitq), stays in side.stays.items():
         # Such messages would have been refused if the outage lasted until they arrived.
         excess = [stay for stay in stays if stay.is_over_limit]
@@ -139,6 +145,10 @@ def _unproven_outages(side: Side) -> Iterator[Doubt]:
             messages = sum(stay.messages for stay in excess)
             times = TimeRanges.of((stay.since, stay.until + 1) for stay in excess)
             yield possible_overflow(qmgr, xmitq, times.hull, messages)
+
+
+def _undated_stops(side: Side) -> Iterator[Doubt]:
+    """Yield a doubt for each channel that has a captured backlog, but no stop event."""
     for link, time in side.undated_outages:
         channel = link.channel or link.xmitq
         captured = from_epoch_micros(time)
@@ -177,24 +187,7 @@ def hidden_effects(
     A replay keeps the real channel status. So it misses a change that would have kept a channel
     from starting, or an application from connecting.
     """
-    # An Operation stops or starts a channel or a queue manager, which the replay does follow.
-    commands = [command for command in change.commands if not isinstance(command, Operation)]
-    if not (commands or change.scripts):
-        return
-    # Review the change in the snapshot that is in force when it starts, for the puts of its time.
-    started = [stage for stage in real if stage.start <= change.times.start]
-    snapshot = (started[-1] if started else real[0]).open(context.lake)
-    paths = Paths(open_network(snapshot, snapshot.snapshot_id), context.rule_set())
-    sides, run = run_changes(snapshot, commands, change.scripts)
-    workload = traffic_workload(context.lake.during(change.times.hull), paths, (), sides.changed)
-    if workload is None:
-        return
-
-    effect = Effect(paths, Network(sides.changed, paths.network.stated))
-    affected = {put: count for put, count in workload.messages.items() if effect.affects(put)}
-    criteria = Criteria(paths.rule_set, workload.messages, only_verdict=True)
-    reviewed = simulated_change(context, effect, run)
-    for finding in review_change(reviewed, criteria, effect, effect.comparison(affected)).concerns:
+    for finding in _review_findings(context, change, real):
         if finding.verdict != Verdict.OK and not _is_replayed(finding, after):
             yield Doubt(
                 DoubtKind.NOT_CHECKED,
@@ -203,6 +196,35 @@ def hidden_effects(
                 qmgr=finding.qmgr,
                 subject=finding.object,
             )
+
+
+def _review_findings(
+    context: Context, change: TimedChange, real: Sequence[Stage]
+) -> Sequence[Finding]:
+    """Review a change in the snapshot that is in force when it starts, for the puts of its time."""
+    # An Operation stops or starts a channel or a queue manager, which the replay does follow.
+    commands = [command for command in change.commands if not isinstance(command, Operation)]
+    if not (commands or change.scripts):
+        return []
+
+    snapshot = _stage_in_force(real, change.times.start).open(context.lake)
+    paths = Paths(open_network(snapshot, snapshot.snapshot_id), context.rule_set())
+    sides, run = run_changes(snapshot, commands, change.scripts)
+    workload = traffic_workload(context.lake.during(change.times.hull), paths, (), sides.changed)
+    if workload is None:
+        return []
+
+    effect = Effect(paths, Network(sides.changed, paths.network.stated))
+    affected = {put: count for put, count in workload.messages.items() if effect.affects(put)}
+    criteria = Criteria(paths.rule_set, workload.messages, only_verdict=True)
+    reviewed = simulated_change(context, effect, run)
+    return review_change(reviewed, criteria, effect, effect.comparison(affected)).concerns
+
+
+def _stage_in_force(stages: Sequence[Stage], time: int) -> Stage:
+    """Return the last stage that has started at a time, or else the first one."""
+    started = [stage for stage in stages if stage.start <= time]
+    return started[-1] if started else stages[0]
 
 
 def _is_replayed(finding: Finding, side: Side) -> bool:

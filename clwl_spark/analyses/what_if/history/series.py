@@ -74,9 +74,26 @@ def read_stages(lake: TableSource, heads: Sequence[SnapshotHead]) -> list[Stage]
     """Read consecutive snapshots into memory.
 
     A snapshot that is stored as changes to the one before it (a step of a timeline) shares that
-    one's unchanged tables. Its status changes are applied in memory, and any other changed table is
-    read from the lake.
+    one's unchanged tables.
     """
+    changes = _read_step_changes(lake, heads)
+    stages: list[Stage] = []
+    for head in heads:
+        name = head.snapshot_id
+        # A step can build on the previous stage only if that is its base. Otherwise read it whole.
+        follows_base = bool(stages) and stages[-1].name == head.base
+        if name in changes and follows_base:
+            tables = _tables_after_step(lake, stages[-1], name, changes[name])
+        else:
+            tables = {table: lake.in_memory(table, c.SNAPSHOT_ID, [name]) for table in CONTENT}
+        stages.append(Stage(head, tables))
+    return stages
+
+
+def _read_step_changes(
+    lake: TableSource, heads: Sequence[SnapshotHead]
+) -> dict[str, dict[str, list[StatusChange]]]:
+    """Read the changed rows of the snapshots that are steps, by snapshot and table."""
     # Only a step has `changed_tables`. A change without values is a removed row.
     steps = [head.snapshot_id for head in heads if head.changed_tables is not None]
     changes: dict[str, dict[str, list[StatusChange]]] = defaultdict(lambda: defaultdict(list))
@@ -85,20 +102,20 @@ def read_stages(lake: TableSource, heads: Sequence[SnapshotHead]) -> list[Stage]
         row = parse_changed_row(TABLES[table], stored[ROW_KEY], stored[ROW_VALUES])
         change = StatusChange(table, row, is_removed=stored[ROW_VALUES] is None)
         changes[stored[c.SNAPSHOT_ID]][table].append(change)
+    return changes
 
-    stages: list[Stage] = []
-    for head in heads:
-        name = head.snapshot_id
-        # A step can build on the previous stage only if that is its base. Otherwise read it whole.
-        is_step = name in changes and bool(stages) and stages[-1].name == head.base
-        tables = dict(stages[-1].tables) if is_step else {}
-        for table in changes[name] if is_step else CONTENT:
-            if is_step and table in STATUS_TABLES:
-                tables[table] = with_changes(tables[table], changes[name][table], name)
-            else:
-                tables[table] = lake.in_memory(table, c.SNAPSHOT_ID, [name])
-        stages.append(Stage(head, tables))
-    return stages
+
+def _tables_after_step(
+    lake: TableSource, base: Stage, name: str, changes: Mapping[str, list[StatusChange]]
+) -> dict[str, pa.Table]:
+    """Apply a step's status changes to its base, and read its other changed tables whole."""
+    tables = dict(base.tables)
+    for table, table_changes in changes.items():
+        if table in STATUS_TABLES:
+            tables[table] = with_changes(tables[table], table_changes, name)
+        else:
+            tables[table] = lake.in_memory(table, c.SNAPSHOT_ID, [name])
+    return tables
 
 
 @dataclass(frozen=True)
@@ -119,12 +136,7 @@ class Series(MemoryTables):
         for previous, stage in zip([None, *stages], stages, strict=False):
             head = stage.head
             if previous and not stage.is_capture:
-                rows = list(_differences(previous, stage))
-                # Without any difference, it shares its plans like a change of status.
-                tables = sorted({row.table for row in rows}) or [CHANNEL_STATUS.name]
-                head = head._replace(base=previous.name, changed_tables=",".join(tables))
-                statuses = [row for row in rows if row.table in STATUS_TABLES]
-                step = TimelineStep(stage.name, from_epoch_micros(stage.start), statuses)
+                head, step = _as_step(previous, stage)
                 changes.extend(change_rows(step))
             heads.append(head._asdict())
 
@@ -167,6 +179,16 @@ class Series(MemoryTables):
         parts = [self.arrow_schema(table).empty_table(), *(stage.rows(table) for stage in stages)]
         rows = pa.concat_tables(parts, promote_options="permissive")
         return select_rows(rows, column, values, names).combine_chunks()
+
+
+def _as_step(previous: Stage, stage: Stage) -> tuple[SnapshotHead, TimelineStep]:
+    """Return a stage's head and status changes, as a step that builds on the previous stage."""
+    rows = list(_differences(previous, stage))
+    # Without any difference, it shares its plans like a change of status.
+    tables = sorted({row.table for row in rows}) or [CHANNEL_STATUS.name]
+    head = stage.head._replace(base=previous.name, changed_tables=",".join(tables))
+    statuses = [row for row in rows if row.table in STATUS_TABLES]
+    return head, TimelineStep(stage.name, from_epoch_micros(stage.start), statuses)
 
 
 def _differences(previous: Stage, stage: Stage) -> Iterator[RowChange]:

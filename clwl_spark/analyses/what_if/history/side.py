@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.replayer import Replayer
@@ -84,6 +84,16 @@ class Reality:
         """The times at which MQ's records show a channel sending, when it cannot have been down."""
         return recorded_crossings(self.lake, self.extent.replayed.start)
 
+    def replayer(self, series: Series) -> Replayer:
+        """Return a replayer for some snapshots, which starts from the lake's routing state."""
+        replayer = Replayer.over_time(series, self.rule_set, self.options)
+        return replayer.like(self.lake, self.extent.replayed.start)
+
+
+def _tables_of_later_hops(replayer: Replayer) -> MemoryTables:
+    """Return in-memory tables on top of the router's plans for hop 2 onwards."""
+    return MemoryTables.over(replayer.router.plans(2).tables, {})
+
 
 class _Held(NamedTuple):
     """Rows of `held_paths` and `held_counts`."""
@@ -100,25 +110,31 @@ class Side:
         self.stages = stages
         self.messages = messages
         self._reality = reality
+
         series = Series.of(reality.lake, stages)
-        replayer = Replayer.over_time(series, reality.rule_set, reality.options)
-        replayer = replayer.like(reality.lake, reality.extent.replayed.start)
+        replayer = reality.replayer(series)
         self._rule_set = replayer.router.plans().rule_set
-        # Build a lake in memory on top of the router's plans for later hops (hop 2 onwards), so
-        # that the code that releases a real lake's messages can run on it.
-        self._memory = MemoryTables.over(replayer.router.plans(2).tables, {})
+        # The code that releases a real lake's messages runs on this lake in memory.
+        self._memory = _tables_of_later_hops(replayer)
         self._lake = Lake.of(self._memory)
         self.channels = ChannelHistory(series, self._rule_set)
 
         self._route(replayer)
+        self._release_waiting()
+
+    def _release_waiting(self) -> None:
+        """Follow the messages that wait, and keep their paths and stays."""
         self._planned = self._plan_release()
-        # Both are None if no message can wait.
-        self._held = self._planned and self._release(self._planned)
+        self._held: _Held | None = None
         self.stays: Stays = {}
-        if self._held:
-            self.stays = list_stays(self.channels, *self._held)
-            self._add_endings([ending for row in self._held.paths for ending in row[ENDINGS]])
-            self._set_rows(HELD_PATHS.name, self._held.paths)
+        if self._planned is None:
+            return
+
+        self._held = self._release(self._planned)
+        paths, counts = self._held
+        self.stays = list_stays(self.channels, paths, counts)
+        self._add_endings([ending for path in paths for ending in path[ENDINGS]])
+        self._set_rows(HELD_PATHS.name, paths)
 
     @property
     def undated_outages(self) -> list[tuple[Link, int]]:
@@ -163,43 +179,44 @@ class Side:
         return list_stays(self.channels, *self._release(self._planned._replace(plan=plan)))
 
     def _route(self, replayer: Replayer) -> None:
-        """Route the messages, and keep their paths, counts and endings in the in-memory tables.
-
-        The puts on a queue manager that the change has ended are not routed, but only counted.
-        """
-        messages = self.messages
+        """Route the messages, and keep their paths, counts and endings in the in-memory tables."""
         part = self._reality.extent.part
-        self._refused: Sequence[Sequence[Any]] = []
-        ended = sorted({qmgr for stage in self.stages for qmgr in stage.ended})
-        if ended:
-            is_down = F.trim(c.QMGR).isin(ended) & self._reality.extent.changed.condition
-            groups = messages.where(is_down).groupBy(F.trim(c.QMGR), part.alias("part"))
-            self._refused = groups.count().collect()
-            messages = messages.where(~is_down)
-
-        # Route the messages, and let each carry its length and its part through to the counts.
+        messages, self._refused = self._split_off_ended_senders()
         frame = UserFrame.of(messages)
-        counted = {FOR_COUNTS[c.MSG_LENGTH]: F.col(c.MSG_LENGTH), FOR_COUNTS[_PART]: part}
-        carrying = replace(
-            frame, typed=frame.typed.withColumns(counted), names={name: name for name in counted}
-        )
-        blocks, walk = replayer.walk(carrying, self._reality.options.hops)
+
+        blocks, walk = replayer.walk(_with_length_and_part(frame, part), self._reality.options.hops)
         self._blocks = checkpoint(blocks, on_disk=True)
         self._legs = walk.legs
+        self._paths, self._counts = self._count_paths(PathCounter(walk.legs, _RUN_ID))
 
-        # Count the messages by path on the workers, and collect only those counts.
-        counter = PathCounter(walk.legs, _RUN_ID)
-        schema = with_plain_strings(self._lake.spark, from_arrow_schema(COUNTED_SCHEMA))
-        rows = to_arrow(self._blocks.mapInArrow(counter.count, schema).select(*schema.names))
-        self._paths = self._lake.arrow_schema(PATHS.name).empty_table()
-        self._counts: pa.Table = self._lake.arrow_schema(PATH_COUNTS.name).empty_table()
-        if rows.num_rows:
-            paths, self._counts = counter.combine(rows.cast(COUNTED_SCHEMA))
-            # The rows of hop 0 only repeat each first hop as an outcome.
-            self._paths = paths.filter(pc.field(HOP) > 0)
         self._memory.tables[PATH_COUNTS.name] = self._counts
         self._memory.tables[MESSAGES.name] = frame.messages.withColumn(_PART, part)
         self._add_endings(walk.endings)
+
+    def _split_off_ended_senders(self) -> tuple[DataFrame, Sequence[Sequence[Any]]]:
+        """Return the messages to route, and the counts of the others by queue manager and part.
+
+        The others are the puts on a queue manager that the change has ended.
+        """
+        ended = sorted({qmgr for stage in self.stages for qmgr in stage.ended})
+        if not ended:
+            return self.messages, []
+        extent = self._reality.extent
+        is_down = F.trim(c.QMGR).isin(ended) & extent.changed.condition
+        groups = self.messages.where(is_down).groupBy(F.trim(c.QMGR), extent.part.alias("part"))
+        return self.messages.where(~is_down), groups.count().collect()
+
+    def _count_paths(self, counter: PathCounter) -> tuple[pa.Table, pa.Table]:
+        """Count the routed messages on the workers; return rows of `paths` and `path_counts`."""
+        lake = self._lake
+        schema = with_plain_strings(lake.spark, from_arrow_schema(COUNTED_SCHEMA))
+        rows = to_arrow(self._blocks.mapInArrow(counter.count, schema).select(*schema.names))
+        if not rows.num_rows:
+            no_paths = lake.arrow_schema(PATHS.name).empty_table()
+            return no_paths, lake.arrow_schema(PATH_COUNTS.name).empty_table()
+        paths, counts = counter.combine(rows.cast(COUNTED_SCHEMA))
+        # The rows of hop 0 only repeat each first hop as an outcome.
+        return paths.filter(pc.field(HOP) > 0), counts
 
     def _not_put(self, part: str) -> list[EndingCount]:
         """Count the puts of applications whose queue manager the change has ended."""
@@ -232,18 +249,22 @@ class Side:
         if not planned.plan.starts:
             return None
 
-        reader = ResultReader(self._legs, has_hops=True)
-        schema = with_plain_strings(lake.spark, reader.grouped_schema)
         snapshots = planned.touched[c.SNAPSHOT_ID].unique().to_pylist()
-        groups = self._blocks.mapInArrow(partial(_hops_under, reader, snapshots), schema)
-        groups = checkpoint(groups.select(*schema.names), on_disk=True)
-        hops = groups.select("*", F.inline(GROUP), F.lit(_RUN_ID).alias(c.RUN_ID))
-        self._memory.tables[HOPS.name] = hops.select(*HOPS.names)
+        self._memory.tables[HOPS.name] = self._routed_hops(snapshots)
 
         # `lasted_until` is the time up to which each outage is certain. Replace the plan's values
         # with what the change or the real lake proves.
         proofs = {place: self._lasts_until(*place) for place in planned.plan.lasted_until}
         return planned._replace(plan=replace(planned.plan, lasted_until=proofs))
+
+    def _routed_hops(self, snapshots: Sequence[str]) -> DataFrame:
+        """Return the rows of `hops` for the messages that were routed under some snapshots."""
+        reader = ResultReader(self._legs, has_hops=True)
+        schema = with_plain_strings(self._lake.spark, reader.grouped_schema)
+        groups = self._blocks.mapInArrow(partial(_hops_under, reader, snapshots), schema)
+        groups = checkpoint(groups.select(*schema.names), on_disk=True)
+        hops = groups.select("*", F.inline(GROUP), F.lit(_RUN_ID).alias(c.RUN_ID))
+        return hops.select(*HOPS.names)
 
     def _lasts_until(self, link: Link, position: int) -> int:
         """Return the time up to which a link's outage in the stage at `position` is certain.
@@ -278,6 +299,13 @@ class Side:
 
     def _set_rows(self, table: str, rows: Sequence[Row]) -> None:
         self._memory.tables[table] = pa.Table.from_pylist(rows, self._lake.arrow_schema(table))
+
+
+def _with_length_and_part(frame: UserFrame, part: Column) -> UserFrame:
+    """Let each message carry its length and its part through routing to the counts."""
+    carried = {FOR_COUNTS[c.MSG_LENGTH]: F.col(c.MSG_LENGTH), FOR_COUNTS[_PART]: part}
+    names = {name: name for name in carried}
+    return replace(frame, typed=frame.typed.withColumns(carried), names=names)
 
 
 def _hops_under(
