@@ -9,8 +9,9 @@ version of the files has it.
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
-from clwl_spark.analyses.mqsc.edits import Edit, edits_between, object_state
+from clwl_spark.analyses.mqsc.edits import Edit, ObjectState, edits_between, object_state
 from clwl_spark.analyses.mqsc.scripts import ScriptRun, run_statements
 from clwl_spark.analyses.mqsc.statements import (
     QmgrObjectKey,
@@ -27,7 +28,7 @@ from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.rows import changed_rows
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import Finding
+from clwl_spark.paths.findings import Cause, Finding
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.rows import Row
@@ -35,6 +36,19 @@ from clwl_spark.snapshots.change_script import ChangeScript, change_scripts
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.tables import columns as c
+
+
+class _Attempt(NamedTuple):
+    """A simulated run of the back-out.
+
+    Attributes:
+        texts: each queue manager's script.
+        unsafe_steps: a finding for each command after which puts fail for a while.
+    """
+
+    texts: dict[str, str]
+    run: ScriptRun
+    unsafe_steps: list[Finding]
 
 
 def build_back_out(
@@ -50,24 +64,46 @@ def build_back_out(
     """
     before = effect.before.network.snapshot
     scripts = _restoring_scripts(effect.changed.snapshot, before)
-
     # These calls add START, STOP and REFRESH commands to `scripts`. They yield the channels and
     # listeners whose START and STOP commands need no limit.
     undone = {*_restore_channels(scripts, edits), *_restore_listeners(scripts, edits, changed)}
     undone |= {*_repeat_restarts(scripts, edits, changed)}
+    limits = _add_limits(scripts, Network(before), changed, undone)
+    failures, notes = _failures_and_notes(scripts, limits, before)
 
+    attempt = _run_in_safe_order(effect, scripts, flows)
+    problems, harmless = _problems_and_remarks(attempt)
+    problems += _remaining_differences(before, attempt.run.snapshot)
+    is_verified = not (problems or failures)
+    return BackOut(attempt.texts, [*problems, *failures, *harmless, *notes], is_verified)
+
+
+def _add_limits(
+    scripts: Mapping[str, ChangeScript],
+    before: Network,
+    changed: Sequence[ScriptStatement],
+    undone: set[QmgrObjectKey],
+) -> list[str]:
+    """Return the limits that the change's commands cause, and note each in its script.
+
+    `undone` has the channels and listeners whose START and STOP commands the scripts undo.
+    """
     limits = []
-    network = Network(before)
     for statement in changed:
         verb, _ = statement.words
         if verb in ("START", "STOP") and statement.key in undone:
             continue
-        for limit in _back_out_limits(statement, network, changed):
-            limits.append(limit)
-            if statement.qmgr in scripts:
-                scripts[statement.qmgr].limits.append(limit)
+        own_limits = list(_back_out_limits(statement, before, changed))
+        limits += own_limits
+        if statement.qmgr in scripts:
+            scripts[statement.qmgr].limits.extend(own_limits)
+    return limits
 
-    # A failure prevents the back-out from counting as verified, but a note does not.
+
+def _failures_and_notes(
+    scripts: Mapping[str, ChangeScript], limits: Sequence[str], before: Snapshot
+) -> tuple[list[str], list[str]]:
+    """Return the limits that keep a back-out from counting as verified, and the mere notes."""
     failures = list(limits)
     notes = []
     for qmgr, script in scripts.items():
@@ -77,69 +113,76 @@ def build_back_out(
         else:
             # A queue manager that the change adds has no earlier state to restore.
             notes += [f"{qmgr}: {limit}" for limit in script.limits]
+    return failures, notes
 
-    # Run the back-out. Its problems, and any object that still differs afterwards, also prevent
-    # that.
-    texts, run, unsafe_steps = _run_in_safe_order(effect, scripts, flows)
-    concerns = list(run.concerns)
-    concerns += [replace(step, summary=f"{step.summary}: {step.fix}") for step in unsafe_steps]
-    harmless = [concern.summary for concern in concerns if concern.verdict == Verdict.OK]
-    remaining = [concern.summary for concern in concerns if concern.verdict != Verdict.OK]
-    remaining += [
+
+def _problems_and_remarks(attempt: _Attempt) -> tuple[list[str], list[str]]:
+    """Return the summaries of what running the back-out found: the problems, and the rest."""
+    steps = [replace(step, summary=f"{step.summary}: {step.fix}") for step in attempt.unsafe_steps]
+    findings = [*attempt.run.concerns, *steps]
+    problems = [finding.summary for finding in findings if finding.verdict != Verdict.OK]
+    harmless = [finding.summary for finding in findings if finding.verdict == Verdict.OK]
+    return problems, harmless
+
+
+def _remaining_differences(before: Snapshot, restored: Snapshot) -> list[str]:
+    return [
         f"{edit.qmgr} still differs: {edit.cause.command}"
-        for edit in edits_between(before, run.snapshot)
+        for edit in edits_between(before, restored)
         if not edit.is_status and edit.qmgr in before.qmgrs()
     ]
-    is_verified = not (remaining or failures)
-    return BackOut(texts, [*remaining, *failures, *harmless, *notes], is_verified)
 
 
 def _run_in_safe_order(
     effect: Effect, scripts: Mapping[str, ChangeScript], flows: Sequence[FlowChange]
-) -> tuple[dict[str, str], ScriptRun, list[Finding]]:
-    """Simulate the back-out, and reorder its commands if puts would fail between them.
-
-    Returns the text of each queue manager's script, the result of running them, and a finding for
-    each command after which puts still fail for a while.
-    """
+) -> _Attempt:
+    """Simulate the back-out, and reorder its commands if puts would fail between them."""
     start = Paths(effect.changed, effect.before.rule_set, plans={**effect.after.plans})
     # The back-out starts where the change ends, so each flow's two sides are swapped.
     backwards = [FlowChange(change.after, change.before) for change in flows]
     with_commands = {qmgr: scripts[qmgr] for qmgr in sorted(scripts) if scripts[qmgr].commands}
 
-    def attempt() -> tuple[dict[str, str], ScriptRun, list[Finding]]:
-        """Run the scripts in their current order, and find the commands after which puts fail."""
-        texts = {
-            qmgr: f"* Queue manager name: {qmgr}\n{script.text()}"
-            for qmgr, script in with_commands.items()
-        }
-        undoing = []
-        for qmgr, text in texts.items():
-            statements, _ = statements_in(text, f"{qmgr}.mqsc")
-            undoing += statements
-        run = run_statements(start.network, undoing)
-        changed = start.network.snapshot
-        edits = edits_between(changed, run.snapshot, run.statements, is_scripted=True)
-        undo = Effect(start, Network(run.snapshot, start.network.stated))
-        steps = StepCheck(undo, run.statements, edits, backwards, {})
-        return texts, run, [*Acceptance().by_name(steps.concerns())]
-
-    texts, run, unsafe = attempt()
-    # Reorder only if a safe order was found. The verdict is OK if only the order of whole files
-    # matters, which moving commands cannot change.
-    if not (unsafe and unsafe[0].safe_order and unsafe[0].verdict != Verdict.OK):
-        return texts, run, unsafe
+    attempt = _run(with_commands, start, backwards)
+    unsafe = next(iter(attempt.unsafe_steps), None)
+    # The verdict is OK if only the order of whole files matters, which moving commands cannot fix.
+    if not (unsafe and unsafe.safe_order and unsafe.verdict != Verdict.OK):
+        return attempt
     for qmgr, script in with_commands.items():
-        # The commands that the safe order lists take each other's positions, in that order. All
-        # other commands stay where they are.
-        statements, _ = statements_in(texts[qmgr], f"{qmgr}.mqsc")
-        lines = [statement.line for statement in statements]
-        safe_positions = [
-            lines.index(cause.line) for cause in unsafe[0].safe_order if cause.qmgr == qmgr
-        ]
-        moved = dict(zip(sorted(safe_positions), safe_positions, strict=True))
-        script.commands = [script.commands[moved.get(at, at)] for at in range(len(lines))]
-    return attempt()
+        script.commands = _reordered(script.commands, qmgr, attempt.texts[qmgr], unsafe.safe_order)
+    return _run(with_commands, start, backwards)
+
+
+def _run(
+    scripts: Mapping[str, ChangeScript], start: Paths, flows: Sequence[FlowChange]
+) -> _Attempt:
+    """Run the scripts in their current order, and find the commands after which puts fail."""
+    texts = {
+        qmgr: f"* Queue manager name: {qmgr}\n{script.text()}" for qmgr, script in scripts.items()
+    }
+    undoing = []
+    for qmgr, text in texts.items():
+        statements, _ = statements_in(text, f"{qmgr}.mqsc")
+        undoing += statements
+    run = run_statements(start.network, undoing)
+
+    edits = edits_between(start.network.snapshot, run.snapshot, run.statements, is_scripted=True)
+    effect = Effect(start, Network(run.snapshot, start.network.stated))
+    steps = StepCheck(effect, run.statements, edits, flows, {})
+    return _Attempt(texts, run, list(Acceptance().by_name(steps.concerns())))
+
+
+def _reordered(
+    script: Sequence[str], qmgr: str, text: str, safe_order: Sequence[Cause]
+) -> list[str]:
+    """Return a script's commands in a safe order, which refers to the lines of its `text`.
+
+    The commands that the order lists take each other's positions. All others stay where they are.
+    """
+    statements, _ = statements_in(text, f"{qmgr}.mqsc")
+    lines = [statement.line for statement in statements]
+    safe_positions = [lines.index(cause.line) for cause in safe_order if cause.qmgr == qmgr]
+    source_of = dict(zip(sorted(safe_positions), safe_positions, strict=True))
+    return [script[source_of.get(at, at)] for at in range(len(lines))]
 
 
 def _added_objects(edits: Sequence[Edit]) -> set[tuple[str, str, str]]:
@@ -153,32 +196,46 @@ def _repeat_restarts(
     """Add the change's restarts and REFRESH SECURITY commands to the back-out `scripts`.
 
     A channel or listener that the change restarted keeps the changed definitions until it is
-    restarted again. A new one is only stopped, because MQ does not delete one that runs. Yields the
-    key of each channel and listener that is handled in this way.
+    restarted again. Yields the key of each channel and listener that is handled in this way.
     """
+    if not edits:
+        return
+    for statement in changed:
+        is_refresh = statement.words == ("REFRESH", "SECURITY") and not statement.is_removed
+        if is_refresh and statement.qmgr in scripts:
+            scripts[statement.qmgr].commands.append(statement.quotable)
+
     added = _added_objects(edits)
+    for key, verbs in _starts_and_stops(changed).items():
+        is_restarted = "STOP" in verbs or key in added
+        if verbs[-1] == "START" and is_restarted:
+            _add_restart(scripts, key, is_added=key in added)
+            yield key
+
+
+def _starts_and_stops(changed: Sequence[ScriptStatement]) -> dict[QmgrObjectKey, list[str]]:
+    """Return the verbs START and STOP that a change applies to each channel and listener."""
     verbs: dict[QmgrObjectKey, list[str]] = {}
     for statement in changed:
-        if statement.is_removed or not edits:
-            continue
         verb, _ = statement.words
         _, kind, name = statement.key
-        if statement.words == ("REFRESH", "SECURITY") and statement.qmgr in scripts:
-            scripts[statement.qmgr].commands.append(statement.quotable)
-        elif verb in ("START", "STOP") and kind in ("channel", "listener") and name:
+        operates = verb in ("START", "STOP") and kind in ("channel", "listener")
+        if operates and name and not statement.is_removed:
             verbs.setdefault(statement.key, []).append(verb)
+    return verbs
 
-    for key, own_verbs in verbs.items():
-        if own_verbs[-1] == "START" and ("STOP" in own_verbs or key in added):
-            qmgr, kind, name = key
-            script = scripts.setdefault(qmgr, ChangeScript()).commands
-            stop = commands.command("STOP", kind.upper(), name)
-            start = commands.command("START", kind.upper(), name)
-            if stop not in script:
-                script.insert(0, stop)
-                if key not in added:
-                    script.append(start)
-            yield key
+
+def _add_restart(scripts: dict[str, ChangeScript], key: QmgrObjectKey, *, is_added: bool) -> None:
+    """Stop an object at the start of its script, and start it again at the end."""
+    qmgr, kind, name = key
+    script = scripts.setdefault(qmgr, ChangeScript()).commands
+    stop = commands.command("STOP", kind.upper(), name)
+    if stop in script:
+        return
+    script.insert(0, stop)
+    # An added object is only stopped, because MQ does not delete one that runs.
+    if not is_added:
+        script.append(commands.command("START", kind.upper(), name))
 
 
 def _restore_channels(
@@ -191,18 +248,38 @@ def _restore_channels(
         if edit.kind != "chstatus" or not edit.statements:
             continue
         last = edit.statements[-1]
-        was_stopped = edit.old is not None and edit.old.get("STATUS") == "STOPPED"
-        is_stopped = edit.new is not None and edit.new.get("STATUS") == "STOPPED"
-        undo = (
-            commands.stop_channel(edit.name) if was_stopped else commands.start_channel(edit.name)
-        )
-        if "CHLDISP" in last.parameters:
-            undo += f" CHLDISP({last.parameters['CHLDISP']})"
+        is_switched = _is_stopped(edit.old) != _is_stopped(edit.new)
+        undo = _status_restoring_command(edit, last)
         script = scripts.setdefault(last.qmgr, ChangeScript()).commands
         # A channel that the change adds is deleted again, so its status needs no restoring.
-        if was_stopped != is_stopped and undo not in script and last.key not in added:
+        if is_switched and undo not in script and last.key not in added:
             script.append(undo)
         yield last.key
+
+
+def _is_stopped(status: ObjectState | None) -> bool:
+    return status is not None and status.get("STATUS") == "STOPPED"
+
+
+def _status_restoring_command(edit: Edit, last: ScriptStatement) -> str:
+    """Return the STOP or START CHANNEL that undoes an edit, with the CHLDISP of `last`."""
+    restore = commands.stop_channel if _is_stopped(edit.old) else commands.start_channel
+    command = restore(edit.name)
+    if "CHLDISP" in last.parameters:
+        command += f" CHLDISP({last.parameters['CHLDISP']})"
+    return command
+
+
+def _last_listener_verbs(changed: Sequence[ScriptStatement]) -> dict[QmgrObjectKey, str]:
+    """Return the last START or STOP that a change applies to each named listener."""
+    last_verbs: dict[QmgrObjectKey, str] = {}
+    for statement in changed:
+        verb, _ = statement.words
+        _, kind, _ = statement.key
+        is_named_listener = kind == "listener" and statement.parsed and statement.parsed.name
+        if is_named_listener and verb in ("START", "STOP") and not statement.is_removed:
+            last_verbs[statement.key] = verb
+    return last_verbs
 
 
 def _restore_listeners(
@@ -210,16 +287,7 @@ def _restore_listeners(
 ) -> Iterator[QmgrObjectKey]:
     """Add to `scripts` the MQSC that undoes STOP and START LISTENER, and yield those listeners."""
     added = _added_objects(edits)
-    last_verbs = {}
-    for statement in changed:
-        verb, _ = statement.words
-        if verb not in ("START", "STOP") or statement.is_removed:
-            continue
-        _, kind, _ = statement.key
-        if kind == "listener" and statement.parsed and statement.parsed.name:
-            last_verbs[statement.key] = verb
-
-    for key, verb in last_verbs.items():
+    for key, verb in _last_listener_verbs(changed).items():
         qmgr, _, name = key
         script = scripts.setdefault(qmgr, ChangeScript()).commands
         # Only a stop needs a command here. A listener that the change adds is deleted again.
@@ -263,16 +331,19 @@ def _back_out_limits(
     where = statement.cause.location
     if _overwrites_secret(statement, before, changed):
         yield f"A secret that {where} sets is not restored, because secrets are not stored."
-    # A command needs no sentence if the back-out restores its object, or if it is harmless.
     if "PURGE" in statement.keywords or statement.action.startswith("CLEAR"):
         yield f"The messages that {where} discards cannot be restored."
-    elif not (
+    elif not _is_restored_or_harmless(statement):
+        yield f"{where} is not undone: {statement.cause.command}"
+
+
+def _is_restored_or_harmless(statement: ScriptStatement) -> bool:
+    return (
         # Snapshots hold such an object, so the restoring script covers it.
         statement.is_stored
         or statement.action.endswith(("AUTHREC", "CHLAUTH", "SECURITY"))
         or command_declaration(*statement.words).risk == Risk.HARMLESS
-    ):
-        yield f"{where} is not undone: {statement.cause.command}"
+    )
 
 
 def _overwrites_secret(
@@ -286,14 +357,16 @@ def _overwrites_secret(
     old = object_state(before, statement.key) if secrets else None
     if old is None:
         return False
-    # If the earlier version of the file gives the same value, the secret has not changed.
-    earlier = [
-        other.parameters for other in changed if other.is_removed and other.key == statement.key
-    ]
     return any(
-        old.get(secret) == MASK
-        and all(
-            parameters.get(secret) != statement.parameters.get(secret) for parameters in earlier
-        )
+        old.get(secret) == MASK and not _repeats_value(statement, secret, changed)
         for secret in secrets
     )
+
+
+def _repeats_value(
+    statement: ScriptStatement, keyword: str, changed: Sequence[ScriptStatement]
+) -> bool:
+    """Return whether the earlier version of the files gave an attribute the same value."""
+    earlier = [other for other in changed if other.is_removed and other.key == statement.key]
+    value = statement.parameters.get(keyword)
+    return any(other.parameters.get(keyword) == value for other in earlier)

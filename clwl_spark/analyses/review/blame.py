@@ -20,6 +20,7 @@ from typing import NamedTuple
 from clwl_spark.analyses.mqsc.edits import AUTHREC, Edit
 from clwl_spark.mq.attributes import POINTERS, steering_keywords
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition
+from clwl_spark.paths.channels import Link
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.findings import Cause
 from clwl_spark.paths.flows import Flow
@@ -27,6 +28,7 @@ from clwl_spark.paths.model import Ending, Obstacle, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import topic_string
 from clwl_spark.paths.steps import Step
+from clwl_spark.paths.subscriptions import Subscription
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import columns as c
 
@@ -36,6 +38,17 @@ class _StepPair(NamedTuple):
 
     before: Step
     after: Step
+
+    @property
+    def links(self) -> list[Link]:
+        """The links that the hop crosses on either side."""
+        return [crossing.link for crossing in (*self.before.crossings, *self.after.crossings)]
+
+    @property
+    def routes(self) -> set[tuple[str, str]]:
+        """The destination and channel of each candidate on either side."""
+        candidates = (*self.before.hop.candidates, *self.after.hop.candidates)
+        return {(candidate[c.DEST_QMGR], candidate[c.CHANNEL]) for candidate in candidates}
 
 
 class Blame:
@@ -65,66 +78,31 @@ class Blame:
         With `ending`, they are those that cause that particular failure.
         """
         # If an obstacle on a channel explains the ending, only the edits behind it are to blame.
-        about = ending and (ending.cause, ending.owner, ending.object)
-        obstacles = {
-            obstacle
-            for crossing in change.after.crossings
-            for obstacle in crossing.check.obstacles
-            if (obstacle.cause, obstacle.owner, obstacle.object) == about
-        }
-        at_fault = {
-            edit.cause for obstacle in obstacles for edit in self.edits_behind_obstacle(obstacle)
-        }
-        if at_fault:
-            return tuple(sorted(at_fault))
-        # Otherwise, compare the hops that the flow has both before and after the change.
-        earlier = {step.hop.place: step for step in change.before.steps}
-        pairs = {
-            step.hop.place: _StepPair(earlier[step.hop.place], step)
-            for step in change.after.steps
-            if step.hop.place in earlier
-        }
+        obstacles = _obstacles_causing(ending, change.after) if ending else set()
+        edits = [edit for obstacle in obstacles for edit in self.edits_behind_obstacle(obstacle)]
+        if not edits:
+            blamed = set(self._edits_behind_path(change, ending))
+            edits = [root for edit in blamed for root in self._root_edits(edit)]
+        return tuple(sorted({edit.cause for edit in edits}))
+
+    def _edits_behind_path(self, change: FlowChange, ending: Ending | None) -> list[Edit]:
+        """Return the edits to blame, judging by the hops that a flow has on both sides."""
+        pairs = _common_hops(change)
         if ending:
             blamed = self._edits_behind_ending(change, ending, pairs)
         else:
             blamed = self._edits_behind_shift(pairs.values())
         # If no edit is found, widen the search step by step.
-        blamed = blamed or [
-            edit for pair in pairs.values() for edit in self._edits_read_at_hop(pair)
-        ]
-        blamed = blamed or self._fallback_edits(change)
-        roots = (root for edit in set(blamed) for root in self._root_edits(edit))
-        return tuple(sorted({root.cause for root in roots}))
+        return (
+            blamed
+            or [edit for pair in pairs.values() for edit in self._edits_read_at_hop(pair)]
+            or self._fallback_edits(change)
+        )
 
     def edits_behind_obstacle(self, obstacle: Obstacle) -> list[Edit]:
         """Return the changed objects and authority records that can be why a channel is blocked."""
-        # An obstacle's evidence has the definitions that were checked to find it.
-        rows = [row for row, _ in obstacle.evidence]
-        names = {
-            (row[c.QMGR], row[column])
-            for row in rows
-            for column in (c.CHANNEL, c.QUEUE, c.LISTENER)
-            if column in row
-        }
-        names.add((obstacle.owner, obstacle.object))
-
-        # The channel is denied access, as opposed to being unable to connect.
-        is_of_access = obstacle.cause in ("CHLAUTH", "AUTHORITY")
-
-        def is_relevant(edit: Edit) -> bool:
-            if edit.kind == AUTHREC:
-                return obstacle.cause == "AUTHORITY" and edit.qmgr == obstacle.owner
-            if edit.kind == CHLAUTH:
-                # The name of a CHLAUTH edit begins with the rule's channel profile.
-                profile = edit.name.partition(" ")[0]
-                is_own = is_of_access and edit.qmgr == obstacle.owner
-                return is_own and fnmatchcase(obstacle.object, profile)
-            if edit.kind == "qmgr":
-                return is_of_access and edit.qmgr == obstacle.owner and "CHLAUTH" in edit.keywords
-            keywords = {*edit.keywords} - {"DESCR"}
-            return (edit.qmgr, edit.name) in names and bool(keywords or not edit.is_altered)
-
-        return [edit for edit in self._every_edit if is_relevant(edit)]
+        objects = _objects_checked_for(obstacle)
+        return [edit for edit in self._every_edit if _can_cause(edit, obstacle, objects)]
 
     def is_edited(self, qmgr: str, name: str) -> bool:
         """Return whether the change edits an object of this name on a queue manager."""
@@ -132,42 +110,29 @@ class Blame:
 
     def is_redirected(self, flow: Flow, ending: Ending) -> bool:
         """Return whether a change gives a definition on a put's path a new target or cluster."""
-        after = self._networks[-1]
+        if any(map(_sets_target, self._edits_leading_to(flow, ending))):
+            return True
+        return any(map(self._moves_queue_away, self._by_name.get(ending.object, ())))
+
+    def _edits_leading_to(self, flow: Flow, ending: Ending) -> Iterator[Edit]:
+        """Yield the edits of the queues, subscriptions and DEFXMITQ on the way to an ending."""
         puts = {hop.place for hop in flow.path_to(ending)}
-
-        # Collect the edits on the way to `ending`: of queues, of subscriptions, and of a DEFXMITQ
-        # that now names the failing object.
-        edits = []
         for put in puts:
-            names = [put.object_qmgr, put.object_name]
-            # The list grows, so that aliases and remote queues are followed to their end.
-            for name in names:
-                queue = after.queue(put.qmgr, name)
-                names += {queue[column] for column in LEADS_TO if queue.get(column)} - {*names}
-            edits += self._edits_of([put.qmgr], names, "queue")
-        for step in flow.steps:
-            for transfer in step.transfers:
-                subscription = transfer.subscription
-                if subscription and transfer.to in puts:
-                    edits += self._edits_of([subscription.qmgr], [subscription.sub_name], "sub")
-        owners = self._edits_of([ending.owner], [""], "qmgr")
-        edits += (edit for edit in owners if edit.new and edit.new.get("DEFXMITQ") == ending.object)
+            names = _with_targets([put.object_qmgr, put.object_name], put.qmgr, self._networks[-1:])
+            yield from self._edits_of([put.qmgr], names, "queue")
 
-        # POINTERS are the attributes that send messages on to another name, such as TARGET or
-        # RNAME.
-        has_new_target = any(
-            edit.new and edit.new.get(keyword)
-            for edit in edits
-            for keyword in POINTERS & {*edit.keywords}
-        )
-        # The queue may instead have moved to a cluster that its queue manager is not in.
-        return has_new_target or any(
-            edit.new
-            and "CLUSTER" in edit.keywords
-            and edit.new.clusters - after.snapshot.clusters(edit.qmgr)
-            for edit in self._by_name.get(ending.object, ())
-            if edit.kind == "queue"
-        )
+        for subscription in _subscriptions_leading_to(puts, flow):
+            yield from self._edits_of([subscription.qmgr], [subscription.sub_name], "sub")
+        for edit in self._edits_of([ending.owner], [""], "qmgr"):
+            if edit.new and edit.new.get("DEFXMITQ") == ending.object:
+                yield edit
+
+    def _moves_queue_away(self, edit: Edit) -> bool:
+        """Return whether an edit moves a queue to a cluster that its queue manager is not in."""
+        if not (edit.kind == "queue" and edit.new and "CLUSTER" in edit.keywords):
+            return False
+        own_clusters = self._networks[-1].snapshot.clusters(edit.qmgr)
+        return bool(edit.new.clusters - own_clusters)
 
     def _edits_behind_ending(
         self, change: FlowChange, ending: Ending, pairs: Mapping[Put, _StepPair]
@@ -220,18 +185,22 @@ class Blame:
         if edit.kind == "qstatus" and not edit.is_altered:
             # A queue's status appears or disappears with the queue.
             roots = roots or self._edits_of([edit.qmgr], [edit.name], "queue")
-        elif edit.kind == "chstatus" and edit.sides[-1].get("STATUS") == "RETRYING":
-            # All senders of a cluster channel retry for the same reason.
-            namesakes = self._by_name[edit.name]
-            roots = roots or [
-                other
-                for other in namesakes
-                if other.kind == "channel" and {"CONNAME", "SSLCIPH"} & {*other.keywords}
-            ]
-            roots = roots or [
-                other for other in namesakes if other.sides[-1].get("STATUS") == "RETRYING"
-            ]
+        elif edit.kind == "chstatus" and _is_retrying(edit):
+            roots = roots or self._edits_behind_retrying(edit.name)
         return roots or [edit]
+
+    def _edits_behind_retrying(self, channel: str) -> list[Edit]:
+        """Return the edits of a channel's connection, or else all of its RETRYING statuses.
+
+        All senders of a cluster channel retry for the same reason.
+        """
+        edits = self._by_name[channel]
+        of_connection = [
+            edit
+            for edit in edits
+            if edit.kind == "channel" and {"CONNAME", "SSLCIPH"} & {*edit.keywords}
+        ]
+        return of_connection or list(filter(_is_retrying, edits))
 
     def _edits_of(self, qmgrs: Iterable[str], names: Iterable[str], *kinds: str) -> list[Edit]:
         """Return the changed MQ objects of these kinds and names on these queue managers."""
@@ -270,42 +239,25 @@ class Blame:
     def _queue_edits(self, steps: _StepPair) -> Iterator[Edit]:
         """Yield the changed queues that one hop of a put resolves through or chooses among."""
         put = steps.before.hop.place
-        names = [put.object_qmgr, put.object_name]
-        names += {crossing.link.xmitq for step in steps for crossing in step.crossings}
-        # The list grows, so that aliases and remote queues are followed to their end.
-        for name in names:
-            queues = (network.queue(put.qmgr, name) for network in self._networks)
-            targets = {
-                queue[column] for queue in queues for column in LEADS_TO if queue.get(column)
-            }
-            names += targets - {*names}
+        xmitqs = {link.xmitq for link in steps.links}
+        names = _with_targets([put.object_qmgr, put.object_name, *xmitqs], put.qmgr, self._networks)
         yield from self._edits_of([put.qmgr], names, "queue")
-        causes = {
-            transfer.ending.cause
-            for step in steps
-            for transfer in step.transfers
-            if transfer.ending
-        }
-        # Only these endings depend on a queue's status: its depth, and whether it is open for
-        # input.
-        if causes & {"QUEUE_FULL", "NO_READER", "STRAY_QUEUE"}:
+        if _depends_on_queue_status(steps):
             yield from self._edits_of([put.qmgr], names, "qstatus")
         # An edit of an instance on another host counts only if it can affect the choice.
-        hosts = {candidate[c.DEST_QMGR] for step in steps for candidate in step.hop.candidates}
+        hosts = {host for host, _ in steps.routes}
         yield from _steering_edits(self._edits_of(hosts, names, "queue"))
 
     def _route_edits(self, steps: _StepPair) -> Iterator[Edit]:
         """Yield the changed channels, statuses and queue managers that steer one hop of a put."""
         qmgr = steps.before.hop.place.qmgr
-        candidates = [candidate for step in steps for candidate in step.hop.candidates]
-        links = [crossing.link for step in steps for crossing in step.crossings]
-        routes = {(candidate[c.DEST_QMGR], candidate[c.CHANNEL]) for candidate in candidates}
-        for dest, channel in routes | {(link.dest, link.channel) for link in links}:
+        routes = steps.routes
+        crossed = {(link.dest, link.channel) for link in steps.links}
+        for dest, channel in routes | crossed:
             yield from _steering_edits(self._edits_of([qmgr, dest], [channel], "channel"))
-            for edit in self._edits_of([qmgr, dest], [channel], "chstatus"):
-                # A change between RUNNING and INACTIVE does not affect routing.
-                if {side.get("STATUS") for side in edit.sides} - {"RUNNING", "INACTIVE"}:
-                    yield edit
+            yield from filter(
+                _steers_by_status, self._edits_of([qmgr, dest], [channel], "chstatus")
+            )
             # A suspended queue manager is avoided only if there is another route.
             if len(routes) > 1:
                 yield from self._edits_of([dest], [""], "suspension")
@@ -313,20 +265,110 @@ class Blame:
 
     def _topic_edits(self, steps: _StepPair) -> Iterator[Edit]:
         """Yield the changed subscriptions and topics that affect one hop of a publication."""
-        old, new = (
-            {transfer.subscription for transfer in step.transfers if transfer.subscription}
-            for step in steps
-        )
-        for subscription in old ^ new:
+        for subscription in _subscriptions(steps.before) ^ _subscriptions(steps.after):
             yield from self._edits_of([subscription.qmgr], [subscription.sub_name], "sub")
-        for string in {topic_string(step.hop.plan) for step in steps} - {None}:
-            for edit in self._edits:
-                if edit.kind != "topic":
-                    continue
-                # A topic object applies to its own topic string, and to all strings below it.
-                roots = (side.get("TOPICSTR") for side in edit.sides)
-                if any(not root or f"{string}/".startswith(f"{root}/") for root in roots):
-                    yield edit
+        strings = {topic_string(steps.before.hop.plan), topic_string(steps.after.hop.plan)}
+        for string in strings:
+            if string is not None:
+                yield from (edit for edit in self._edits if _is_topic_above(edit, string))
+
+
+def _common_hops(change: FlowChange) -> dict[Put, _StepPair]:
+    """Return the hops that a flow has both before and after the change, by their put."""
+    earlier = {step.hop.place: step for step in change.before.steps}
+    return {
+        step.hop.place: _StepPair(earlier[step.hop.place], step)
+        for step in change.after.steps
+        if step.hop.place in earlier
+    }
+
+
+def _obstacles_causing(ending: Ending, flow: Flow) -> set[Obstacle]:
+    fault = (ending.cause, ending.owner, ending.object)
+    return {
+        obstacle
+        for crossing in flow.crossings
+        for obstacle in crossing.check.obstacles
+        if (obstacle.cause, obstacle.owner, obstacle.object) == fault
+    }
+
+
+def _objects_checked_for(obstacle: Obstacle) -> set[tuple[str, str]]:
+    """Return the queue manager and name of an obstacle's object, and of those in its evidence."""
+    objects = {
+        (row[c.QMGR], row[column])
+        for row, _ in obstacle.evidence
+        for column in (c.CHANNEL, c.QUEUE, c.LISTENER)
+        if column in row
+    }
+    return objects | {(obstacle.owner, obstacle.object)}
+
+
+def _can_cause(edit: Edit, obstacle: Obstacle, objects: set[tuple[str, str]]) -> bool:
+    """Return whether an edit can cause an obstacle, which was found by checking `objects`."""
+    is_on_owner = edit.qmgr == obstacle.owner
+    is_denied_there = is_on_owner and obstacle.cause in ("CHLAUTH", "AUTHORITY")
+    if edit.kind == AUTHREC:
+        return is_on_owner and obstacle.cause == "AUTHORITY"
+    if edit.kind == CHLAUTH:
+        # The name of a CHLAUTH edit begins with the rule's channel profile.
+        profile, _, _ = edit.name.partition(" ")
+        return is_denied_there and fnmatchcase(obstacle.object, profile)
+    if edit.kind == "qmgr":
+        return is_denied_there and "CHLAUTH" in edit.keywords
+    is_only_described = edit.is_altered and {*edit.keywords} <= {"DESCR"}
+    return (edit.qmgr, edit.name) in objects and not is_only_described
+
+
+def _with_targets(names: Iterable[str], qmgr: str, networks: Sequence[Network]) -> list[str]:
+    """Return some queue names, and all that aliases and remote queues lead to from them."""
+    found = list(names)
+    for name in found:  # The list grows during the loop.
+        queues = (network.queue(qmgr, name) for network in networks)
+        targets = {queue[column] for queue in queues for column in LEADS_TO if queue.get(column)}
+        found += targets - {*found}
+    return found
+
+
+def _sets_target(edit: Edit) -> bool:
+    """Return whether an edit sets an attribute that sends messages on, such as TARGET or RNAME."""
+    pointers = POINTERS.intersection(edit.keywords)
+    return edit.new is not None and any(map(edit.new.get, pointers))
+
+
+def _is_retrying(edit: Edit) -> bool:
+    return edit.sides[-1].get("STATUS") == "RETRYING"
+
+
+def _steers_by_status(edit: Edit) -> bool:
+    """Return whether a channel's status changes other than between RUNNING and INACTIVE."""
+    return any(side.get("STATUS") not in ("RUNNING", "INACTIVE") for side in edit.sides)
+
+
+def _depends_on_queue_status(steps: _StepPair) -> bool:
+    """Return whether a hop ends because of a queue's depth, or of whether it is open for input."""
+    transfers = (*steps.before.transfers, *steps.after.transfers)
+    causes = {transfer.ending.cause for transfer in transfers if transfer.ending}
+    return bool(causes & {"QUEUE_FULL", "NO_READER", "STRAY_QUEUE"})
+
+
+def _subscriptions(step: Step) -> set[Subscription]:
+    return {transfer.subscription for transfer in step.transfers if transfer.subscription}
+
+
+def _subscriptions_leading_to(puts: set[Put], flow: Flow) -> Iterator[Subscription]:
+    for step in flow.steps:
+        for transfer in step.transfers:
+            if transfer.subscription and transfer.to in puts:
+                yield transfer.subscription
+
+
+def _is_topic_above(edit: Edit, string: str) -> bool:
+    """Return whether an edit is of a topic object at or above a topic string, on either side."""
+    if edit.kind != "topic":
+        return False
+    roots = (side.get("TOPICSTR") for side in edit.sides)
+    return any(not root or f"{string}/".startswith(f"{root}/") for root in roots)
 
 
 def _steering_edits(edits: Iterable[Edit]) -> list[Edit]:

@@ -9,10 +9,11 @@ names that it is given, which have the form of puts.
 """
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.analyses.mqsc.edits import Edit
 from clwl_spark.analyses.mqsc.findings import Kind, change_finding
@@ -57,6 +58,7 @@ from clwl_spark.paths.model import Fault, Obstacle, Put
 from clwl_spark.paths.queues import queue_or_model
 from clwl_spark.paths.references import lacks_members
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import is_in
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUES
 from clwl_spark.tables import columns as c
@@ -78,6 +80,20 @@ _LINT_RULES: Final = {
 }
 """The lint rules whose failure can stop messages, with the objects and attributes that cause it."""
 _REROUTING: Final = POINTERS | {"CLCHNAME", "CLUSTER", "DEFCLXQ"}
+
+
+class _NewLengths(NamedTuple):
+    """The puts whose messages can be longer after a change, each with the new length.
+
+    Attributes:
+        intended: the sender and a destination now allow more.
+        accepted: the put's first transmission queues now allow more.
+        served: the transmission queues that lead to a queue that allows more than they did.
+    """
+
+    intended: dict[Put, int]
+    accepted: dict[Put, int]
+    served: set[tuple[str, str]]
 
 
 @dataclass(frozen=True)
@@ -132,18 +148,7 @@ class NewFaults:
     def of_objects(self) -> Iterator[Concern]:
         """Yield the new references to unusable objects, and the messages that are left behind."""
         qmgrs = {edit.qmgr for edit in self.edits if not edit.is_status}
-
-        def check(paths: Paths) -> Iterator[Finding]:
-            network = paths.network
-            yield from object_findings(network, qmgrs)
-            for row in filter(None, map(network.snapshot.qmgr, sorted(qmgrs))):
-                for finding in dead_letter_queue_findings(FlowUsage(paths, {}, {}), row, []):
-                    if finding.kind == "dead-letter-queue":
-                        # No message is known to need the dead-letter queue, so its fault is not
-                        # proven harm.
-                        yield replace(finding, established=False)
-
-        for fault in self._subtracted(check):
+        for fault in self._subtracted(lambda paths: _object_faults(paths, qmgrs)):
             verdict = Verdict.HARM if fault.established else Verdict.UNKNOWN
             # The edit can be on any member of the queue manager's queue-sharing group.
             members = self.effect.changed.snapshot.groups.members(fault.qmgr)
@@ -156,52 +161,49 @@ class NewFaults:
         obstacles = new_obstacles(self.effect.after.network, qmgrs)
         if not obstacles:
             return
+        shown = self._faults_of_changed_flows()
+        for obstacle in obstacles:
+            if _without_value(obstacle.fault) not in shown:
+                yield _obstacle_concern(obstacle, self._edits_to_blame(obstacle))
+
+    def _faults_of_changed_flows(self) -> set[tuple[str, str, str]]:
         problems = {
             ending for change in self.flows if change.is_changed for ending in change.after.problems
         }
-        shown = {_without_value(ending.fault) for ending in problems}
-        for obstacle in obstacles:
-            if _without_value(obstacle.fault) in shown:
-                continue
-            # Blame the edits behind the obstacle. Failing that, blame those of the objects that it
-            # mentions, and then all edits on its queue manager.
-            edits = self.blame.edits_behind_obstacle(obstacle)
-            fault = _obstacle_finding(obstacle, obstacle.text)
-            edits = edits or _edits_named(fault, self.edits)
-            edits = edits or [edit for edit in self.edits if edit.qmgr == obstacle.owner]
-            is_removed = any(edit.name == obstacle.object and not edit.new for edit in edits)
-            causes = (edit.cause for edit in edits)
-            finding = _as_change(Kind.CHANNEL, Verdict.UNKNOWN, fault, causes)
-            queues = (
-                Put(edit.qmgr, edit.name)
-                for edit in edits
-                if edit.kind == "queue" and edit.is_altered
-            )
-            yield named(
-                finding, Put(obstacle.owner, obstacle.object), *queues, is_removed=is_removed
-            )
+        return {_without_value(ending.fault) for ending in problems}
+
+    def _edits_to_blame(self, obstacle: Obstacle) -> list[Edit]:
+        """Return the edits behind an obstacle, or else ever wider guesses."""
+        return (
+            self.blame.edits_behind_obstacle(obstacle)
+            or _edits_named(_obstacle_finding(obstacle, obstacle.text), self.edits)
+            or [edit for edit in self.edits if edit.qmgr == obstacle.owner]
+        )
 
     def of_dead_letter_authority(self) -> Iterator[Concern]:
         """Yield each receiving channel whose user may use the old DEADQ, but not the new one."""
-        before = self.effect.before.network
-        after = self.effect.after.network
         for edit in self.edits:
-            if not (edit.is_altered and "DEADQ" in edit.keywords):
-                continue
-            old_queue, new_queue = (side.get("DEADQ") for side in edit.sides)
-            if not (old_queue and new_queue):
-                continue
-            for name, channel in sorted(after.definitions(edit.qmgr, "channel").items()):
-                if channel[c.SUBTYPE] not in (*RECEIVERS, "CLUSRCVR"):
-                    continue
-                entrance = Entrance(edit.qmgr, name)
-                old_denials = check_authority(before, entrance, (old_queue,)).obstacles
-                new_denials = check_authority(after, entrance, (new_queue,)).obstacles
-                if old_denials:
-                    continue
-                for obstacle in new_denials:
+            if edit.is_altered and "DEADQ" in edit.keywords:
+                for obstacle in self._new_dead_letter_denials(edit):
                     fault = _obstacle_finding(obstacle, obstacle.text)
                     yield _concern(Kind.CHANNEL, Verdict.UNKNOWN, fault, [edit])
+
+    def _new_dead_letter_denials(self, edit: Edit) -> Iterator[Obstacle]:
+        """Yield what keeps receiving channels from the DEADQ that an edit sets, and not the old."""
+        before = self.effect.before.network
+        after = self.effect.after.network
+        old_queue = edit.sides[0].get("DEADQ")
+        new_queue = edit.sides[-1].get("DEADQ")
+        if not (old_queue and new_queue):
+            return
+        for name, channel in sorted(after.definitions(edit.qmgr, "channel").items()):
+            if channel[c.SUBTYPE] not in (*RECEIVERS, "CLUSRCVR"):
+                continue
+            entrance = Entrance(edit.qmgr, name)
+            old_denials = check_authority(before, entrance, (old_queue,)).obstacles
+            new_denials = check_authority(after, entrance, (new_queue,)).obstacles
+            if not old_denials:
+                yield from new_denials
 
     def of_restarts(self, statements: Sequence[ScriptStatement]) -> Iterator[Concern]:
         """Yield the obstacles that a channel would meet when it starts after the script stops it.
@@ -229,25 +231,8 @@ class NewFaults:
 
     def of_design(self) -> Iterator[Concern]:
         """Yield the new failures of the lint rules about cluster membership and shared queues."""
-        # Run only the rules that an edit can have broken, and keep those edits to blame.
-        suspects = {}
-        for rule, (kinds, keywords) in _LINT_RULES.items():
-            edits = [edit for edit in self.edits if _sets(edit, kinds, keywords)]
-            if edits:
-                suspects[rule] = edits
-        qmgrs = {edit.qmgr for rule_edits in suspects.values() for edit in rule_edits}
-
-        def check(paths: Paths) -> list[Finding]:
-            snapshot = paths.network.snapshot
-            tables = (QUEUES.name, CHANNEL_STATUS.name)
-            # Of these two tables, the rules get only the rows of the edited queue managers.
-            own_rows = {
-                table: snapshot.select(table, lambda col: is_in(col(c.QMGR), qmgrs))
-                for table in tables
-            }
-            return rule_failures(snapshot, suspects, own_rows) if suspects else []
-
-        for finding in self._subtracted(check):
+        suspects = _suspects_by_rule(self.edits)
+        for finding in self._subtracted(lambda paths: _lint_failures(paths, suspects)):
             edits = _edits_named(finding, suspects[finding.kind])
             if edits and not self._may_be_outside(finding, edits[0]):
                 expected, _, actual = finding.summary.partition(" Found: ")
@@ -266,7 +251,6 @@ class NewFaults:
 
         `failure.kind` is the lint rule, and `edit` is the one that is blamed for it.
         """
-        before = self.effect.before.network
         after = self.effect.changed
         own_clusters = after.snapshot.clusters(edit.qmgr)
         members = after.snapshot.lookup(
@@ -275,159 +259,182 @@ class NewFaults:
         if failure.kind == "clchname-without-channel":
             return any(lacks_members(after, cluster) for cluster in own_clusters)
         if failure.kind == "sender-to-nowhere":
-            if before.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [failure.object]):
-                return False  # Its receiver was in the files.
-            # Other members may already use this channel to a repository outside the files.
-            is_used = bool(before.snapshot.lookup(CLUSTER_SENDERS, c.CHANNEL, [failure.object]))
-            has_repository = any(member[c.QMTYPE] == QmType.REPOS for member in members)
-            return is_used or not has_repository
+            return self._receiver_may_be_outside(failure.object, members)
         is_partial = not (members and after.has_all_channels(edit.qmgr))
         return is_partial and failure.kind.endswith("outside-its-cluster")
+
+    def _receiver_may_be_outside(self, channel: str, members: Iterable[Row]) -> bool:
+        """Return whether a CLUSSDR may lead to a full repository that is not among `members`."""
+        before = self.effect.before.network.snapshot
+        if before.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel]):
+            return False  # Its receiver was in the files.
+        # Other members may already use this channel to a repository outside the files.
+        is_used = bool(before.lookup(CLUSTER_SENDERS, c.CHANNEL, [channel]))
+        has_repository = any(member[c.QMTYPE] == QmType.REPOS for member in members)
+        return is_used or not has_repository
 
     def of_gates(self, rejects: Sequence[Sequence[Reject]]) -> Iterator[Concern]:
         """Yield the failures for which `clwl validate` would quarantine the changed definitions.
 
-        A new failure is harm. A failure that existed before makes predictions unreliable, so it is
-        `unknown` if it concerns a queue manager that the change or its flows involve. `rejects` has
-        the unreadable records before and after the change.
+        `rejects` has the unreadable records before and after the change.
         """
-        before = self.effect.before.network
-        after = self.effect.changed
         old_rejects, new_rejects = rejects
-        failures = quarantine_findings(after.snapshot, new_rejects)
-        earlier = quarantine_findings(before.snapshot, old_rejects) if failures else []
-        involved = (
-            {hop.place.qmgr for change in self.flows for hop in change.after.hops}
-            if earlier
-            else set()
-        )
-        involved |= {edit.qmgr for edit in self.edits}
+        failures = quarantine_findings(self.effect.changed.snapshot, new_rejects)
+        if not failures:
+            return
+        earlier = quarantine_findings(self.effect.before.network.snapshot, old_rejects)
         for gate in dict.fromkeys(failures):
-            is_old = gate in earlier
-            put = Put(gate.qmgr, gate.object or gate.kind)
-            state = (
-                "already quarantines these definitions" if is_old else "would quarantine the result"
-            )
-            text = (
-                f"clwl validate {state}: {gate.name} fails the gate {gate.kind}. "
-                f"Expected: {gate.summary}"
-            )
-            failure = replace(gate, object=put.object_name, summary=text, confirm="clwl validate")
-            if not is_old:
-                causes = (
-                    edit.cause
-                    for edit in self.edits
-                    if edit.name == gate.object and not edit.is_status
-                )
-                yield _as_change(Kind.GATE, Verdict.HARM, failure, causes)
+            if gate not in earlier:
+                yield self._new_gate_failure(gate)
             elif gate.kind != "queue_managers.some":  # Lone ALTERs are judged line by line.
-                # A failure that names no queue manager may concern any of them.
-                mentioned = _words(gate) & after.defined
-                matters = involved & (mentioned or involved)
-                verdict = Verdict.UNKNOWN if matters else Verdict.OK
-                finding = _as_change(Kind.GATE, verdict, failure, ())
-                # A line left in the accept file cannot hide a later fault here, so it counts too.
-                yield named(finding, put, is_removed=True)
+                yield self._old_gate_failure(gate)
+
+    def _new_gate_failure(self, gate: Finding) -> Finding:
+        failure = _described_gate(gate, "would quarantine the result")
+        causes = (
+            edit.cause for edit in self.edits if edit.name == gate.object and not edit.is_status
+        )
+        return _as_change(Kind.GATE, Verdict.HARM, failure, causes)
+
+    def _old_gate_failure(self, gate: Finding) -> Concern:
+        """Report a failure that existed before, and so makes predictions unreliable.
+
+        It is `unknown` if it concerns a queue manager that the change or its flows involve.
+        """
+        failure = _described_gate(gate, "already quarantines these definitions")
+        involved = self._involved_qmgrs
+        mentioned = _words(gate) & self.effect.changed.defined
+        # A failure that names no queue manager may concern any of them.
+        matters = involved & (mentioned or involved)
+        verdict = Verdict.UNKNOWN if matters else Verdict.OK
+        finding = _as_change(Kind.GATE, verdict, failure, ())
+        # A line left in the accept file cannot hide a later fault here, so it counts too.
+        return named(finding, Put(failure.qmgr, failure.object), is_removed=True)
+
+    @cached_property
+    def _involved_qmgrs(self) -> set[str]:
+        """The queue managers that the change edits, or that its flows pass."""
+        passed = {hop.place.qmgr for change in self.flows for hop in change.after.hops}
+        return passed | {edit.qmgr for edit in self.edits}
 
     def of_longer_messages(self) -> Iterator[Concern]:
         """Yield a finding where a change allows longer messages, but part of their path does not.
 
         For each flow that now allows a longer message, a message of the new length is followed.
         """
-        before = self.effect.before.network
-        after = self.effect.changed
+        if not self._may_allow_longer_messages():
+            return
+        changes = {replace(change.put, length=0): change for change in reversed(self.flows)}
+        lengths = self._new_lengths(changes)
+        unserved = self._unserved_puts(changes, lengths)
+        faults = list(length_findings(self.effect.after, lengths.intended))
+        # Of the forgotten queues, only the first fault is reported.
+        faults += islice(length_findings(self.effect.after, unserved), 1)
 
-        # Look only if an edit changes MAXMSGL, or if messages can take new paths where long ones
-        # are allowed.
-        raised = {
+        # A fault is harm only if a put's ends and its transmission queues all allow more.
+        certain = set(map(put_names, lengths.accepted.keys() & lengths.intended))
+        by_names = {put_names(put): change for put, change in changes.items()}
+        for fault in faults:
+            is_certain = any(affected.names in certain for affected in fault.flows)
+            verdict = Verdict.HARM if is_certain else Verdict.UNKNOWN
+            causes = self._causes_of_length(by_names[fault.flows[0].names])
+            finding = _as_change(Kind.LIMIT, verdict, fault, causes)
+            yield named(finding, Put(fault.qmgr, fault.object))
+
+    @cached_property
+    def _maxmsgl_edits(self) -> dict[Stage, Edit]:
+        return {
             Stage(edit.qmgr, edit.kind, edit.name): edit
             for edit in self.edits
             if "MAXMSGL" in edit.keywords
         }
-        if not (raised or (self._reroutes and allows_long_messages(after))):
-            return
 
-        # These two map a put to its new length. In `intended`, the sender and a destination now
-        # allow more. In `accepted`, the put's first transmission queues do.
-        intended = {}
-        accepted = {}
-        served = set()
-        changes = {replace(change.put, length=0): change for change in reversed(self.flows)}
+    def _may_allow_longer_messages(self) -> bool:
+        """Return whether an edit sets MAXMSGL, or reroutes where long messages are allowed."""
+        has_edits = bool(self._maxmsgl_edits)
+        return has_edits or (self._reroutes and allows_long_messages(self.effect.changed))
+
+    def _new_lengths(self, changes: Mapping[Put, FlowChange]) -> _NewLengths:
+        before = self.effect.before.network
+        after = self.effect.changed
+        lengths = _NewLengths({}, {}, set())
         for put, change in changes.items():
             old_limit = accepted_length(before, change.before)
             new_limit = accepted_length(after, change.after)
             length = intended_length(after, change.after)
             if length > (intended_length(before, change.before) or DEFAULT_LENGTH):
-                intended[put] = length
+                lengths.intended[put] = length
             if length > old_limit:
-                served |= _transmission_queues(change.after)
+                lengths.served.update(_transmission_queues(change.after))
             if new_limit > (old_limit or DEFAULT_LENGTH):
-                accepted[put] = new_limit
+                lengths.accepted[put] = new_limit
+        return lengths
 
-        # A transmission queue's limit is usually raised for only some of the queues behind it, and
-        # `served` has the transmission queues with such a queue. If none of those behind it allows
-        # longer messages, one was forgotten.
-        unserved = {
-            put: length
-            for put, length in accepted.items()
-            if not changes[put].is_new
-            and served.isdisjoint(_transmission_queues(changes[put].after))
-            and any(stage.name and stage in raised for stage in stages(after, changes[put].after))
-        }
+    def _unserved_puts(
+        self, changes: Mapping[Put, FlowChange], lengths: _NewLengths
+    ) -> dict[Put, int]:
+        """Return the puts whose transmission queue was raised in vain, with its new limit.
 
-        # A fault is harm only for the puts that are in both maps. Of the forgotten queues, only the
-        # first fault is reported.
-        certain = {put_names(put) for put in accepted.keys() & intended}
-        by_names = {put_names(put): change for put, change in changes.items()}
-        faults = list(length_findings(self.effect.after, intended))
-        faults += islice(length_findings(self.effect.after, unserved), 1)
-        for fault in faults:
-            change = by_names[fault.flows[0].names]
-            path = sorted(stages(after, change.after))
-            causes = [raised[stage].cause for stage in path if stage in raised]
-            is_certain = any(affected.names in certain for affected in fault.flows)
-            verdict = Verdict.HARM if is_certain else Verdict.UNKNOWN
-            finding = _as_change(Kind.LIMIT, verdict, fault, causes or self.blame.causes(change))
-            yield named(finding, Put(fault.qmgr, fault.object))
+        Such a limit is usually raised for only some of the queues behind it. If none of them allows
+        longer messages, one was forgotten.
+        """
+
+        def is_unserved(change: FlowChange) -> bool:
+            if change.is_new or lengths.served & _transmission_queues(change.after):
+                return False
+            path = stages(self.effect.changed, change.after)
+            return any(stage.name and stage in self._maxmsgl_edits for stage in path)
+
+        return {put: limit for put, limit in lengths.accepted.items() if is_unserved(changes[put])}
+
+    def _causes_of_length(self, change: FlowChange) -> Sequence[Cause]:
+        """Return the commands that set MAXMSGL on a flow's path, or else those that changed it."""
+        edits = self._maxmsgl_edits
+        path = sorted(stages(self.effect.changed, change.after))
+        causes = [edits[stage].cause for stage in path if stage in edits]
+        return causes or self.blame.causes(change)
 
     def of_lower_limits(self) -> Iterator[Concern]:
         """Yield each object that takes over a flow's messages, but allows fewer or shorter ones."""
         if not self._reroutes:
             return
-        before = self.effect.before.network
-        after = self.effect.changed
-
-        # For each stage that is new on a path, collect its lower limits, each with the first flow
-        # that meets it.
-        lower: dict[tuple[Stage, str], FlowChange] = {}
+        first_flows: dict[tuple[Stage, str], FlowChange] = {}
         for change in self.flows:
-            if not change.is_touched or change.is_new or change.before.is_publication:
-                continue
-            old_stages = stages(before, change.before)
-            if not old_stages:
-                continue
-            for stage in sorted(stages(after, change.after) - old_stages):
-                for setting in self._lower_limits(stage, old_stages):
-                    # A dynamic queue has the limits of its model queue, so the finding names that.
-                    model = queue_or_model(after, stage.qmgr, stage.name).get(c.QUEUE)
-                    defined_stage = stage._replace(name=model or stage.name)
-                    lower.setdefault((defined_stage, setting), change)
+            if change.is_touched and not (change.is_new or change.before.is_publication):
+                for limit in self._new_lower_limits(change):
+                    first_flows.setdefault(limit, change)
 
-        for ((qmgr, kind, name), setting), change in lower.items():
-            keyword, _, _ = setting.partition("(")
-            danger = attribute_declaration(kind, keyword).danger
-            finding = change_finding(
-                Kind.LIMIT,
-                Verdict.UNKNOWN,
-                f"messages from {change.put.qmgr} to {change.put.target} now depend on {setting} "
-                f"of {name or 'the queue manager'} on {qmgr}, which is lower than before: {danger}",
-                self.blame.causes(change),
-                about=(qmgr, name or qmgr),
-                value=setting,
-                fix="raise the limit to that of the earlier path",
-                confirm=f"{commands.display(kind.upper(), name or None, 'ALL')} on {qmgr}",
-            )
-            yield named(finding, Put(qmgr, name or qmgr))
+        for (stage, setting), change in first_flows.items():
+            yield self._lower_limit_concern(stage, setting, change)
+
+    def _new_lower_limits(self, change: FlowChange) -> Iterator[tuple[Stage, str]]:
+        """Yield each stage that is new on a flow's path, with each limit that is lower there."""
+        after = self.effect.changed
+        old_stages = stages(self.effect.before.network, change.before)
+        if not old_stages:
+            return
+        for stage in sorted(stages(after, change.after) - old_stages):
+            for setting in self._lower_limits(stage, old_stages):
+                # A dynamic queue has the limits of its model queue, so the finding names that.
+                model = queue_or_model(after, stage.qmgr, stage.name).get(c.QUEUE)
+                yield stage._replace(name=model or stage.name), setting
+
+    def _lower_limit_concern(self, stage: Stage, setting: str, change: FlowChange) -> Concern:
+        qmgr, kind, name = stage
+        keyword, _, _ = setting.partition("(")
+        danger = attribute_declaration(kind, keyword).danger
+        finding = change_finding(
+            Kind.LIMIT,
+            Verdict.UNKNOWN,
+            f"messages from {change.put.qmgr} to {change.put.target} now depend on {setting} "
+            f"of {name or 'the queue manager'} on {qmgr}, which is lower than before: {danger}",
+            self.blame.causes(change),
+            about=(qmgr, name or qmgr),
+            value=setting,
+            fix="raise the limit to that of the earlier path",
+            confirm=f"{commands.display(kind.upper(), name or None, 'ALL')} on {qmgr}",
+        )
+        return named(finding, Put(qmgr, name or qmgr))
 
     def _lower_limits(self, stage: Stage, earlier: set[Stage]) -> Iterator[str]:
         """Yield an object's limits that are below all those of a flow's earlier path.
@@ -460,6 +467,61 @@ class NewFaults:
             _REROUTING & {*edit.keywords} if edit.is_altered else not edit.is_status
             for edit in self.edits
         )
+
+
+def _object_faults(paths: Paths, qmgrs: set[str]) -> Iterator[Finding]:
+    """Yield the faults of some queue managers' objects, and of their dead-letter queues."""
+    network = paths.network
+    yield from object_findings(network, qmgrs)
+    for row in filter(None, map(network.snapshot.qmgr, sorted(qmgrs))):
+        for finding in dead_letter_queue_findings(FlowUsage(paths, {}, {}), row, []):
+            if finding.kind == "dead-letter-queue":
+                # No message is known to need the dead-letter queue, so this is not proven harm.
+                yield replace(finding, established=False)
+
+
+def _obstacle_concern(obstacle: Obstacle, edits: Sequence[Edit]) -> Concern:
+    """Blame an obstacle on some edits. Its object's or an altered queue's name accepts it."""
+    fault = _obstacle_finding(obstacle, obstacle.text)
+    finding = _as_change(Kind.CHANNEL, Verdict.UNKNOWN, fault, (edit.cause for edit in edits))
+    queues = [
+        Put(edit.qmgr, edit.name) for edit in edits if edit.kind == "queue" and edit.is_altered
+    ]
+    is_removed = any(edit.name == obstacle.object and not edit.new for edit in edits)
+    return named(finding, Put(obstacle.owner, obstacle.object), *queues, is_removed=is_removed)
+
+
+def _suspects_by_rule(edits: Sequence[Edit]) -> dict[str, list[Edit]]:
+    """Return the lint rules that some edits can have broken, each with those edits."""
+    suspects = {}
+    for rule, (kinds, keywords) in _LINT_RULES.items():
+        rule_edits = [edit for edit in edits if _sets(edit, kinds, keywords)]
+        if rule_edits:
+            suspects[rule] = rule_edits
+    return suspects
+
+
+def _lint_failures(paths: Paths, suspects: Mapping[str, list[Edit]]) -> list[Finding]:
+    """Run the lint rules in `suspects` on one side of the change."""
+    if not suspects:
+        return []
+    snapshot = paths.network.snapshot
+    qmgrs = {edit.qmgr for rule_edits in suspects.values() for edit in rule_edits}
+    # Of these two tables, the rules get only the rows of the edited queue managers.
+    own_rows = {
+        table: snapshot.select(table, lambda col: is_in(col(c.QMGR), qmgrs))
+        for table in (QUEUES.name, CHANNEL_STATUS.name)
+    }
+    return rule_failures(snapshot, suspects, own_rows)
+
+
+def _described_gate(gate: Finding, consequence: str) -> Finding:
+    """Reword a gate's failure for a review. One that names no object is named after the gate."""
+    text = (
+        f"clwl validate {consequence}: {gate.name} fails the gate {gate.kind}. "
+        f"Expected: {gate.summary}"
+    )
+    return replace(gate, object=gate.object or gate.kind, summary=text, confirm="clwl validate")
 
 
 def _without_value(fault: Fault) -> tuple[str, str, str]:
@@ -518,8 +580,9 @@ def _edits_named(finding: Finding, edits: Iterable[Edit]) -> list[Edit]:
     queue manager itself, and those whose attributes refer to a mentioned name.
     """
     words = _words(finding)
+    may_be_anywhere = not finding.qmgr
     near = [
-        edit for edit in edits if not edit.is_status and (edit.qmgr in words or not finding.qmgr)
+        edit for edit in edits if not edit.is_status and (may_be_anywhere or edit.qmgr in words)
     ]
 
     def sets_a_name(edit: Edit) -> bool:

@@ -50,6 +50,8 @@ class ShareShift(NamedTuple):
 
 
 _NO_SHIFT: Final = ShareShift(0.0, 0.0)
+_Shifts = Mapping[tuple[str, str], ShareShift]
+"""The shifts of one put, for each queue manager and queue whose share changes."""
 
 
 class _Difference(NamedTuple):
@@ -67,6 +69,11 @@ class _Difference(NamedTuple):
     points: str = ""
     causes: Sequence[Cause] = ()
 
+    @property
+    def is_failure(self) -> bool:
+        """Whether the effect is a problem, or stops messages even if that is only a delay."""
+        return self.verdict != Verdict.OK or self.kind == Kind.STOPPED
+
 
 @dataclass(frozen=True)
 class FlowReview:
@@ -82,41 +89,42 @@ class FlowReview:
 
     def concerns(self, changes: Sequence[FlowChange]) -> Iterator[Concern]:
         """Yield review findings on puts whose paths change, grouped by effect and by command."""
+        build = partial(_group_finding, self.effect)
+        for verdict, group in self._grouped(self._differences(changes)):
+            # A problem stays a group, so that name patterns can accept its puts one by one.
+            yield build(group) if verdict == Verdict.OK else Group(group, build, self._is_named)
+
+    def _differences(self, changes: Sequence[FlowChange]) -> list[_Difference]:
+        """List the effects of the change on all compared puts."""
         differences = [
             difference
             for change in changes
             if change.is_touched
             for difference in self._classify_differences(change)
         ]
-        failing = {
-            difference.change.put
-            for difference in differences
-            if difference.verdict != Verdict.OK or difference.kind == Kind.STOPPED
-        }
-
-        # Single points of failure and shifted shares are only information, and never change the
+        # Shifted shares and single points of failure are only information, and never change the
         # verdict.
-        if self.adds_information:
-            differences += self._new_single_points(
-                change for change in changes if change.put not in failing
-            )
-        else:
-            differences = [
-                difference for difference in differences if difference.kind != Kind.SHIFTED
-            ]
-        # Group the differences by kind and verdict, and then by the commands to blame.
+        if not self.adds_information:
+            return [difference for difference in differences if difference.kind != Kind.SHIFTED]
+
+        failing = {difference.change.put for difference in differences if difference.is_failure}
+        working = (change for change in changes if change.put not in failing)
+        return [*differences, *self._new_single_points(working)]
+
+    def _grouped(
+        self, differences: Sequence[_Difference]
+    ) -> Iterator[tuple[Verdict, list[_Difference]]]:
+        """Group differences by kind and verdict, and then by the commands to blame."""
         groups: dict[tuple[Kind, Verdict], dict[tuple[Cause, ...], list[_Difference]]]
         groups = defaultdict(lambda: defaultdict(list))
         for difference in differences:
             causes = self.blame.causes(difference.change, difference.ending)
-            origins = tuple(sorted({self._origin(cause) for cause in causes}))
+            origins = tuple(sorted(set(map(self._origin, causes))))
             by_causes = groups[difference.kind, difference.verdict]
             by_causes[origins].append(difference._replace(causes=causes))
         for (_, verdict), by_causes in groups.items():
             for group in _merge_by_causes(by_causes).values():
-                build = partial(_group_finding, self.effect)
-                # A problem stays a group, so that name patterns can accept its puts one by one.
-                yield build(group) if verdict == Verdict.OK else Group(group, build, self._is_named)
+                yield verdict, group
 
     def _origin(self, cause: Cause) -> Cause:
         """Return the command by which findings are grouped, without the queue manager that ran it.
@@ -136,32 +144,25 @@ class FlowReview:
         """
         change = difference.change
         ending = difference.ending
-        covers = acceptance.covers
         put = change.put
-        defined = self.effect.changed.defined
         is_removed = all(is_name_gone(put, end) for end in change.after.endings)
-        is_covered = covers(put, is_removed=is_removed)
+        is_put_named = acceptance.covers(put, is_removed=is_removed)
 
         # If the sender is removed, or the effect has no ending, only the put's own name can match.
-        if put.qmgr not in defined or not ending:
-            return is_covered
+        if put.qmgr not in self.effect.changed.defined or not ending:
+            return is_put_named
         if difference.kind == Kind.CHANNEL:
-            names = (ending.object, ending.channel)
-            return any(covers(Put(ending.owner, name)) for name in names)
+            return _is_channel_named(acceptance, ending)
         if difference.kind == Kind.DIVERTED:
-            return covers(put, moved_to=ending.queue)
+            return acceptance.covers(put, moved_to=ending.queue)
         lost = _lost_subscriptions(change, ending)
         if lost:
-            is_named = all(
-                self._is_subscription_named(acceptance, subscription) for subscription in lost
-            )
-            return is_covered or is_named
-        if not (ending.is_harm and self.blame.is_redirected(change.after, ending)):
-            return is_covered
+            are_named = all(map(partial(self._is_subscription_named, acceptance), lost))
+            return is_put_named or are_named
         # Nobody means a new route to fail, except at an object that is switched off for now.
-        is_off = ending.reason in _DISABLED or ending.cause in ("GET_DISABLED", "CHANNEL_DOWN")
-        is_named = is_off and covers(Put(ending.owner, ending.object))
-        return is_covered and is_named
+        if ending.is_harm and self.blame.is_redirected(change.after, ending):
+            return _is_switched_off_and_named(acceptance, ending) and is_put_named
+        return is_put_named
 
     def _is_subscription_named(self, acceptance: Acceptance, subscription: Subscription) -> bool:
         """Return whether a name pattern accepts that a subscription no longer gets publications.
@@ -177,58 +178,34 @@ class FlowReview:
 
     def _classify_differences(self, change: FlowChange) -> list[_Difference]:
         """List a change's effects on a put: failures, unknowns, repairs, diversions, new shares."""
-        # Collect the failures that are the change's fault. They are only a delay if a stopped
-        # channel holds up puts that no application makes.
+        harm = self._harm_of_change(change)
+        is_delay = bool(harm) and self._is_unused_route(change, harm)
+        harm_verdict = Verdict.OK if is_delay else Verdict.HARM
+        unknowns, new_remote_names = _split_unknowns(change)
+        differences = [
+            *_by_ending(change, Kind.STOPPED, harm_verdict, harm),
+            *_by_ending(change, Kind.UNCONFIRMED, Verdict.UNKNOWN, unknowns),
+            *_by_ending(change, Kind.UNCONFIRMED, Verdict.OK, new_remote_names),
+            *_by_ending(change, Kind.NO_READER, Verdict.OK, change.newly_unread),
+            *_by_ending(change, Kind.REPAIRED, Verdict.OK, change.repaired),
+            *self._diversions(change),
+        ]
+
+        # A shift of shares is reported only if nothing more important explains it.
+        is_explained = any(difference.kind != Kind.NO_READER for difference in differences)
+        moved = _moved_share(change)
+        if moved and not (change.is_new or is_explained):
+            differences.append(_Difference(Kind.SHIFTED, Verdict.OK, change, moved))
+        return differences
+
+    def _harm_of_change(self, change: FlowChange) -> dict[Ending, float]:
+        """Return the failures of a put that are the change's fault, with their shares."""
         harm = {
             ending: share
             for ending, share in change.new_harm.items()
             if not self._is_inherited(change, ending)
         }
-        harm |= self._failed_repairs(change)
-        is_delay = bool(harm) and self._is_unused_route(change, harm)
-        # A new name for a partner's queue can never be followed, but it takes nothing away.
-        leaving = {
-            ending: share
-            for ending, share in change.unknowns.items()
-            if ending.cause == "NOT_INGESTED"
-        }
-        unknowns = {
-            ending: share
-            for ending, share in change.unknowns.items()
-            if not (change.is_new and ending in leaving)
-        }
-        # A wrong name in a trigger is a fault of the definitions, and may be an earlier one.
-        unknowns = {
-            ending: share
-            for ending, share in unknowns.items()
-            if ending.cause != "TRIGGER" or not _had_fault(change, ending, share)
-        }
-
-        # Each item has a kind of effect, its verdict, and the share of the messages for each
-        # ending.
-        parts = [
-            (Kind.STOPPED, Verdict.OK if is_delay else Verdict.HARM, harm),
-            (Kind.UNCONFIRMED, Verdict.UNKNOWN, unknowns),
-            (Kind.UNCONFIRMED, Verdict.OK, leaving if change.is_new else {}),
-            (Kind.NO_READER, Verdict.OK, change.newly_unread),
-            (Kind.REPAIRED, Verdict.OK, change.repaired),
-        ]
-        differences = []
-        for kind, verdict, shares in parts:
-            for ending, share in shares.items():
-                own_kind = Kind.CHANNEL if _is_channel_doubt(kind, ending) else kind
-                differences.append(_Difference(own_kind, verdict, change, share, ending))
-        differences += self._diversions(change)
-        # Each moved message counts twice here: where it used to arrive, and where it arrives now.
-        moved = sum(abs(new - old) for old, new in share_shifts(change).values())
-        # A shift of shares is reported only if nothing more important explains it.
-        if (
-            moved
-            and not change.is_new
-            and all(difference.kind == Kind.NO_READER for difference in differences)
-        ):
-            differences.append(_Difference(Kind.SHIFTED, Verdict.OK, change, min(moved / 2, 1.0)))
-        return differences
+        return harm | self._failed_repairs(change)
 
     def _failed_repairs(self, change: FlowChange) -> dict[Ending, float]:
         """Return the failures of a put that failed before, and that the change redirects in vain.
@@ -280,22 +257,19 @@ class FlowReview:
             return ending.qmgr == change.put.qmgr
         # The fault is taken to be an old one if it is on another queue manager, and no object on
         # the way to it is edited.
+        return ending.owner != change.put.qmgr and not self._is_path_edited(change, ending)
+
+    def _is_path_edited(self, change: FlowChange, ending: Ending) -> bool:
+        """Return whether the change edits the object at fault, or one on a put's way to it."""
         puts = [hop.place for hop in change.after.path_to(ending)]
         objects = [
             (put.qmgr, name) for put in puts for name in (put.object_name, put.object_qmgr) if name
         ]
         objects += [(ending.owner, ending.object), (ending.owner, opened_name(change.put))]
-        return ending.owner != change.put.qmgr and not any(
-            self.blame.is_edited(*key) for key in objects
-        )
+        return any(self.blame.is_edited(qmgr, name) for qmgr, name in objects)
 
-    def _lost_queues(
-        self, change: FlowChange, shifts: Mapping[tuple[str, str], ShareShift]
-    ) -> set[str]:
-        """Return the names of the queues that get fewer of a put's messages on some host.
-
-        `shifts` has the old and the new share of each queue manager and queue whose share changes.
-        """
+    def _lost_queues(self, change: FlowChange, shifts: _Shifts) -> set[str]:
+        """Return the names of the queues that get fewer of a put's messages on some host."""
         lost = {queue for (_, queue), shift in shifts.items() if shift.new < shift.old}
         # Messages that used to leave the snapshot and now stay in it are diverted too.
         for ending in change.before.eventual:
@@ -307,68 +281,135 @@ class FlowReview:
     def _diversions(self, change: FlowChange) -> Iterator[_Difference]:
         """Yield the new destinations that a change diverts a put to, except new cluster instances.
 
-        A new instance of the same queue still counts if the messages used to pass through its host.
+        That is how a cluster grows. A new instance still counts if it intercepts messages.
         """
-        put = change.put
         shifts = share_shifts(change)
         lost = self._lost_queues(change, shifts)
         if not lost:
             return
 
-        # This is true if a destination has lost all of the put's messages.
-        is_emptied = any(not shift.new for shift in shifts.values())
-        passed = {hop.place.qmgr for hop in change.before.hops}
         destinations = {**change.after.streamed, **change.after.eventual}
         for ending, share in destinations.items():
-            old, new = shifts.get((ending.qmgr, ending.queue), _NO_SHIFT)
-            # A shared queue is the same destination through any member of its group.
-            hosts = self.effect.changed.snapshot.hosts(ending.qmgr, ending.queue)
-            gain = sum(shifts.get((host, ending.queue), _NO_SHIFT).gain for host in hosts)
-            if not ending.has_arrived or new <= old or gain < SHARE_TOLERANCE:
+            if not self._takes_over_messages(change, ending, shifts):
                 continue
-            # An existing destination gains whenever shares shift, which is not a diversion.
-            if old and (
-                change.new_harm
-                or not is_emptied
-                or not self.blame.is_redirected(change.after, ending)
-            ):
-                continue
-            is_copy = ending not in change.after.eventual
-            if is_copy and change.before.endings != change.after.endings:
-                continue  # The copies only follow their messages.
-            # The destination is another instance of a queue that lost messages, and balancing chose
-            # it. That is how a cluster grows.
-            is_instance = ending.queue in lost and (is_copy or _is_balanced(change.after, ending))
-            if is_instance and (old or ending.qmgr not in passed):
-                continue
-            # Every new host of a cluster queue keeps its own puts, but few hosts make any.
-            is_usual = is_instance and ending.qmgr == put.qmgr and not change.messages
-            verdict = Verdict.OK if is_usual else Verdict.HARM
-            yield _Difference(Kind.DIVERTED, verdict, change, share, ending)
+            if not _is_another_instance(change, ending, lost):
+                yield _Difference(Kind.DIVERTED, Verdict.HARM, change, share, ending)
+            elif _intercepts(change, ending, shifts):
+                verdict = _interception_verdict(change, ending)
+                yield _Difference(Kind.DIVERTED, verdict, change, share, ending)
+
+    def _takes_over_messages(self, change: FlowChange, ending: Ending, shifts: _Shifts) -> bool:
+        """Return whether a destination gains messages, other than by a mere shift of shares."""
+        if not self._gains_share(ending, shifts):
+            return False
+        was_destination = shifts[ending.qmgr, ending.queue].old
+        if was_destination and not self._replaces_another(change, ending, shifts):
+            return False
+        # A streaming queue's copies only follow their messages, if those moved.
+        is_copy = ending not in change.after.eventual
+        return not is_copy or change.before.endings == change.after.endings
+
+    def _gains_share(self, ending: Ending, shifts: _Shifts) -> bool:
+        """Return whether more messages arrive on an ending's queue than before."""
+        shift = shifts.get((ending.qmgr, ending.queue), _NO_SHIFT)
+        # A shared queue is the same destination through any member of its group.
+        hosts = self.effect.changed.snapshot.hosts(ending.qmgr, ending.queue)
+        gain = sum(shifts.get((host, ending.queue), _NO_SHIFT).gain for host in hosts)
+        return ending.has_arrived and shift.new > shift.old and gain >= SHARE_TOLERANCE
+
+    def _replaces_another(self, change: FlowChange, ending: Ending, shifts: _Shifts) -> bool:
+        """Return whether a new target moves all of another destination's messages to `ending`."""
+        is_emptied = any(not shift.new for shift in shifts.values())
+        return not change.new_harm and is_emptied and self.blame.is_redirected(change.after, ending)
 
     def _new_single_points(self, changes: Iterable[FlowChange]) -> Iterator[_Difference]:
         """Yield the puts whose paths have more single points of failure after the change."""
-        # Only the working puts that have lost a route or a fallback need to be examined.
-        narrowed = {
-            change.put: change
-            for change in changes
-            if change.before is not change.after
-            and not (change.before.problems or change.after.problems)
-            and _possible_routes(change.before) - _possible_routes(change.after)
-        }
+        narrowed = {change.put: change for change in changes if _works_with_fewer_routes(change)}
         now = single_points_of_failure(self.effect.after, [*narrowed]) if narrowed else {}
         exposed = [put for put, points in now.items() if points]
-        earlier = single_points_of_failure(self.effect.before, exposed) if exposed else {}
+        if not exposed:
+            return
+        earlier = single_points_of_failure(self.effect.before, exposed)
         for put in exposed:
             old = earlier.get(put, ())
             # A flow that only moves from one single host to another is no more exposed.
             if len(now[put]) > len(old):
-                names = {point.name for point in now[put] if point not in old}
-                points = (
-                    join_names(names & self.effect.changed.defined)
-                    or f"channel {join_names(names)}"
+                points = self._describe_points(
+                    {point.name for point in now[put] if point not in old}
                 )
                 yield _Difference(Kind.SINGLE_POINT, Verdict.OK, narrowed[put], 1.0, points=points)
+
+    def _describe_points(self, names: set[str]) -> str:
+        """Name the queue managers among some single points of failure, or else the channels."""
+        qmgrs = join_names(names & self.effect.changed.defined)
+        return qmgrs or f"channel {join_names(names)}"
+
+
+def _works_with_fewer_routes(change: FlowChange) -> bool:
+    """Return whether a put works before and after the change, but loses a route or a fallback."""
+    if change.before is change.after or change.before.problems or change.after.problems:
+        return False
+    return bool(_possible_routes(change.before) - _possible_routes(change.after))
+
+
+def _is_channel_named(acceptance: Acceptance, ending: Ending) -> bool:
+    """Return whether a name pattern covers an ending's channel, or the object at fault on it."""
+    at_fault = Put(ending.owner, ending.object)
+    return acceptance.covers(at_fault) or acceptance.covers(Put(ending.owner, ending.channel))
+
+
+def _is_switched_off_and_named(acceptance: Acceptance, ending: Ending) -> bool:
+    is_off = ending.reason in _DISABLED or ending.cause in ("GET_DISABLED", "CHANNEL_DOWN")
+    return is_off and acceptance.covers(Put(ending.owner, ending.object))
+
+
+def _split_unknowns(change: FlowChange) -> tuple[dict[Ending, float], dict[Ending, float]]:
+    """Return a put's unknown endings in two parts: the doubts, and the new remote names."""
+    doubts = {}
+    new_remote_names = {}
+    for ending, share in change.unknowns.items():
+        # A wrong name in a trigger is a fault of the definitions, and may be an earlier one.
+        is_old_fault = ending.cause == "TRIGGER" and _had_fault(change, ending, share)
+        # A new name for a partner's queue can never be followed, but it takes nothing away.
+        if change.is_new and ending.cause == "NOT_INGESTED":
+            new_remote_names[ending] = share
+        elif not is_old_fault:
+            doubts[ending] = share
+    return doubts, new_remote_names
+
+
+def _by_ending(
+    change: FlowChange, kind: Kind, verdict: Verdict, shares: Mapping[Ending, float]
+) -> Iterator[_Difference]:
+    """Yield a difference for each ending in `shares`. A doubt about a channel has its own kind."""
+    for ending, share in shares.items():
+        own_kind = Kind.CHANNEL if _is_channel_doubt(kind, ending) else kind
+        yield _Difference(own_kind, verdict, change, share, ending)
+
+
+def _moved_share(change: FlowChange) -> float:
+    """Return the share of a put's messages that arrives somewhere else after the change."""
+    # Each moved message counts twice here: where it used to arrive, and where it arrives now.
+    moved = sum(abs(shift.gain) for shift in share_shifts(change).values())
+    return min(moved / 2, 1.0)
+
+
+def _is_another_instance(change: FlowChange, ending: Ending, lost: set[str]) -> bool:
+    """Return whether balancing, or a streamed copy, leads to a namesake of a `lost` queue."""
+    is_copy = ending not in change.after.eventual
+    return ending.queue in lost and (is_copy or _is_balanced(change.after, ending))
+
+
+def _intercepts(change: FlowChange, ending: Ending, shifts: _Shifts) -> bool:
+    """Return whether a new destination keeps messages that used to pass through its host."""
+    is_new = not shifts[ending.qmgr, ending.queue].old
+    return is_new and any(hop.place.qmgr == ending.qmgr for hop in change.before.hops)
+
+
+def _interception_verdict(change: FlowChange, ending: Ending) -> Verdict:
+    # Every new host of a cluster queue keeps its own puts, but few hosts make any.
+    is_unused_own_put = ending.qmgr == change.put.qmgr and not change.messages
+    return Verdict.OK if is_unused_own_put else Verdict.HARM
 
 
 def _had_fault(change: FlowChange, ending: Ending, share: float) -> bool:
@@ -491,45 +532,65 @@ def _merge_by_causes(
 
 def _group_finding(effect: Effect, group: Sequence[_Difference]) -> Finding:
     """Build one review finding for puts that a change affects alike, with the best example."""
-
-    def interest(difference: _Difference) -> tuple[object, ...]:
-        """Prefer traffic, then an application's put, then the sender furthest from the change."""
-        hops = max(len(flow.steps) for flow in (difference.change.before, difference.change.after))
-        return (
-            -difference.change.messages * difference.share,
-            sender_rank(effect, difference.change.put),
-            -hops,
-            difference.change.put,
-        )
-
-    ordered = sorted(group, key=interest)
-    first = ordered[0]
-
-    # The example's share includes all of its put's endings of the same kind, as on several hosts.
-    share = sum(
-        difference.share
+    ordered = sorted(group, key=partial(_example_rank, effect))
+    example = _with_whole_share(ordered[0], ordered)
+    location = _locate(example)
+    flows = affected_flows(
+        (difference.change.put, difference.share, difference.change.messages)
         for difference in ordered
-        if difference.change is first.change and _has_same_disposition(difference, first)
+    )
+    return change_finding(
+        example.kind,
+        example.verdict,
+        _describe_difference(example),
+        sorted({cause for difference in group for cause in difference.causes}),
+        flows,
+        about=location.about,
+        path=location.path,
+        fix=location.fix,
+        confirm=location.confirm,
+        fault=_group_fault(group),
     )
 
+
+def _example_rank(effect: Effect, difference: _Difference) -> tuple[object, ...]:
+    """Prefer traffic, then an application's put, then the sender furthest from the change."""
+    change = difference.change
+    hops = max(len(change.before.steps), len(change.after.steps))
+    return -change.messages * difference.share, sender_rank(effect, change.put), -hops, change.put
+
+
+def _with_whole_share(example: _Difference, group: Sequence[_Difference]) -> _Difference:
+    """Add to an example's share its put's other endings of the same kind, as on several hosts."""
+    share = sum(
+        difference.share
+        for difference in group
+        if difference.change is example.change and _has_same_disposition(difference, example)
+    )
+    return example._replace(share=share)
+
+
+class _Location(NamedTuple):
+    """Where a finding's messages end, and what to do there. The fields are those of `Finding`."""
+
+    about: tuple[str, str] = ("", "")
+    path: Sequence[str] = ()
+    fix: str = ""
+    confirm: str = ""
+
+
+def _locate(example: _Difference) -> _Location:
+    ending = example.ending
     # The ending of a repair is the old failure, so it has no path or fix to show.
-    ending = first.ending if first.kind != Kind.REPAIRED else None
+    if not ending or example.kind == Kind.REPAIRED:
+        return _Location()
     # The usual advice for an unknown name does not suit one that was just removed.
-    has_fix = ending and first.kind != Kind.DIVERTED and not is_name_gone(first.change.put, ending)
-    return change_finding(
-        first.kind,
-        first.verdict,
-        _describe_difference(first._replace(share=share)),
-        sorted({cause for difference in group for cause in difference.causes}),
-        affected_flows(
-            (difference.change.put, difference.share, difference.change.messages)
-            for difference in ordered
-        ),
-        about=(ending.owner, ending.object) if ending else ("", ""),
-        path=describe_path(first.change.after, ending) if ending else (),
-        fix=ending.fix if ending and has_fix else "",
-        confirm=ending.fix if ending and ending.is_unknown else "",
-        fault=_group_fault(group),
+    has_fix = example.kind != Kind.DIVERTED and not is_name_gone(example.change.put, ending)
+    return _Location(
+        about=(ending.owner, ending.object),
+        path=describe_path(example.change.after, ending),
+        fix=ending.fix if has_fix else "",
+        confirm=ending.fix if ending.is_unknown else "",
     )
 
 
@@ -586,11 +647,19 @@ def _describe_shifts(change: FlowChange) -> str:
     return ", ".join(parts)
 
 
+def _describe_former_destinations(change: FlowChange) -> str:
+    """Name the destinations that a put no longer reaches, or else all that it used to reach."""
+    old = {*change.before.eventual, *change.before.streamed}
+    new = {*change.after.eventual, *change.after.streamed}
+    former = (old - new) or change.before.eventual
+    return join_names(_describe_destination(end) for end in former if not end.is_harm)
+
+
 def _describe_difference(difference: _Difference) -> str:
     """Describe in a clause what happens to one put's messages after a change."""
     change = difference.change
     ending = difference.ending
-    put = difference.change.put
+    put = change.put
     messages = f"messages from {put.qmgr} to {put.target}"
     if difference.kind == Kind.SINGLE_POINT:
         return f"{messages} now depend on {difference.points}"
@@ -605,11 +674,7 @@ def _describe_difference(difference: _Difference) -> str:
     elif difference.share < 1 - SHARE_TOLERANCE:
         messages = f"{percent(difference.share)} of the {messages}"
     if difference.kind == Kind.DIVERTED:
-        old, new = ({*flow.eventual, *flow.streamed} for flow in (change.before, change.after))
-        gone = old - new
-        earlier = join_names(
-            _describe_destination(end) for end in gone or change.before.eventual if not end.is_harm
-        )
+        earlier = _describe_former_destinations(change)
         itself = ", the sender itself," if ending.qmgr == put.qmgr else ""
         return f"{messages} now end on {_describe_destination(ending)}{itself} instead of {earlier}"
     if difference.kind == Kind.REPAIRED:

@@ -5,7 +5,7 @@ managers in a repository, such as test or prod. Its name is blank if there is on
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -20,9 +20,11 @@ from clwl_spark.analyses.mqsc.scripts import (
     run_scripts,
     with_rejections,
 )
+from clwl_spark.analyses.mqsc.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.analyses.review.acceptance import (
     ACCEPT_FILE,
     Acceptance,
+    Concern,
     added_lines,
 )
 from clwl_spark.analyses.review.repository import (
@@ -60,8 +62,13 @@ from clwl_spark.paths.network import Network, open_network
 from clwl_spark.pipeline.context import SNAPSHOT_TABLES, Context
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.environments import infer_environments
-from clwl_spark.snapshots.input_files import find_definition_sources, find_sources, parse_each_file
-from clwl_spark.snapshots.project import absolute_path, find_project, project_for_file
+from clwl_spark.snapshots.input_files import (
+    Sources,
+    find_definition_sources,
+    find_sources,
+    parse_each_file,
+)
+from clwl_spark.snapshots.project import Project, absolute_path, find_project, project_for_file
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
@@ -110,31 +117,41 @@ def review_inputs(
     The change comes from files, git, snapshots or scripts, and can span environments such as test
     and prod. `accept` and any .clwl-accept files replace the intended changes in `criteria`.
     """
-    accepted = [*accept]
     texts = read_script_files(inputs.scripts, inputs.encoding)
     sides = _read_sides(context, inputs, texts)
+    # All environments share their files. A script has only the side before it.
+    any_sides = next(iter(sides.values()))
+    before = any_sides[0]
+    after = any_sides[-1]
+    criteria = replace(criteria, acceptance=_acceptance(inputs, accept, before, after))
+
     if inputs.scripts:
-        accepted += (pattern for script in inputs.scripts for pattern in _read_accept_file(script))
         changes = _scripted_changes(sides, texts, inputs.observer)
     else:
         changes = {name: _change_between(*pair) for name, pair in sides.items()}
-    # A script has only the side before it.
-    before, *later = next(iter(sides.values()))
-    after = later[0] if later else before
-    # All lines of the later accept file are inherited. Those that this change adds count in full.
-    inherited = after.accepted
+    reviews = {name: review_change(change, criteria) for name, change in changes.items()}
+    result = combine_reviews(reviews)
+    if not inputs.scripts and before.files and after.files:
+        result = _with_unread_changes(result, before.files, after.files)
+    return criteria.acceptance.by_key(result)
+
+
+def _acceptance(
+    inputs: ReviewInputs, accept: Sequence[str], before: _Side, after: _Side
+) -> Acceptance:
+    """Collect the intended changes from --accept and from the .clwl-accept files."""
+    of_scripts = [pattern for script in inputs.scripts for pattern in _read_accept_file(script)]
     files = {_accept_file(Path(path)).resolve() for path in (inputs.before, inputs.after) if path}
     is_same_file = len(files) == 1 and not inputs.base
-    accepted += added_lines(before.accepted, inherited, is_same_file=is_same_file)
-    criteria = replace(criteria, acceptance=Acceptance(accepted, inherited))
-    result = combine_reviews(
-        {name: review_change(change, criteria) for name, change in changes.items()}
-    )
-    if later and before.files and after.files:
-        concerns, notes = unread_changes(before.files.part.tree, after.files.part.tree)
-        concerns = [*result.concerns, *concerns]
-        result = replace(result, concerns=concerns, notes=[*notes, *result.notes])
-    return criteria.acceptance.by_key(result)
+    # All lines of the later accept file are inherited. Those that this change adds count in full.
+    added = added_lines(before.accepted, after.accepted, is_same_file=is_same_file)
+    return Acceptance([*accept, *of_scripts, *added], after.accepted)
+
+
+def _with_unread_changes(review: Review, before: Version, after: Version) -> Review:
+    """Add to a review the changed files that are not read as MQ definitions."""
+    concerns, notes = unread_changes(before.part.tree, after.part.tree)
+    return replace(review, concerns=[*review.concerns, *concerns], notes=[*notes, *review.notes])
 
 
 def review_text(
@@ -181,49 +198,86 @@ def review_snapshots(context: Context, before: str, after: str) -> Review:
     return context.cached(key, (*SNAPSHOT_TABLES, MESSAGES.name, XMITQ_LINKS.name), compute)
 
 
+class _Sources(NamedTuple):
+    """Where the sides of a change come from. Each is a stored snapshot or a tree of files.
+
+    Attributes:
+        stored: the sides that are snapshots, by position: 0 is before, and 1 is after.
+        trees: the other sides, in order.
+        accepted: the patterns in each tree's .clwl-accept.
+    """
+
+    stored: dict[int, _Side]
+    trees: list[FileTree]
+    accepted: list[list[str]]
+
+
 def _read_sides(context: Context, inputs: ReviewInputs, scripts: Scripts) -> dict[str, list[_Side]]:
     """Load the MQ definitions before and after a reviewed change, by environment (such as prod).
 
     If the change is an MQSC script, only the definitions before it are loaded.
     """
-    snapshots = context.source.in_memory(SNAPSHOTS.name)[c.SNAPSHOT_ID].to_pylist()
-    if inputs.before is None and not snapshots:
-        raise UsageError("--script needs the current definitions: specify their folder, or --lake")
-    names = [inputs.before] if inputs.scripts else [inputs.before, inputs.after or inputs.before]
-
-    # Each side is a stored snapshot, which is kept by its position, or else a tree of files.
-    stored: dict[int, _Side] = {}
-    trees: list[FileTree] = []
-    accepted = []
-    for at, name in enumerate(names):
-        if name is None:
-            stored[at] = _side_from_snapshot(context, None)
-        # A name is taken as a snapshot if the lake has one of that name, or if there is no such
-        # path. With --base, it is always a path.
-        elif snapshots and not inputs.base and (name in snapshots or not Path(name).exists()):
-            stored[at] = _side_from_snapshot(context, str(name))
-        else:
-            earlier = trees[0] if trees else None
-            tree, patterns = _read_tree(inputs, Path(name), earlier, is_before=at == 0)
-            trees.append(tree)
-            accepted.append(patterns)
-
-    # Each environment has one part for each tree. Put its sides back in the order of `names`.
+    sources = _open_sources(context, inputs)
+    trees = sources.trees
+    # Each environment has one part for each tree.
     environments = split_environments(trees, scripts) if trees else {"": []}
-    if stored and len(environments) > 1:
+    if sources.stored and len(environments) > 1:
         raise InputError(
             f"{trees[0].root} has the environments {join_names(environments)}, but a snapshot has "
             "only one. Specify the folder of one environment"
         )
-    sides = {}
-    for environment, parts in environments.items():
-        of_files = (
-            _side_from_files(context, version, patterns)
-            for version, patterns in zip(_build_versions(parts), accepted, strict=True)
-        )
-        sides[environment] = [stored.get(at) or next(of_files) for at in range(len(names))]
+    sides = {
+        name: _environment_sides(context, sources, parts) for name, parts in environments.items()
+    }
     for at, tree in enumerate(trees):
         _check_has_definitions(tree, [parts[at] for parts in environments.values()])
+    return sides
+
+
+def _open_sources(context: Context, inputs: ReviewInputs) -> _Sources:
+    """Open each side of the change as a stored snapshot, or read its files."""
+    snapshots = context.source.in_memory(SNAPSHOTS.name)[c.SNAPSHOT_ID].to_pylist()
+    if inputs.before is None and not snapshots:
+        raise UsageError("--script needs the current definitions: specify their folder, or --lake")
+
+    sources = _Sources({}, [], [])
+    for at, name in enumerate(_side_names(inputs)):
+        if name is None:
+            sources.stored[at] = _side_from_snapshot(context, None)
+        elif _names_a_snapshot(name, snapshots, inputs):
+            sources.stored[at] = _side_from_snapshot(context, str(name))
+        else:
+            earlier = next(iter(sources.trees), None)
+            tree, patterns = _read_tree(inputs, Path(name), earlier, is_before=at == 0)
+            sources.trees.append(tree)
+            sources.accepted.append(patterns)
+    return sources
+
+
+def _side_names(inputs: ReviewInputs) -> list[str | Path | None]:
+    """Return the path or snapshot of each side. A script has only the side before it."""
+    if inputs.scripts:
+        return [inputs.before]
+    return [inputs.before, inputs.after or inputs.before]
+
+
+def _names_a_snapshot(name: str | Path, snapshots: Sequence[object], inputs: ReviewInputs) -> bool:
+    """Return whether a name is one of the lake's `snapshots`, or at least not an existing path."""
+    if inputs.base or not snapshots:  # With --base, a name is always a path.
+        return False
+    return name in snapshots or not Path(name).exists()
+
+
+def _environment_sides(
+    context: Context, sources: _Sources, parts: Sequence[EnvironmentFiles]
+) -> list[_Side]:
+    """Return one environment's sides in order: those from its files, and the stored ones."""
+    sides = [
+        _side_from_files(context, version, patterns)
+        for version, patterns in zip(_build_versions(parts), sources.accepted, strict=True)
+    ]
+    for at, side in sources.stored.items():
+        sides.insert(at, side)
     return sides
 
 
@@ -266,32 +320,45 @@ def _read_tree(
     `earlier` is the tree before the change, whose parsed files are reused.
     """
     revision = inputs.base if is_before else None
+    latest = Path(inputs.after or path) if is_before else path
     # The project file, .clwl-project.yml, says which queue manager and environment each file is
     # for. A project has `entries` only if such a file lists some.
-    latest = Path(inputs.after or path) if is_before else path
-    project = find_project(latest if latest.exists() else path)
-    within = project.root if project.entries else None
+    latest_project = find_project(latest if latest.exists() else path)
+    within = latest_project.root if latest_project.entries else None
+
     checkout = at_revision(path, revision, within) if revision else nullcontext(path)
     with checkout as actual:
         tree = FileTree(path, actual)
         own_project = None if revision else find_project(path)
-        # Both versions are read with the later one's project file, if it has one.
-        if not own_project or (project.entries and own_project.root != project.root):
-            # Find the folder that corresponds to the project's root in this version.
-            depth = len(absolute_path(latest).parts) - len(project.root.parts)
-            root = actual.joinpath(*[".."] * depth)
-            project = project.for_earlier_version(absolute_path(root))
-        elif not project.entries:
-            project = own_project
+        project = _project_of_version(latest_project, own_project, latest, actual)
         # The path may not exist yet in the git revision, and the tree then stays empty.
         if actual.exists() or not revision:
-            hidden = hidden_mqsc(actual)
-            sources = find_definition_sources(
-                [actual], inputs.observer, inputs.encoding, project, hidden
-            )
-            sources = replace(sources, members=parse_members(inputs.member))
+            sources = _definition_sources(inputs, actual, project)
             tree.read(sources, earlier, is_current=bool(inputs.scripts))
         return tree, _read_accept_file(actual)
+
+
+def _project_of_version(
+    latest_project: Project, own_project: Project | None, latest: Path, actual: Path
+) -> Project:
+    """Return the project for the version at `actual`: that of the later version, if it has one.
+
+    `latest` is where the later version is. `own_project` is None for a git revision.
+    """
+    if own_project and not latest_project.entries:
+        return own_project
+    if own_project and own_project.root == latest_project.root:
+        return latest_project
+    # Find the folder that corresponds to the project's root in this version.
+    depth = len(absolute_path(latest).parts) - len(latest_project.root.parts)
+    root = actual.joinpath(*[".."] * depth)
+    return latest_project.for_earlier_version(absolute_path(root))
+
+
+def _definition_sources(inputs: ReviewInputs, path: Path, project: Project) -> Sources:
+    hidden = hidden_mqsc(path)
+    sources = find_definition_sources([path], inputs.observer, inputs.encoding, project, hidden)
+    return replace(sources, members=parse_members(inputs.member))
 
 
 def _side_from_files(context: Context, version: Version, accepted: Sequence[str]) -> _Side:
@@ -391,31 +458,17 @@ def _scripted_changes(
 
     A script that is not for one environment runs in all that have its queue manager.
     """
-    # A script's environment is inferred from the paths. The name of a known environment in its path
-    # overrides that, and the project file overrides both.
-    environment_of = infer_environments(scripts)
-    for file in scripts:
-        name_parts = {*Path(file).parent.parts, *re.split(r"[-_.]", Path(file).name)}
-        matching = name_parts & (sides.keys() - {""})
-        if matching:
-            environment_of[file] = min(matching)
-    environment_of |= {
-        file: entry.environment for file, entry in scripts.entries.items() if entry.environment
-    }
-    if "" in sides and len({*environment_of.values()}) > 1:
-        raise InputError(
-            f"the scripts are for the environments {join_names(environment_of.values())}. "
-            "Review those of one"
-        )
+    files_by_environment = _scripts_by_environment(scripts, sides.keys())
     changes = {}
     errors = []
     unused = {*scripts}
     for name, (before,) in sides.items():
-        names = [file for file in scripts if not name or environment_of.get(file, name) == name]
+        names = files_by_environment[name]
+        if not names:
+            continue
         try:
-            if names:
-                changes[name] = _scripted_change(before, scripts.only(names), observer)
-                unused -= {*names}
+            changes[name] = _scripted_change(before, scripts.only(names), observer)
+            unused -= {*names}
         except UnknownTargetError as error:
             errors.append(error)
     # An environment may lack a script's queue manager, provided that another one runs the script.
@@ -424,6 +477,40 @@ def _scripted_changes(
     if unused:
         raise InputError(f"{min(unused)} is for an environment without definitions")
     return changes
+
+
+def _scripts_by_environment(
+    scripts: Scripts, environments: Collection[str]
+) -> dict[str, list[str]]:
+    """Return the scripts that can run in each environment: its own, and those that are for none."""
+    environment_of = _environment_by_script(scripts, set(environments) - {""})
+    if "" in environments and len({*environment_of.values()}) > 1:
+        raise InputError(
+            f"the scripts are for the environments {join_names(environment_of.values())}. "
+            "Review those of one"
+        )
+    return {
+        name: [file for file in scripts if not name or environment_of.get(file, name) == name]
+        for name in environments
+    }
+
+
+def _environment_by_script(scripts: Scripts, known: set[str]) -> dict[str, str]:
+    """Return the environment of each script that is for only one.
+
+    It is inferred from the paths. The name of a `known` environment in a path overrides that, and
+    the project file overrides both.
+    """
+    environment_of = infer_environments(scripts)
+    for file in scripts:
+        name_parts = {*Path(file).parent.parts, *re.split(r"[-_.]", Path(file).name)}
+        matching = name_parts & known
+        if matching:
+            environment_of[file] = min(matching)
+    stated = {
+        file: entry.environment for file, entry in scripts.entries.items() if entry.environment
+    }
+    return environment_of | stated
 
 
 def _scripted_change(
@@ -439,27 +526,34 @@ def _scripted_change(
     if len(texts) > 1:
         notes.append(f"The scripts were checked in this order: {first_names([*texts])}.")
     after = Network(run.snapshot, before.network.stated)
-    # Snapshots do not show these objects in full, so their earlier DEFINE is read from the files.
-    omitted = set()
-    for statement in run.statements:
-        verb, _ = statement.words
-        _, kind, _ = statement.key
-        if verb in ("DEFINE", "ALTER") and (not statement.is_stored or kind == "process"):
-            omitted.add(statement.key)
+
+    concerns: list[Concern] = list(run.concerns)
+    existing = {}
+    if before.files:
+        concerns += unstored_references(before.files, run.statements)
+        existing = before.files.definitions(_partly_stored_objects(run.statements))
     return ReviewedChange(
         before.network,
         after,
         run.statements,
-        [
-            *run.concerns,
-            *(unstored_references(before.files, run.statements) if before.files else ()),
-        ],
+        concerns,
         is_scripted=True,
         notes=notes,
         rejects=(before.rejects, before.rejects),
-        existing=before.files.definitions(omitted) if before.files else {},
+        existing=existing,
         new_qmgrs=_created_qmgrs(before.network, after),
     )
+
+
+def _partly_stored_objects(statements: Sequence[ScriptStatement]) -> set[QmgrObjectKey]:
+    """Return the objects that commands define or alter, and that snapshots do not show in full."""
+    keys: set[QmgrObjectKey] = set()
+    for statement in statements:
+        verb, _ = statement.words
+        _, kind, _ = statement.key
+        if verb in ("DEFINE", "ALTER") and (not statement.is_stored or kind == "process"):
+            keys.add(statement.key)
+    return keys
 
 
 def _created_qmgrs(before: Network, after: Network) -> frozenset[str]:
@@ -501,6 +595,8 @@ def _skipped_file_notes(reasons: Mapping[str, str]) -> list[str]:
 def read_script_files(scripts: Sequence[Path], encoding: str | None = None) -> Scripts:
     """Read MQSC scripts from files and folders, by name. Other files in a folder are skipped."""
     texts = Scripts()
+    if not scripts:
+        return texts
 
     def keep(text: str, name: str, _observer: str | None) -> FileReading:
         """Store a file's text if it is a script. This replaces the parser, to get the texts."""
@@ -513,23 +609,23 @@ def read_script_files(scripts: Sequence[Path], encoding: str | None = None) -> S
             texts.skipped[name] = "not MQSC"
         return FileReading(name, (), ())
 
-    if scripts:
-        sources = replace(find_definition_sources(scripts, None, encoding), parse=keep)
-        texts.skipped |= {skipped.file: skipped.why for skipped in sources.skipped}
-        # Parsing calls `keep`, which fills `texts`. A `passed` file is one that cannot be read,
-        # such as a pipe.
-        unread = [
-            (reject.file, reject.reason)
-            for reading in parse_each_file(sources, ignore_progress)
-            for reject in reading.rejects
-        ]
-        unread += [(passed.file, passed.why) for passed in sources.passed]
-        if unread:
-            file, why = unread[0]
-            raise InputError(f"the script {file} is {why}")
-        if not any(text.strip() for text in texts.values()):
-            raise InputError(f"--script {sources.named} contains no MQSC")
+    sources = replace(find_definition_sources(scripts, None, encoding), parse=keep)
+    texts.skipped |= {skipped.file: skipped.why for skipped in sources.skipped}
+    readings = parse_each_file(sources, ignore_progress)  # This calls `keep`.
+    _check_scripts_were_read(sources, readings)
+    if not any(text.strip() for text in texts.values()):
+        raise InputError(f"--script {sources.named} contains no MQSC")
     return texts
+
+
+def _check_scripts_were_read(sources: Sources, readings: Sequence[FileReading]) -> None:
+    """Raise InputError for the first script that could not be read."""
+    unread = [(reject.file, reject.reason) for reading in readings for reject in reading.rejects]
+    # A `passed` file is one that cannot be opened, such as a pipe.
+    unread += [(passed.file, passed.why) for passed in sources.passed]
+    if unread:
+        file, why = unread[0]
+        raise InputError(f"the script {file} is {why}")
 
 
 def _accept_file(path: Path) -> Path:

@@ -56,7 +56,7 @@ from clwl_spark.paths.changes.scope import (
 )
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.entry_points import entry_points
-from clwl_spark.paths.findings import affected_flows
+from clwl_spark.paths.findings import Finding, affected_flows
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.paths.network import Network
@@ -104,6 +104,33 @@ class _Reached(NamedTuple):
     qmgrs: Bits
 
 
+def _indexes_by_object(
+    statements: Sequence[ScriptStatement], edits: Sequence[Edit]
+) -> dict[QmgrObjectKey, list[int]]:
+    """Return the indexes of the commands that can affect a put partway through a script."""
+    by_key: dict[QmgrObjectKey, list[int]] = defaultdict(list)
+    for at, statement in enumerate(statements):
+        if _can_affect_paths(statement):
+            by_key[statement.key].append(at)
+
+    lasting = _lasting_commands(edits)
+    for key, indexes in list(by_key.items()):
+        _, kind, _ = key
+        statement = statements[indexes[0]]
+        # A single command that leaves no difference in the end cannot affect a put in between.
+        is_single_definition = len(indexes) == 1 and statement.command and kind != "namelist"
+        if is_single_definition and statement not in lasting:
+            del by_key[key]
+    return by_key
+
+
+def _lasting_commands(edits: Sequence[Edit]) -> set[ScriptStatement]:
+    """Return the commands whose effect on paths remains at the end of the script."""
+    return {
+        statement for edit in edits if _edit_affects_paths(edit) for statement in edit.statements
+    }
+
+
 class ScriptCommands:
     """The commands of a script that can change where messages end.
 
@@ -117,23 +144,7 @@ class ScriptCommands:
         self._sides = (effect.before.network, effect.changed)
         self._has_exit = effect.before.rule_set.exit_function is not None
         self._statements = statements
-        self._by_key: dict[QmgrObjectKey, list[int]] = defaultdict(list)
-        for at, statement in enumerate(statements):
-            if _can_affect_paths(statement):
-                self._by_key[statement.key].append(at)
-        # These commands cause a difference that remains at the end of the script.
-        lasting = {
-            statement
-            for edit in edits
-            if _edit_affects_paths(edit)
-            for statement in edit.statements
-        }
-        # A single command that leaves no difference in the end cannot affect a put in between.
-        for key, (first, *others) in [*self._by_key.items()]:
-            _, kind, _ = key
-            statement = statements[first]
-            if statement.command and not (others or statement in lasting or kind == "namelist"):
-                del self._by_key[key]
+        self._by_key = _indexes_by_object(statements, edits)
         self.taking = _to_bits(at for key in self._by_key for at in self._risky_commands(key))
         self._reached: dict[Node, _Reached] = {}
 
@@ -209,30 +220,34 @@ class ScriptCommands:
         Commands that only grant authority, add a full repository or raise a queue's limits are
         skipped. So are those on a manual CLUSSDR, which a member needs only to join its cluster.
         """
-        qmgr, kind, name = key
+        _, kind, _ = key
         indexes = self._by_key[key]
         if kind == "channel" and self._is_manual_sender(key):
             # Stopping or starting the channel still counts.
             yield from (at for at in indexes if self._statements[at].operates_channel)
             return
 
-        # Track the queue's limits from command to command, to see whether each one only raises
-        # them.
-        limits = _queue_limits(self._sides[0].queue(qmgr, name)) if kind == "queue" else {}
+        raising = set(self._commands_raising_limits(key))
         for at in indexes:
             statement = self._statements[at]
-            command = statement.command
-            stated = command.attributes if command and command.verb == "ALTER" else {}
-            new_limits = {
-                keyword: int(value)
-                for keyword, value in stated.items()
-                if keyword in limits and value.isdecimal()
-            }
-            only_raises = _only_raises(statement, limits, new_limits)
-            if not (only_raises or self._only_grants(statement) or self._only_promotes(statement)):
+            if not (
+                at in raising or self._only_grants(statement) or self._only_promotes(statement)
+            ):
                 yield at
-            # After any other command, the limits are not known.
-            limits = limits | new_limits if stated else {}
+
+    def _commands_raising_limits(self, key: QmgrObjectKey) -> Iterator[int]:
+        """Yield the indexes of the commands on an object that only raise a queue's limits."""
+        qmgr, kind, name = key
+        limits = _queue_limits(self._sides[0].queue(qmgr, name)) if kind == "queue" else {}
+        for at in self._by_key[key]:
+            statement = self._statements[at]
+            altered = _altered_attributes(statement)
+            if not altered:
+                return  # After a command other than an ALTER, the limits are not known.
+            new_limits = _limits_among(altered, limits)
+            if _only_raises(statement, limits, new_limits):
+                yield at
+            limits |= new_limits
 
     def _is_manual_sender(self, key: QmgrObjectKey) -> bool:
         """Return whether a channel is a CLUSSDR before, during and after the script."""
@@ -299,14 +314,8 @@ class _Graph:
             for name in _stated_values([statement], "LIKE")
         }
 
-        # Collect the full repositories, the message channels and the cluster channels. Each set has
-        # those on either side, and those that exist only partway through the script.
-        self._repositories = {
-            statement.qmgr
-            for statement in statements
-            if _stated_values([statement], "REPOS", "REPOSNL")
-        }
-        self._repositories |= self._names_on_either_side(
+        # Each set has the names on either side, and those that exist only partway through.
+        self._repositories = self._names_on_either_side(
             "cluster_channels", c.QMGR, lambda col: col(c.QMTYPE) == QmType.REPOS.value
         )
         self._channels = self._names_on_either_side(_CHANNEL, c.CHANNEL)
@@ -314,11 +323,17 @@ class _Graph:
         self._clustered = self._names_on_either_side("cluster_channels", c.CHANNEL)
         self._clustered |= self._names_on_either_side("cluster_senders", c.CHANNEL)
         for statement in statements:
-            _, kind, name = statement.key
-            if kind == "channel":
-                self._channels.add(name)
-            if _stated_values([statement], "CHLTYPE") & {"CLUSRCVR", "CLUSSDR"}:
-                self._clustered.add(name)
+            self._add_names_of(statement)
+
+    def _add_names_of(self, statement: ScriptStatement) -> None:
+        """Note the full repository, channel or cluster channel that a command can create."""
+        _, kind, name = statement.key
+        if _stated_values([statement], "REPOS", "REPOSNL"):
+            self._repositories.add(statement.qmgr)
+        if kind == "channel":
+            self._channels.add(name)
+        if _stated_values([statement], "CHLTYPE") & {"CLUSRCVR", "CLUSSDR"}:
+            self._clustered.add(name)
 
     def _names_on_either_side(
         self, table: str, column: str, condition: Condition = every_row
@@ -346,28 +361,38 @@ class _Graph:
         for _, qmgr in self._qmgrs:
             self._link([(NAME, qmgr)], [(AT, qmgr)])
         for side in self._sides:
-            distinct = side.snapshot.distinct
-            for source, target in reachability_edges(side):
-                self._link([source], [target])
-            # Any message on a queue manager can go to its dead-letter queue.
-            for qmgr, queue in distinct("queue_managers", (c.QMGR, c.DEADQ)):
-                self._link([(AT, qmgr)], [(NAME, queue)])
-            # A channel without an XMITQ is the receiving end, so it leads to its own queue manager.
-            for qmgr, channel, xmitq in distinct(_CHANNEL, (c.QMGR, c.CHANNEL, c.XMITQ)):
-                self._link([(_CHANNEL, channel)], [] if xmitq else [(AT, qmgr)])
-            # A topic leads to its subscribers' destinations. A cluster topic also leads to the
-            # queue manager that defines it, or to all of them with PROXYSUB(FORCE).
-            columns = (c.QMGR, c.SUB_NAME, c.TOPICSTR, c.DEST, c.DEST_QMGR)
-            for qmgr, name, string, *names in distinct(SUBSCRIPTIONS.name, columns):
-                self._topics[qmgr, "sub", name].add(_topic_root_node(string))
-                self._link(
-                    [_topic_root_node(string)], [(AT, qmgr), *((NAME, dest) for dest in names)]
-                )
-            columns = (c.QMGR, c.TOPIC, c.TOPICSTR, c.CLUSTER, c.PROXYSUB)
-            for qmgr, name, string, cluster, proxy in distinct(TOPICS.name, columns):
-                self._topics[qmgr, "topic", name].add(_topic_root_node(string))
-                hosts = self._qmgrs if proxy == "FORCE" else [(AT, qmgr)]
-                self._link([_topic_root_node(string)], hosts if cluster else [])
+            self._link_queues_and_channels(side)
+            self._link_subscriptions(side)
+            self._link_topics(side)
+
+    def _link_queues_and_channels(self, side: Network) -> None:
+        for source, target in reachability_edges(side):
+            self._link([source], [target])
+        # Any message on a queue manager can go to its dead-letter queue.
+        for qmgr, queue in side.snapshot.distinct("queue_managers", (c.QMGR, c.DEADQ)):
+            self._link([(AT, qmgr)], [(NAME, queue)])
+        # A channel without an XMITQ is the receiving end, so it leads to its own queue manager.
+        for qmgr, channel, xmitq in side.snapshot.distinct(_CHANNEL, (c.QMGR, c.CHANNEL, c.XMITQ)):
+            self._link([(_CHANNEL, channel)], [] if xmitq else [(AT, qmgr)])
+
+    def _link_subscriptions(self, side: Network) -> None:
+        """Lead each topic string to its subscribers' queue managers and destinations."""
+        columns = (c.QMGR, c.SUB_NAME, c.TOPICSTR, c.DEST, c.DEST_QMGR)
+        for qmgr, name, string, dest, dest_qmgr in side.snapshot.distinct(
+            SUBSCRIPTIONS.name, columns
+        ):
+            topic = _topic_root_node(string)
+            self._topics[qmgr, "sub", name].add(topic)
+            self._link([topic], [(AT, qmgr), (NAME, dest), (NAME, dest_qmgr)])
+
+    def _link_topics(self, side: Network) -> None:
+        """Lead a cluster topic to its queue manager, or to all of them with PROXYSUB(FORCE)."""
+        columns = (c.QMGR, c.TOPIC, c.TOPICSTR, c.CLUSTER, c.PROXYSUB)
+        for qmgr, name, string, cluster, proxy in side.snapshot.distinct(TOPICS.name, columns):
+            topic = _topic_root_node(string)
+            self._topics[qmgr, "topic", name].add(topic)
+            hosts = self._qmgrs if proxy == "FORCE" else [(AT, qmgr)]
+            self._link([topic], hosts if cluster else [])
 
     def add(self, key: QmgrObjectKey, statements: Sequence[ScriptStatement], bits: Bits) -> None:
         """Record in the graph of MQ names which puts a script's commands on one object can affect.
@@ -376,18 +401,13 @@ class _Graph:
 
         `bits` is the bitmask of `statements`, which are all the commands about the object `key`.
         """
-        qmgr, kind, name = key
+        qmgr, kind, _ = key
         here = (AT, qmgr)
         nodes = self._nodes_reading(key, statements)
         self._link_commands(key, statements, nodes)
 
-        is_used_implicitly = kind == "queue" and (
-            _stated_values(statements, "CLCHNAME")
-            or any(is_implicit_queue(side, qmgr, name) for side in self._sides)
-        )
-        # A put can depend on such an object without naming it, so every put on its queue manager
-        # meets it.
-        if is_used_implicitly or name.startswith("SYSTEM.") or (qmgr, name) in self._templates:
+        # Every put on its queue manager meets such an object.
+        if self._is_used_unnamed(key, statements):
             nodes = [*nodes, here]
         for node in nodes:
             self.about[node] |= bits
@@ -398,6 +418,16 @@ class _Graph:
         if here in nodes and qmgr in self._repositories and not is_routing:
             self.everywhere |= bits
 
+    def _is_used_unnamed(self, key: QmgrObjectKey, statements: Sequence[ScriptStatement]) -> bool:
+        """Return whether a put can depend on an object without naming it."""
+        qmgr, kind, name = key
+        if name.startswith("SYSTEM.") or (qmgr, name) in self._templates:
+            return True
+        is_implicit = (is_implicit_queue(side, qmgr, name) for side in self._sides)
+        return kind == "queue" and (
+            bool(_stated_values(statements, "CLCHNAME")) or any(is_implicit)
+        )
+
     def _link_commands(
         self, key: QmgrObjectKey, statements: Sequence[ScriptStatement], nodes: Sequence[Node]
     ) -> None:
@@ -407,7 +437,6 @@ class _Graph:
         """
         qmgr, kind, name = key
         here = (AT, qmgr)
-        sources = [(NAME, name)] if kind == "queue" else nodes
         targets = [
             (NAME, target) for target in _stated_values(statements, *POINTERS, "DEADQ", "LIKE")
         ]
@@ -419,16 +448,34 @@ class _Graph:
             is_receiver = _stated_values(statements, "CHLTYPE") & {"RCVR", "RQSTR"}
             self._link([(_CHANNEL, name)], [here] if is_receiver else [])
         else:
-            self._link(sources, targets)
+            self._link(nodes, targets)
 
         # A topic, a subscription or a clustered object can draw messages to its queue manager. LIKE
         # can copy a cluster.
         if kind in ("topic", "sub") or _stated_values(statements, "CLUSTER", "CLUSNL", "LIKE"):
             is_forced = "FORCE" in _stated_values(statements, "PROXYSUB")
-            self._link(sources, self._qmgrs if is_forced else [here])
+            self._link(nodes, self._qmgrs if is_forced else [here])
         if TargetType.TOPIC in _stated_values(statements, "TARGTYPE"):
-            self._link(sources, [PUBLICATION])
+            self._link(nodes, [PUBLICATION])
         self._link([(NAME, qmgr)], [here])
+
+    def _nodes_of_topic(
+        self, key: QmgrObjectKey, statements: Sequence[ScriptStatement]
+    ) -> list[Node]:
+        """Return the nodes of every topic string that a topic or subscription has at some point."""
+        strings = _stated_values(statements, "TOPICSTR")
+        if _stated_values(statements, "TOPICOBJ", "LIKE"):
+            strings.add("")  # The string comes from another object, and so can be any.
+        nodes = [*self._topics[key], *map(_topic_root_node, strings)]
+        return nodes or [_topic_root_node("")]
+
+    def _nodes_of_channels(self, qmgr: str, profile: str) -> list[Node]:
+        """Return the nodes of the channels that match a name or a CHLAUTH profile."""
+        nodes = [(_CHANNEL, name) for name in _names_matching_profile(self._channels, profile)]
+        # Cluster channels have no nodes, so any put on the queue manager can depend on one.
+        if _names_matching_profile(self._clustered, profile):
+            nodes.append((AT, qmgr))
+        return nodes
 
     def _node_of_authority(self, qmgr: str, record: AuthorityKey) -> Node:
         """Return the node at which puts meet an authority record.
@@ -454,18 +501,9 @@ class _Graph:
         if kind == "queue":
             return [(NAME, name)]
         if kind in ("topic", "sub"):
-            strings = _stated_values(statements, "TOPICSTR")
-            if _stated_values(statements, "TOPICOBJ", "LIKE"):
-                strings.add("")  # The string comes from another object, and so can be any.
-            return [*self._topics[key], *map(_topic_root_node, strings)] or [_topic_root_node("")]
+            return self._nodes_of_topic(key, statements)
         if kind in ("channel", CHLAUTH):
-            nodes = [
-                (_CHANNEL, channel) for channel in _names_matching_profile(self._channels, name)
-            ]
-            # Cluster channels have no nodes, so any put on the queue manager can depend on one.
-            if _names_matching_profile(self._clustered, name):
-                nodes.append((AT, qmgr))
-            return nodes
+            return self._nodes_of_channels(qmgr, name)
         if kind == AUTHREC:
             records = (change.key for statement in statements for change in statement.authorities)
             return [self._node_of_authority(qmgr, record) for record in records]
@@ -481,6 +519,20 @@ def _queue_limits(queue: Row) -> dict[str, int]:
         column = keyword.lower()
         limits[keyword] = int(str(effective_value(QUEUES.name, column, queue[column])))
     return limits
+
+
+def _altered_attributes(statement: ScriptStatement) -> Mapping[str, str]:
+    """Return the attributes that an ALTER states; none for any other command."""
+    command = statement.command
+    return command.attributes if command and command.verb == "ALTER" else {}
+
+
+def _limits_among(attributes: Mapping[str, str], keywords: Collection[str]) -> dict[str, int]:
+    return {
+        keyword: int(value)
+        for keyword, value in attributes.items()
+        if keyword in keywords and value.isdecimal()
+    }
 
 
 def _only_raises(statement: ScriptStatement, old: dict[str, int], new: dict[str, int]) -> bool:
@@ -573,6 +625,14 @@ class _SafeOrder(NamedTuple):
     moved: list[int]
 
 
+class _Remedy(NamedTuple):
+    """What to do about a script that makes puts fail midway. `safe_order` has command indexes."""
+
+    verdict: Verdict
+    fix: str
+    safe_order: Sequence[int]
+
+
 class _Failure(NamedTuple):
     """How a put fails. It keeps no flow, because that would keep the state's snapshot in memory."""
 
@@ -582,6 +642,8 @@ class _Failure(NamedTuple):
 
 
 _Failures = dict[Put, _Failure]
+_Runs = Sequence[Sequence[int]]
+"""The indexes of commands, in groups that move together: whole files, or single commands."""
 
 
 def temporary_failure(change: FlowChange) -> Ending | None:
@@ -622,39 +684,39 @@ class StepCheck:
         unsafe = self._unsafe_commands(range(len(self.statements)))
         if not unsafe:
             return
-        verdict, fix, safe_order = self._remedy()
+        remedy = self._remedy()
         for at, failing in sorted(unsafe.items()):
-            statement = self.statements[at]
-            # The example is the put with the most messages, then a likely application's put, then
-            # the one with the longest path.
-            messages_by_put = {put: self.traffic.get(put, 0.0) for put in failing}
-            puts = sorted(
-                messages_by_put,
-                key=lambda put: (
-                    -messages_by_put[put],
-                    sender_rank(self.effect, put),
-                    -failing[put].hops,
-                    put,
-                ),
-            )
-            example = puts[0]
-            text = (
-                f"after {statement.cause.location}, messages from {example.qmgr} to "
-                f"{example.target} are {failing[example].phrase}, until a later command has run"
-            )
-            finding = change_finding(
-                Kind.ORDER,
-                verdict,
-                text,
-                [statement.cause],
-                affected_flows((put, 1.0, messages_by_put[put]) for put in puts),
-                path=failing[example].path,
-                fix=fix,
-                safe_order=(self.statements[index].cause for index in safe_order),
-                fault=statement.fault(Kind.ORDER),
-            )
+            finding = self._finding(self.statements[at], failing, remedy)
             # A name accepts only the failures that no other order avoids.
-            yield finding if safe_order else named(finding, *messages_by_put, needs=all)
+            yield finding if remedy.safe_order else named(finding, *failing, needs=all)
+
+    def _finding(self, statement: ScriptStatement, failing: _Failures, remedy: _Remedy) -> Finding:
+        """Describe the puts that begin to fail after a command."""
+
+        def messages(put: Put) -> float:
+            return self.traffic.get(put, 0.0)
+
+        def rank(put: Put) -> tuple[object, ...]:
+            """Prefer the most messages, then a likely application's put, then the longest path."""
+            return -messages(put), sender_rank(self.effect, put), -failing[put].hops, put
+
+        puts = sorted(failing, key=rank)
+        example = puts[0]
+        text = (
+            f"after {statement.cause.location}, messages from {example.qmgr} to "
+            f"{example.target} are {failing[example].phrase}, until a later command has run"
+        )
+        return change_finding(
+            Kind.ORDER,
+            remedy.verdict,
+            text,
+            [statement.cause],
+            affected_flows((put, 1.0, messages(put)) for put in puts),
+            path=failing[example].path,
+            fix=remedy.fix,
+            safe_order=(self.statements[at].cause for at in remedy.safe_order),
+            fault=statement.fault(Kind.ORDER),
+        )
 
     @cached_property
     def _commands(self) -> ScriptCommands:
@@ -675,13 +737,8 @@ class StepCheck:
 
         # Consider every put that an application could make near the commands, as well as the
         # recorded and the compared ones.
-        for put in dict.fromkeys(
-            (
-                *entry_points(self.effect.before.network, near=script_commands.near),
-                *self.traffic,
-                *compared,
-            )
-        ):
+        possible = entry_points(self.effect.before.network, near=script_commands.near)
+        for put in dict.fromkeys((*possible, *self.traffic, *compared)):
             met = script_commands.met_by(put)
             change = compared.get(put)
             # A put that was not compared is not affected by the script as a whole. `taking` has the
@@ -697,17 +754,7 @@ class StepCheck:
 
         `order` and the keys of the result are indexes of commands.
         """
-        position = {index: at for at, index in enumerate(order)}
-        # For each group of puts, list the state after each command that can take something away.
-        states: list[tuple[int, _State]] = []
-        for met in self._puts_at_risk:
-            done = 0
-            # The state after the last command is the end state.
-            for at in sorted(bit_indexes(met), key=position.__getitem__)[:-1]:
-                done |= 1 << at
-                if self._commands.taking & (1 << at):
-                    states.append((at, _State(met, done)))
-
+        states = list(self._risky_states(order))
         # This fills `_failures` for these states.
         self._examine_states(state for _, state in states)
 
@@ -721,26 +768,38 @@ class StepCheck:
                     unsafe[at][put] = failure
         return dict(unsafe)
 
+    def _risky_states(self, order: Sequence[int]) -> Iterator[tuple[int, _State]]:
+        """Yield each command that can take something away from a group of puts, and its result."""
+        position = {index: at for at, index in enumerate(order)}
+        for met in self._puts_at_risk:
+            done = 0
+            # The state after the last command is the end state.
+            for at in sorted(bit_indexes(met), key=position.__getitem__)[:-1]:
+                done |= 1 << at
+                if self._commands.taking & (1 << at):
+                    yield at, _State(met, done)
+
     def _examine_states(self, states: Iterable[_State]) -> None:
         """Simulate an MQSC script up to each of several points, and cache which puts fail there."""
         batches: list[_Batch] = []
         for state in dict.fromkeys(states):
             if state not in self._failures:
                 self._failures[state] = {}
-                # Nothing fails before the first command. Any other state joins the first batch that
-                # it fits, or starts a new one.
-                if state.done and not any(batch.add(state) for batch in batches):
-                    batches.append(_Batch(state.met, state.done, [state]))
-        # Simulate several batches at a time, because planning has a high fixed cost, but limit the
-        # memory.
+                if state.done:  # Nothing fails before the first command.
+                    _add_to_batch(state, batches)
+
+        size = self._batches_at_once(batches)
+        for at in range(0, len(batches), size):
+            with queries_released(self.effect.changed.snapshot.spark):
+                self._follow_puts([*map(self._simulate, batches[at : at + size])])
+
+    def _batches_at_once(self, batches: Sequence["_Batch"]) -> int:
+        """Return how many batches to plan together. That shares a fixed cost, but needs memory."""
         put_counts = (
             sum(len(self._puts_at_risk[state.met]) for state in batch.states) for batch in batches
         )
         most_puts = max(put_counts, default=1)
-        size = min(max(_PUTS_AT_ONCE // most_puts, 1), _STATES_AT_ONCE)
-        for at in range(0, len(batches), size):
-            with queries_released(self.effect.changed.snapshot.spark):
-                self._follow_puts([*map(self._simulate, batches[at : at + size])])
+        return min(max(_PUTS_AT_ONCE // most_puts, 1), _STATES_AT_ONCE)
 
     def _simulate(self, batch: "_Batch") -> tuple[Effect, dict[Put, _State]]:
         """Run a batch's commands; return their effect, and the state of each affected put."""
@@ -776,7 +835,7 @@ class StepCheck:
                     failure = _Failure(ending.phrase, path, len(change.before.steps))
                     self._failures[puts[change.put]][change.put] = failure
 
-    def _remedy(self) -> tuple[Verdict, str, Sequence[int]]:
+    def _remedy(self) -> _Remedy:
         """Return a verdict, advice and a safe order for a script that makes puts fail midway.
 
         It first tries to reorder whole files, and then single commands. The order is empty if
@@ -789,24 +848,23 @@ class StepCheck:
         safe = self._safe_order(files, lambda statement: statement.qmgr)
         if safe:
             names = ", then ".join(dict.fromkeys(statements[at].file for at in safe.moved))
-            return Verdict.OK, f"run the other files first, then {names}", safe.relevant
+            return _Remedy(Verdict.OK, f"run the other files first, then {names}", safe.relevant)
         safe = self._safe_order([[at] for at in indexes], lambda statement: statement.key)
         if safe:
             names = first_names([statements[at].cause.location for at in safe.moved])
-            return Verdict.HARM, f"move {names} to the end, in this order", safe.relevant
-        return (
+            return _Remedy(Verdict.HARM, f"move {names} to the end, in this order", safe.relevant)
+        return _Remedy(
             Verdict.HARM,
             "no safe order was found. Use ALTER where you can, or stop the senders first",
             (),
         )
 
     def _safe_order(
-        self, runs: Sequence[Sequence[int]], subject: Callable[[ScriptStatement], object]
+        self, runs: _Runs, subject: Callable[[ScriptStatement], object]
     ) -> _SafeOrder | None:
         """Find an order of an MQSC script in which no put fails midway; None if none is found.
 
-        `runs` are the groups of commands that move together: whole files, or single commands. Each
-        attempt moves the runs with an unsafe command to the end. A later run with the same
+        Each attempt moves the runs with an unsafe command to the end. A later run with the same
         `subject`, such as the same object, moves too, so that the two keep their order.
         """
         tried: list[list[int]] = []
@@ -817,28 +875,41 @@ class StepCheck:
             tried.append(order)
             unsafe = self._unsafe_commands(order)
             if not unsafe:
-                if not self._has_same_result(order, moved):
-                    return None
-                relevant = [at for at in order if at in moved or involved & (1 << at)]
-                return _SafeOrder(relevant, [at for at in order if at in moved])
+                return self._verified_order(order, moved, involved)
             # `involved` collects the commands that any failing put meets, which the result lists.
             for put in {*chain.from_iterable(unsafe.values())}:
                 involved |= self._commands.met_by(put)
 
-            first = []
-            last = []
-            moved_subjects: set[object] = set()
-            for run in runs:
-                subjects = {subject(self.statements[at]) for at in run}
-                if moved_subjects.isdisjoint(subjects) and unsafe.keys().isdisjoint(run):
-                    first.append(run)
-                else:
-                    last.append(run)
-                    moved_subjects |= subjects
-                    moved.update(run)
-            runs = [*first, *last]
+            staying, moving = self._split_runs(runs, set(unsafe), subject)
+            moved.update(chain.from_iterable(moving))
+            runs = [*staying, *moving]
             order = [*chain.from_iterable(runs)]
         return None
+
+    def _split_runs(
+        self, runs: _Runs, unsafe: set[int], subject: Callable[[ScriptStatement], object]
+    ) -> tuple[_Runs, _Runs]:
+        """Return the runs that stay, and those that move to the end for an unsafe command."""
+        staying = []
+        moving = []
+        moved_subjects: set[object] = set()
+        for run in runs:
+            subjects = {subject(self.statements[at]) for at in run}
+            if moved_subjects.isdisjoint(subjects) and unsafe.isdisjoint(run):
+                staying.append(run)
+            else:
+                moving.append(run)
+                moved_subjects |= subjects
+        return staying, moving
+
+    def _verified_order(
+        self, order: Sequence[int], moved: set[int], involved: Bits
+    ) -> _SafeOrder | None:
+        """Describe an order in which no put fails; None if it changes the script's result."""
+        if not self._has_same_result(order, moved):
+            return None
+        relevant = [at for at in order if at in moved or involved & (1 << at)]
+        return _SafeOrder(relevant, [at for at in order if at in moved])
 
     def _has_same_result(self, order: Sequence[int], moved: Collection[int]) -> bool:
         """Return whether a script gives the same objects after its commands are reordered.
@@ -873,3 +944,9 @@ class _Batch:
         self.done |= state.done
         self.states.append(state)
         return True
+
+
+def _add_to_batch(state: _State, batches: list[_Batch]) -> None:
+    """Add a state to the first batch that it fits, or else to a new one."""
+    if not any(batch.add(state) for batch in batches):
+        batches.append(_Batch(state.met, state.done, [state]))

@@ -15,12 +15,12 @@ import hashlib
 import os
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from functools import partial
-from itertools import combinations
+from itertools import chain, combinations
 from operator import call
 from pathlib import Path, PurePath
 from typing import Final, NamedTuple
@@ -124,43 +124,50 @@ class FileTree:
             is_current: they are the definitions that a script runs on, so of an archive only the
                 newest dumps count. In a comparison, an edit of any file is a change.
         """
-        # These files are not parsed. Enough of them is kept in `others` to notice that they change.
         unopened = [
             file for file in sources.files if file != self.actual and is_program_or_media(file.name)
         ]
-        for file in (*unopened, *(Path(skipped.file) for skipped in sources.skipped)):
-            self.others[self.shown(file)] = _hash_and_mqsc(file)
-        env_files = self.actual.rglob(".env*") if self.actual.is_dir() else ()
-        for file in env_files:
-            if file.is_file() and not file.is_symlink():
-                self.others[self.shown(file)] = _read_bytes_or_empty(file).decode(errors="replace")
+        self._keep_unparsed([*unopened, *(Path(skipped.file) for skipped in sources.skipped)])
         self.skipped = {self.shown(skipped.file): skipped.why for skipped in sources.skipped}
         self.sources = replace(sources, files=tuple(sorted({*sources.files} - {*unopened})))
         if is_current:
             self.sources = newest_sources(self.sources)
+
         parsed = earlier.parsed if earlier else _parse_in_parallel(self.sources)
-
-        def parse(text: str, path: str, observer: str | None) -> FileReading:
-            """Parse a file unless its text is known, and keep it in `texts` or `others`."""
-            name = self.shown(path)
-            qmgr = expand_observer(observer, path)
-            key = (text, qmgr)
-            known = parsed.get(key)
-            # A reading is not reused if it names no queue manager, or has a uniform cluster's
-            # settings.
-            if known and not (known.error or known.ini):
-                reading = _with_file_name(known, name)
-            else:
-                reading = parse_file(text, name, qmgr)
-            # A single file that the user named is never treated as unrelated.
-            if path != str(self.actual) and is_unrelated_file(text, reading):
-                self.others[name] = text
-                return FileReading(name, (), ())
-            self.texts[name] = text
-            self.parsed[key] = reading
-            return reading
-
+        parse = partial(self._parse, parsed)
         self.readings = parse_each_file(replace(self.sources, parse=parse), ignore_progress)
+
+    def _keep_unparsed(self, files: Sequence[Path]) -> None:
+        """Keep enough of these files, and of any .env files, in `others` to notice a change."""
+        for file in files:
+            self.others[self.shown(file)] = _hash_and_mqsc(file)
+        env_files = self.actual.rglob(".env*") if self.actual.is_dir() else ()
+        for file in filter(_is_regular_file, env_files):
+            self.others[self.shown(file)] = _read_bytes_or_empty(file).decode(errors="replace")
+
+    def _parse(
+        self,
+        parsed: Mapping[tuple[str, str | None], FileReading],
+        text: str,
+        path: str,
+        observer: str | None,
+    ) -> FileReading:
+        """Parse a file unless `parsed` has its text, and keep it in `texts` or `others`."""
+        name = self.shown(path)
+        qmgr = expand_observer(observer, path)
+        known = parsed.get((text, qmgr))
+        # A reading is not reused if it names no queue manager, or has a uniform cluster's settings.
+        if known and not (known.error or known.ini):
+            reading = _with_file_name(known, name)
+        else:
+            reading = parse_file(text, name, qmgr)
+        # A single file that the user named is never treated as unrelated.
+        if path != str(self.actual) and is_unrelated_file(text, reading):
+            self.others[name] = text
+            return FileReading(name, (), ())
+        self.texts[name] = text
+        self.parsed[text, qmgr] = reading
+        return reading
 
     def shown(self, path: str | Path) -> str:
         """Return a file's path for reports, with a temporary git checkout replaced by the root."""
@@ -240,22 +247,25 @@ def split_environments(
             for parts in reviewed.values()
             for problem in _unplaced_files(parts, env_by_file)
         ]
-        if not problems:
-            break
-        is_needed = _needed_by_change(trees, scripts)
-        needed = [problem for problem in problems if is_needed(problem.part, problem.file)]
+        needed = _needed_by_change(problems, trees, scripts)
         if not needed:
             break
         if not may_guess:
             raise _placement_error(needed[0].reason, trees[-1], problems)
         _apply_guesses(trees, problems, env_by_file)
 
-    why = "its queue manager is unclear, and the change does not depend on it"
     for parts in reviewed.values():
-        for tree, owners in parts:
-            tree.unplaced |= {reading.source: why for reading in owners.readings if reading.error}
-            owners.readings = [reading for reading in owners.readings if not reading.error]
+        for part in parts:
+            _leave_out_unplaced(part)
     return reviewed
+
+
+def _leave_out_unplaced(part: EnvironmentFiles) -> None:
+    """Move the files that name no queue manager from a part's readings to its tree's `unplaced`."""
+    tree, owners = part
+    why = "its queue manager is unclear, and the change does not depend on it"
+    tree.unplaced |= {reading.source: why for reading in owners.readings if reading.error}
+    owners.readings = [reading for reading in owners.readings if not reading.error]
 
 
 def _environment_by_file(trees: Sequence[FileTree]) -> dict[str, str]:
@@ -315,31 +325,42 @@ def _object_names(statements: Iterable[ScriptStatement]) -> set[str]:
 
 
 def _needed_by_change(
-    trees: Sequence[FileTree], scripts: Mapping[str, str]
-) -> Callable[[EnvironmentFiles, str], bool]:
-    """Return a function that says whether the review needs a file.
+    problems: Sequence[_Problem], trees: Sequence[FileTree], scripts: Mapping[str, str]
+) -> list[_Problem]:
+    """Return the problems whose file the review needs.
 
     A file is needed if it has changed, or if its environment has no other definitions. It is also
     needed if it mentions a changed object, or if a changed command mentions one of its objects.
     """
-    # Find the commands that only one version has. All commands in `scripts` count as added.
+    if not problems:
+        return []
     old = _relative_texts(trees[0])
     new = _relative_texts(trees[-1])
-    was = _commands_in(old - new)
-    now = _commands_in({*(new - old), *scripts.items()})
-    changed = [was.get(key) or now[key] for key in was.keys() ^ now.keys()]
+    # All commands in `scripts` count as added.
+    changed = _commands_in_only_one(old - new, {*(new - old), *scripts.items()})
     changed_names = _object_names(changed)
     changed_words = _words(" ".join(statement.text for statement in changed))
 
-    def is_needed(part: EnvironmentFiles, file: str) -> bool:
-        text = part.tree.texts.get(file, "")
-        is_changed = (part.tree.relative(file), text) in old ^ new
-        if is_changed or not any(reading.states for reading in part.owners.readings):
+    def is_needed(problem: _Problem) -> bool:
+        tree, owners = problem.part
+        text = tree.texts.get(problem.file, "")
+        is_changed = (tree.relative(problem.file), text) in old ^ new
+        if is_changed or not any(reading.states for reading in owners.readings):
             return True
-        statements, _ = statements_in(text, file)
+        statements, _ = statements_in(text, problem.file)
         return bool(changed_names & _words(text) or _object_names(statements) & changed_words)
 
-    return is_needed
+    return list(filter(is_needed, problems))
+
+
+def _commands_in_only_one(
+    old: Iterable[tuple[str, str]], new: Iterable[tuple[str, str]]
+) -> list[ScriptStatement]:
+    """Return the commands that only one of two sets of (file, text) pairs has."""
+    was = _commands_in(old)
+    now = _commands_in(new)
+    either = was | now
+    return [either[key] for key in was.keys() ^ now.keys()]
 
 
 def _words(text: str) -> set[str]:
@@ -355,23 +376,35 @@ def _apply_guesses(
     The guesses are those of the project file that clwl would propose to the user. Both versions get
     the same ones. `trees` and `env_by_file` are updated in place.
     """
-    entries: dict[str, dict[str, str]] = {}
-    for group in _proposal_groups(trees[-1], problems):
-        proposed = propose_entries(*group)
-        entries = {trees[-1].relative(file): entry for file, entry in proposed.items()} | entries
+    entries = _proposed_entries(trees[-1], problems)
     env_by_file |= {
         file: entry["environment"] for file, entry in entries.items() if "environment" in entry
     }
     for tree in trees:
-        readings = [*tree.readings]
-        for at, original in enumerate(readings):
-            source = original.source
-            entry = entries.get(tree.relative(source))
-            if entry and source in tree.texts:
-                reading = parse_file(tree.texts[source], source, entry["qmgr"])
-                readings[at] = replace(reading, deployment=original.deployment)
-                tree.guessed[source] = Owner((entry["qmgr"],), OwnerEvidence.PROPOSED)
-        tree.readings = readings
+        _parse_for_guessed_qmgrs(tree, entries)
+
+
+def _proposed_entries(latest: FileTree, problems: Sequence[_Problem]) -> dict[str, dict[str, str]]:
+    """Return the project file's proposed entry for each file, by its relative name."""
+    entries: dict[str, dict[str, str]] = {}
+    for owners, files in _proposal_groups(latest, problems):
+        proposed = propose_entries(owners, files)
+        # If several parts have a file, the first proposal counts.
+        entries = {latest.relative(file): entry for file, entry in proposed.items()} | entries
+    return entries
+
+
+def _parse_for_guessed_qmgrs(tree: FileTree, entries: Mapping[str, Mapping[str, str]]) -> None:
+    """Parse each file that has an entry again, and note its queue manager as a guess."""
+    readings = [*tree.readings]
+    for at, original in enumerate(readings):
+        source = original.source
+        entry = entries.get(tree.relative(source))
+        if entry and source in tree.texts:
+            reading = parse_file(tree.texts[source], source, entry["qmgr"])
+            readings[at] = replace(reading, deployment=original.deployment)
+            tree.guessed[source] = Owner((entry["qmgr"],), OwnerEvidence.PROPOSED)
+    tree.readings = readings
 
 
 def _environment_files(
@@ -386,24 +419,7 @@ def _environment_files(
     """
 
     def with_owners(tree: FileTree, other: EnvironmentFiles | None) -> EnvironmentFiles:
-        """Infer the owners of one version's files, with the help of the `other` version."""
-        # An environment's own files can override the shared ones, so they come last.
-        readings = [
-            reading
-            for environment in dict.fromkeys(("", name))
-            for reading in tree.readings
-            if env_by_file.get(tree.relative(reading.source), "") == environment
-        ]
-        inherited = _owners_from_other_version(other, tree, readings) if other else {}
-        guessed = {
-            reading.source: tree.guessed[reading.source]
-            for reading in readings
-            if reading.source in tree.guessed
-        }
-        owners = Owners(readings, guessed).infer(
-            tree.sources.observer, tree.sources.members, inherited
-        )
-        return EnvironmentFiles(tree, owners.guess(other.owners if other else None))
+        return _infer_owners(tree, _readings_in(name, tree, env_by_file), other)
 
     old = with_owners(trees[0], None)
     if len(trees) == 1:
@@ -412,6 +428,32 @@ def _environment_files(
     # If the earlier version left an owner in doubt, the later version may settle it.
     is_open = any(owner.is_guess for owner in old.owners.inferred.values()) or old.owners.nameless
     return [with_owners(trees[0], new) if is_open else old, new]
+
+
+def _readings_in(
+    environment: str, tree: FileTree, env_by_file: Mapping[str, str]
+) -> list[FileReading]:
+    """Return the shared files, and then an environment's own, which can override them."""
+    return [
+        reading
+        for name in dict.fromkeys(("", environment))
+        for reading in tree.readings
+        if env_by_file.get(tree.relative(reading.source), "") == name
+    ]
+
+
+def _infer_owners(
+    tree: FileTree, readings: list[FileReading], other: EnvironmentFiles | None
+) -> EnvironmentFiles:
+    """Infer the owners of one version's files, with the help of the `other` version."""
+    inherited = _owners_from_other_version(other, tree, readings) if other else {}
+    guessed = {
+        reading.source: tree.guessed[reading.source]
+        for reading in readings
+        if reading.source in tree.guessed
+    }
+    owners = Owners(readings, guessed).infer(tree.sources.observer, tree.sources.members, inherited)
+    return EnvironmentFiles(tree, owners.guess(other.owners if other else None))
 
 
 def _owners_from_other_version(
@@ -423,30 +465,33 @@ def _owners_from_other_version(
 
     `readings` are the files of this version, `tree`. The result is keyed by their names.
     """
-    # Collect the owners in the other version. Its deployments say nothing direct about this one, so
-    # that evidence is weakened. A file counts only if one named queue manager runs all of it.
+    by_file = _sole_owners(other)
+    names = {qmgr.upper(): qmgr for reading in other.owners.readings for qmgr in reading.qmgrs}
+    owner_by_source = {}
+    for reading in readings:
+        of_same_file = by_file.get(tree.relative(reading.source))
+        in_file_name = names.get(PurePath(reading.source).stem.upper())
+        if of_same_file:
+            owner_by_source[reading.source] = of_same_file
+        elif in_file_name:
+            owner_by_source[reading.source] = Owner((in_file_name,), OwnerEvidence.FILE_NAME)
+    return owner_by_source
+
+
+def _sole_owners(other: EnvironmentFiles) -> dict[str, Owner]:
+    """Return the owner of each file that one named queue manager runs whole, by relative name."""
     by_file: dict[str, Owner] = {}
     for reading in other.owners.readings:
-        if not reading.qmgrs:
+        if len(reading.qmgrs) != 1:
             continue
         stated = Owner(reading.qmgrs, OwnerEvidence.OTHER_VERSION)
         owner = other.owners.inferred.get(reading.source, stated)
+        # One version's deployments say nothing direct about another, so that evidence is weakened.
         if owner.evidence in (OwnerEvidence.MOUNT, OwnerEvidence.RESOURCE):
             owner = replace(owner, evidence=OwnerEvidence.OTHER_VERSION)
-        is_whole = not owner.hidden and len(reading.qmgrs) == 1
-        if is_whole and owner.evidence != OwnerEvidence.PLACEHOLDER:
+        if not owner.hidden and owner.evidence != OwnerEvidence.PLACEHOLDER:
             by_file[other.tree.relative(reading.source)] = owner
-    names = {qmgr.upper(): qmgr for reading in other.owners.readings for qmgr in reading.qmgrs}
-    owner_by_source = {}
-    # The owner of the same file in the other version overrides one that the file's name suggests.
-    for reading in readings:
-        name = names.get(PurePath(reading.source).stem.upper())
-        if name:
-            owner_by_source[reading.source] = Owner((name,), OwnerEvidence.FILE_NAME)
-        same = by_file.get(tree.relative(reading.source))
-        if same:
-            owner_by_source[reading.source] = same
-    return owner_by_source
+    return by_file
 
 
 def _unplaced_files(
@@ -455,20 +500,10 @@ def _unplaced_files(
     """Yield the files whose queue manager or environment is unclear, each with the reason."""
     earlier_texts = {*parts[0].tree.texts.values()}
     for part in reversed(parts):
-        tree, owners = part
-        for reading in owners.readings:
+        for reading in part.owners.readings:
             if reading.error:
                 yield _Problem(part, reading.source, reading.error)
-        for reading in owners.readings:
-            # Look for a new text that gives no definitions only because its queue manager's name is
-            # a variable.
-            if not reading.is_named or reading.states:
-                continue
-            text = tree.texts.get(reading.source, "")
-            # "%" stands in for the queue manager, to see whether the text then gives definitions.
-            if text not in earlier_texts and parse_file(text, reading.source, "%").states:
-                why = "a variable stands for its queue manager. Specify it with --observer"
-                yield _Problem(part, reading.source, f"{reading.source}: {why}")
+        yield from _files_with_variable_qmgr(part, earlier_texts)
         for one, two in _conflicting_scripts(part, env_by_file):
             why = (
                 f"{one.source} and {two.source} define the same objects on {one.qmgrs[0]}, so they "
@@ -478,33 +513,59 @@ def _unplaced_files(
             yield _Problem(part, two.source, why)
 
 
+def _files_with_variable_qmgr(
+    part: EnvironmentFiles, earlier_texts: set[str]
+) -> Iterator[_Problem]:
+    """Yield each new text that gives no definitions only because a variable names its owner."""
+    for reading in part.owners.readings:
+        if not reading.is_named or reading.states:
+            continue
+        text = part.tree.texts.get(reading.source, "")
+        # "%" stands in for the queue manager, to see whether the text then gives definitions.
+        if text not in earlier_texts and parse_file(text, reading.source, "%").states:
+            why = "a variable stands for its queue manager. Specify it with --observer"
+            yield _Problem(part, reading.source, f"{reading.source}: {why}")
+
+
 def _conflicting_scripts(
     part: EnvironmentFiles, env_by_file: Mapping[str, str]
 ) -> Iterator[tuple[FileReading, ...]]:
-    """Yield pairs of scripts in different folders that define one object on one queue manager.
+    """Yield pairs of scripts in different folders that define one object on one queue manager."""
+    for readings in _doubtful_scripts_by_qmgr(part).values():
+        for one, two in combinations(readings, 2):
+            may_be_variants = _may_be_variants(part, one.source, two.source, env_by_file)
+            if may_be_variants and defined_in(one).keys() & defined_in(two).keys():
+                yield one, two
 
-    Only those count that have the same file name, or whose queue managers were both inferred.
-    """
+
+def _doubtful_scripts_by_qmgr(part: EnvironmentFiles) -> dict[str, list[FileReading]]:
+    """Group the scripts with one queue manager that neither the project file nor a guess placed."""
     tree, owners = part
     by_qmgr: dict[str, list[FileReading]] = {}
     for reading in owners.readings:
         if not reading.script or len(reading.qmgrs) != 1:
             continue
         entry = tree.entry(reading.source)
-        # A file that the project file or a guess has placed is not in doubt.
-        if not (entry.qmgrs or entry.environment or reading.source in tree.guessed):
+        is_placed = entry.qmgrs or entry.environment or reading.source in tree.guessed
+        if not is_placed:
             by_qmgr.setdefault(reading.qmgrs[0], []).append(reading)
+    return by_qmgr
 
-    for readings in by_qmgr.values():
-        for one, two in combinations(readings, 2):
-            path_one = PurePath(tree.relative(one.source))
-            path_two = PurePath(tree.relative(two.source))
-            is_same_environment = env_by_file.get(str(path_one)) == env_by_file.get(str(path_two))
-            is_apart = is_same_environment and path_one.parent != path_two.parent
-            are_inferred = one.source in owners.inferred and two.source in owners.inferred
-            is_doubtful = path_one.name == path_two.name or are_inferred
-            if is_apart and is_doubtful and defined_in(one).keys() & defined_in(two).keys():
-                yield one, two
+
+def _may_be_variants(
+    part: EnvironmentFiles, one: str, two: str, env_by_file: Mapping[str, str]
+) -> bool:
+    """Return whether two scripts that count as one environment's may be for different ones.
+
+    They must be in different folders, and have the same file name or both have an inferred owner.
+    """
+    tree, owners = part
+    path_one = PurePath(tree.relative(one))
+    path_two = PurePath(tree.relative(two))
+    is_same_environment = env_by_file.get(str(path_one)) == env_by_file.get(str(path_two))
+    is_apart = is_same_environment and path_one.parent != path_two.parent
+    are_inferred = one in owners.inferred and two in owners.inferred
+    return is_apart and (path_one.name == path_two.name or are_inferred)
 
 
 def _proposal_groups(
@@ -566,7 +627,11 @@ def is_unrelated_file(text: str, reading: FileReading) -> bool:
 
 def hidden_mqsc(root: Path) -> list[Path]:
     """Return the files with MQSC in hidden folders such as .github, but not in those of tools."""
-    files: list[Path] = []
+    return list(filter(_has_mqsc, sorted(_files_in_hidden_folders(root))))
+
+
+def _files_in_hidden_folders(root: Path) -> Iterator[Path]:
+    """Yield the files below a hidden folder that no tool owns, except hidden files and media."""
     for folder, folders, names in os.walk(root):
         folders[:] = [name for name in folders if not _TOOL_FOLDER.fullmatch(name)]
         parts = Path(folder).relative_to(root).parts
@@ -575,16 +640,24 @@ def hidden_mqsc(root: Path) -> list[Path]:
         if parts and not _TOOL_MARKERS.isdisjoint(os.listdir(folder)):  # noqa: PTH208
             folders.clear()
         elif any(part.startswith(".") for part in parts):
-            files += (
-                Path(folder, name) for name in names if not (name[0] == "." or _MEDIA.search(name))
-            )
-    return [
-        file
-        for file in sorted(files)
-        if file.is_file() and not file.is_symlink() and file.stat().st_size <= DUMP_BYTES
-        if is_mqsc_file(file.name)
-        or _STATEMENT.search(_read_bytes_or_empty(file).decode(errors="replace"))
-    ]
+            yield from (Path(folder, name) for name in names if not _is_hidden_or_media(name))
+
+
+def _is_hidden_or_media(name: str) -> bool:
+    return name.startswith(".") or bool(_MEDIA.search(name))
+
+
+def _has_mqsc(file: Path) -> bool:
+    """Return whether a regular file that is not too large has an MQSC name, or an MQSC command."""
+    if not _is_regular_file(file) or file.stat().st_size > DUMP_BYTES:
+        return False
+    return is_mqsc_file(file.name) or bool(
+        _STATEMENT.search(_read_bytes_or_empty(file).decode(errors="replace"))
+    )
+
+
+def _is_regular_file(file: Path) -> bool:
+    return file.is_file() and not file.is_symlink()
 
 
 def _read_bytes_or_empty(file: Path) -> bytes:
@@ -714,12 +787,7 @@ class Version:
                 continue
             parsed, _ = statements_in(text, file)
             for statement in parsed:
-                # A command that names no queue manager is repeated for each one that runs the
-                # script. A blank name means that it runs on none of them.
-                names = [statement.qmgr if statement.qmgr in qmgrs else ""]
-                if statement.qmgr == UNNAMED:
-                    names = [*qmgrs] or ["" if statement.is_stored else UNNAMED]
-                statements += (replace(statement, qmgr=name) for name in names)
+                statements += (replace(statement, qmgr=name) for name in _run_on(statement, qmgrs))
         return statements
 
     def definitions(self, keys: Collection[QmgrObjectKey]) -> dict[QmgrObjectKey, ScriptStatement]:
@@ -731,13 +799,9 @@ class Version:
             if not targets:
                 continue
             statements, _ = statements_in(text, file)
-            for statement in statements:
-                verb, _ = statement.words
-                for qmgr in targets:
-                    if verb == "DEFINE" and statement.qmgr in (qmgr, UNNAMED):
-                        placed = replace(statement, qmgr=qmgr)
-                        if placed.key in keys:
-                            definitions[placed.key] = placed
+            for define in _defines_on(targets, statements):
+                if define.key in keys:
+                    definitions[define.key] = define
         return definitions
 
     def scripts(self) -> dict[tuple[str, str], tuple[str, ...]]:
@@ -749,6 +813,25 @@ class Version:
                 key = (reading.source, reading.script or texts[reading.source])
                 qmgrs_by_script[key] = (*qmgrs_by_script.get(key, ()), *reading.qmgrs)
         return qmgrs_by_script
+
+
+def _run_on(statement: ScriptStatement, qmgrs: Sequence[str]) -> Sequence[str]:
+    """Return which of its script's queue managers run a command; a blank name if none does."""
+    if statement.qmgr != UNNAMED:
+        return [statement.qmgr if statement.qmgr in qmgrs else ""]
+    # A command that names no queue manager runs on all of them.
+    return qmgrs or ["" if statement.is_stored else UNNAMED]
+
+
+def _defines_on(
+    qmgrs: set[str], statements: Sequence[ScriptStatement]
+) -> Iterator[ScriptStatement]:
+    """Yield a script's DEFINE commands, once for each of these queue managers that runs them."""
+    for statement in statements:
+        verb, _ = statement.words
+        for qmgr in qmgrs:
+            if verb == "DEFINE" and statement.qmgr in (qmgr, UNNAMED):
+                yield replace(statement, qmgr=qmgr)
 
 
 def _same_qmgrs(old: Mapping[str, list[FileState]], new: Mapping[str, list[FileState]]) -> set[str]:
@@ -804,33 +887,37 @@ def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Ve
 
 def new_qmgrs(before: Version, after: Version) -> set[str]:
     """Return the queue managers that only new files describe, and that no earlier file mentions."""
-    old = before.part.tree
-    new = after.part.tree
     was = before.states().keys()
     now = after.states().keys()
     if was - now:  # It may only have been renamed.
         return set()
-    texts = old.texts | old.others
-    files = {*map(old.relative, texts)}
+    old = before.part.tree
+    old_texts = old.texts | old.others
 
-    # A queue manager is not new if an earlier deployment declared it, if its name is only a guess,
-    # or if a file that existed before describes it.
-    names = now - was - before.part.owners.declared_names() - after.part.owners.guessed_names()
-    names -= {
-        qmgr
-        for reading in after.readings
-        if new.relative(reading.source) in files
-        for qmgr in reading.qmgrs
-    }
-    names -= {qmgr for owner in new.guessed.values() for qmgr in owner.qmgrs}
-    earlier = [texts.get(reading.source, "") for reading in before.readings]
+    names = now - was - before.part.owners.declared_names()
+    names -= _guessed_qmgrs(after.part)
+    names -= _qmgrs_of_files(after, set(map(old.relative, old_texts)))
+    earlier = [old_texts.get(reading.source, "") for reading in before.readings]
+    return {name for name in names if not _is_mentioned(name, earlier)}
 
-    def is_mentioned(name: str) -> bool:
-        word = rf"(?<!\w){re.escape(name)}(?!\w)"
-        return any(name in text and re.search(word, text) for text in earlier)
 
+def _guessed_qmgrs(part: EnvironmentFiles) -> set[str]:
+    """Return the names of queue managers that no file states."""
+    proposed = {qmgr for owner in part.tree.guessed.values() for qmgr in owner.qmgrs}
     # PLACEHOLDER is the stand-in name of the only queue manager, if no file has the real one.
-    return {name for name in names - {PLACEHOLDER} if not is_mentioned(name)}
+    return {*part.owners.guessed_names(), *proposed, PLACEHOLDER}
+
+
+def _qmgrs_of_files(version: Version, files: set[str]) -> set[str]:
+    """Return the queue managers that a version's files with these relative names describe."""
+    tree = version.part.tree
+    readings = (reading for reading in version.readings if tree.relative(reading.source) in files)
+    return set(chain.from_iterable(reading.qmgrs for reading in readings))
+
+
+def _is_mentioned(name: str, texts: Sequence[str]) -> bool:
+    word = rf"(?<!\w){re.escape(name)}(?!\w)"
+    return any(name in text and re.search(word, text) for text in texts)
 
 
 def changed_statements(before: Version, after: Version) -> list[ScriptStatement]:
@@ -856,6 +943,14 @@ def _unmatched(
             yield statement
 
 
+class _Line(NamedTuple):
+    """A line of a file. It `is_removed` if it is in the earlier version."""
+
+    file: str
+    number: int
+    is_removed: bool = False
+
+
 def unreadable_changes(
     old: Sequence[Reject], new: Sequence[Reject], changed: Sequence[ScriptStatement]
 ) -> list[Finding]:
@@ -864,34 +959,51 @@ def unreadable_changes(
     `old` and `new` are the rejected lines of the two versions, and `changed` has the commands that
     only one of them has.
     """
-    # The last part of a key is true for a line of the earlier version, like `is_removed`.
     reasons = {
-        (reject.file, reject.line, side is old): reject.reason
+        _Line(reject.file, reject.line, is_removed=side is old): reject.reason
         for side in (old, new)
         for reject in side
     }
+    findings = _unreadable_commands(changed, reasons)
+    # Also report the new rejects that are not among those commands.
+    for reject in _added_rejects(old, new, set(findings)):
+        finding = unreadable_finding(rejected_line(reject), reject.reason)
+        findings.setdefault(_Line(reject.file, reject.line), finding)
+    return [*findings.values()]
+
+
+def _unreadable_commands(
+    changed: Sequence[ScriptStatement], reasons: Mapping[_Line, str]
+) -> dict[_Line, Finding]:
+    """Return a finding for each changed command that has a problem, or is on a rejected line."""
     added = [statement.text for statement in changed if not statement.is_removed]
+
+    def is_harmless_removal(statement: ScriptStatement) -> bool:
+        # A command that MQ rejects had no effect. A corrected line is judged by its new form.
+        return statement.is_removed and bool(
+            statement.rejection or get_close_matches(statement.text, added, 1, _SIMILAR)
+        )
+
     findings = {}
     for statement in changed:
-        location = (statement.file, statement.line, statement.is_removed)
-        reason = reasons.get(location) or statement.problem
-        # A command that MQ rejects had no effect. A corrected line is judged by its new form.
-        if reason and not (
-            statement.is_removed
-            and (statement.rejection or get_close_matches(statement.text, added, 1, _SIMILAR))
-        ):
-            findings[location] = unreadable_finding(statement, reason)
+        line = _Line(statement.file, statement.line, statement.is_removed)
+        reason = reasons.get(line) or statement.problem
+        if reason and not is_harmless_removal(statement):
+            findings[line] = unreadable_finding(statement, reason)
+    return findings
 
-    # Also report the new rejects that are not among those commands.
+
+def _added_rejects(
+    old: Sequence[Reject], new: Sequence[Reject], reported: set[_Line]
+) -> Iterator[Reject]:
+    """Yield the new rejected lines that no old one with the same text accounts for."""
     spare = Counter(reject.text for reject in old)
     # An unchanged line can have the same text as a new one. The lines that are already reported
     # come last, so that the unchanged ones are matched with the earlier rejects.
-    for reject in sorted(new, key=lambda reject: (reject.file, reject.line, False) in findings):
+    for reject in sorted(new, key=lambda reject: _Line(reject.file, reject.line) in reported):
         spare[reject.text] -= 1
         if spare[reject.text] < 0:
-            concern = unreadable_finding(rejected_line(reject), reject.reason)
-            findings.setdefault((reject.file, reject.line, False), concern)
-    return [*findings.values()]
+            yield reject
 
 
 def unstored_references(files: Version, changed: Sequence[ScriptStatement]) -> Iterator[Concern]:
@@ -913,17 +1025,20 @@ def unstored_references(files: Version, changed: Sequence[ScriptStatement]) -> I
     missing -= files.definitions(missing).keys()
 
     for statement, reference in references.items():
-        if reference not in missing:
-            continue
-        qmgr, kind, name = reference
-        finding = change_finding(
-            Kind.REFERENCE,
-            Verdict.UNKNOWN,
-            f"{statement.action} on {qmgr} names the {kind} {name}, which is not in the files",
-            [statement.cause],
-            about=(qmgr, name),
-            fix="correct the name, or add its definition",
-            confirm=f"{commands.display(kind, name)} on {qmgr}",
-        )
-        _, _, own_name = statement.key
-        yield named(finding, Put(qmgr, own_name or qmgr))
+        if reference in missing:
+            yield _missing_object_concern(statement, reference)
+
+
+def _missing_object_concern(statement: ScriptStatement, missing: QmgrObjectKey) -> Concern:
+    qmgr, kind, name = missing
+    finding = change_finding(
+        Kind.REFERENCE,
+        Verdict.UNKNOWN,
+        f"{statement.action} on {qmgr} names the {kind} {name}, which is not in the files",
+        [statement.cause],
+        about=(qmgr, name),
+        fix="correct the name, or add its definition",
+        confirm=f"{commands.display(kind, name)} on {qmgr}",
+    )
+    _, _, own_name = statement.key
+    return named(finding, Put(qmgr, own_name or qmgr))

@@ -4,7 +4,7 @@ An *edit* is one object that differs after the change, and its `keywords` are th
 differ. A *flow* is all the paths of one put. A *link* is a channel with its transmission queue.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from clwl_spark.analyses.mqsc.edits import Edit
@@ -45,33 +45,43 @@ def reset_concerns(
         statements = _from_last_define(edit)
         if not (statements and edit.old and edit.is_altered):
             continue
-        # A flag can be stated in its negative form, as in NOSHARE.
-        stated = {
-            keyword.removeprefix("NO") for statement in statements for keyword in statement.keywords
-        }
-        # CLUSTER and CLUSNL are alternatives, so a command that states one does not omit the other.
-        if stated & {"CLUSTER", "CLUSNL"}:
-            stated |= {"CLUSTER", "CLUSNL"}
-        omitted = [keyword for keyword in edit.keywords if keyword not in stated]
+        omitted = _omitted_keywords(edit, statements)
         if not omitted:
             continue
         moved = {} if edit.cause in reported else _moved_puts(edit, omitted, compared)
-        puts = sorted(moved, key=lambda put: (-moved[put], put))
         lost = " ".join(map(edit.old.text, omitted))
-        text = f"{edit.name} on {edit.qmgr} loses {lost}, which the new definition omits"
-        if puts:
-            text += f", so messages from {puts[0].qmgr} to {puts[0].target} are routed differently"
-        finding = change_finding(
-            Kind.RESET,
-            Verdict.HARM if puts else Verdict.OK,
-            text,
-            [statements[0].cause],
-            affected_flows((put, 1.0, moved[put]) for put in puts),
-            fix="use ALTER, or repeat these attributes",
-            about=(edit.qmgr, edit.name),
-            value=lost,
-        )
-        yield named(finding, Put(edit.qmgr, edit.name)) if puts else finding
+        yield _reset_concern(edit, statements[0].cause, lost, moved)
+
+
+def _omitted_keywords(edit: Edit, statements: Sequence[ScriptStatement]) -> list[str]:
+    """Return the attributes that an edit changes, although none of its commands states them."""
+    # A flag can be stated in its negative form, as in NOSHARE.
+    stated = {
+        keyword.removeprefix("NO") for statement in statements for keyword in statement.keywords
+    }
+    # CLUSTER and CLUSNL are alternatives, so a command that states one does not omit the other.
+    if stated & {"CLUSTER", "CLUSNL"}:
+        stated |= {"CLUSTER", "CLUSNL"}
+    return [keyword for keyword in edit.keywords if keyword not in stated]
+
+
+def _reset_concern(edit: Edit, define: Cause, lost: str, moved: Mapping[Put, float]) -> Concern:
+    """Report the `lost` attributes. `moved` has the message count of each put that they move."""
+    puts = sorted(moved, key=lambda put: (-moved[put], put))
+    text = f"{edit.name} on {edit.qmgr} loses {lost}, which the new definition omits"
+    if puts:
+        text += f", so messages from {puts[0].qmgr} to {puts[0].target} are routed differently"
+    finding = change_finding(
+        Kind.RESET,
+        Verdict.HARM if puts else Verdict.OK,
+        text,
+        [define],
+        affected_flows((put, 1.0, moved[put]) for put in puts),
+        fix="use ALTER, or repeat these attributes",
+        about=(edit.qmgr, edit.name),
+        value=lost,
+    )
+    return named(finding, Put(edit.qmgr, edit.name)) if puts else finding
 
 
 def _from_last_define(edit: Edit) -> list[ScriptStatement]:
@@ -101,39 +111,46 @@ def _moved_puts(
 
     `omitted` has the attributes that are reset. A put that only regains a route is left out.
     """
-    # These attributes were PUT(DISABLED) or PUB(DISABLED), so the reset enables the object.
-    lifted = {
+    lifted = _lifted_inhibits(edit)
+    routing = _modelled(edit.kind, set(omitted) - lifted)
+    if not routing:
+        return {}
+
+    moved = {}
+    for blame, changes in compared:
+        for change in changes:
+            is_moved = _is_moved(change) and not _only_regains_route(change, lifted, routing)
+            is_rebound = "DEFBIND" in routing and _is_rebound(change, edit)
+            if is_rebound or (is_moved and edit.cause in blame.causes(change)):
+                moved[change.put] = change.messages
+    return moved
+
+
+def _modelled(kind: str, keywords: set[str]) -> set[str]:
+    """Return those of an object's attributes whose effect the compared flows show."""
+    return {
+        keyword
+        for keyword in keywords
+        if attribute_declaration(kind, keyword).risk == Risk.MODELLED
+    }
+
+
+def _lifted_inhibits(edit: Edit) -> set[str]:
+    """Return those of PUT and PUB that an edit changes from DISABLED."""
+    return {
         keyword
         for keyword in _INHIBITS.intersection(edit.keywords)
         if edit.old and edit.old.text(keyword) == f"{keyword}(DISABLED)"
     }
 
-    # A modelled attribute is one whose effect the compared flows show.
-    routing = {
-        keyword
-        for keyword in set(omitted) - lifted
-        if attribute_declaration(edit.kind, keyword).risk == Risk.MODELLED
-    }
-    if not routing:
-        return {}
 
-    def is_restored(change: FlowChange) -> bool:
-        """Return whether the reset only gives a route back to a put."""
-        # A queue that is enabled again can take all of a put's messages, for example local ones.
-        if lifted and _gains_destination(change):
-            return True
-        # A gained route is not harmless if a preference was reset, because it may lead to a
-        # standby.
-        return routing.isdisjoint(_PREFERENCES) and _only_gains_routes(change)
-
-    moved = {}
-    for blame, changes in compared:
-        for change in changes:
-            is_moved = _is_moved(change) and not is_restored(change)
-            is_rebound = "DEFBIND" in routing and _is_rebound(change, edit)
-            if is_rebound or (is_moved and edit.cause in blame.causes(change)):
-                moved[change.put] = change.messages
-    return moved
+def _only_regains_route(change: FlowChange, lifted: set[str], routing: set[str]) -> bool:
+    """Return whether resetting these inhibits and routing attributes only gives a route back."""
+    # A queue that is enabled again can take all of a put's messages, for example local ones.
+    if lifted and _gains_destination(change):
+        return True
+    # A gained route is not harmless if a preference was reset, because it may lead to a standby.
+    return routing.isdisjoint(_PREFERENCES) and _only_gains_routes(change)
 
 
 def _is_moved(change: FlowChange) -> bool:

@@ -91,19 +91,21 @@ class Review:
             problems = [finding for finding in self.concerns if finding.verdict != Verdict.OK]
             more = f" (1 of {len(problems):,} problems)" if len(problems) > 1 else ""
             return Assessment(worst.verdict, f"{worst.summary}{more}.")
+        return Assessment(Verdict.OK, self._all_clear())
+
+    def _all_clear(self) -> str:
+        """Return the sentence for the verdict `ok`, with any reservations that findings add."""
         text = "no messages stop arriving"
         if any(finding.accepted for finding in self.concerns):
             text = "apart from what is accepted, no messages stop arriving"
         elif not self.changes and not self.concerns:
             text = "no definition changes, and no messages stop arriving"
-        # The verdict is `ok`, but some kinds of finding still add a reservation to the sentence.
+
         kinds = {finding.kind for finding in self.concerns if not finding.accepted}
         reservations = ", and ".join(
             reservation for kind, reservation in _RESERVATIONS.items() if kind in kinds
         )
-        return Assessment(
-            Verdict.OK, f"{text}, but {reservations}." if reservations else f"{text}."
-        )
+        return f"{text}, but {reservations}." if reservations else f"{text}."
 
     def fails(self, verdict: Verdict) -> bool:
         """Return whether a verdict fails the review: `harm`, or `unknown` unless it is allowed."""
@@ -133,15 +135,34 @@ class Review:
 
 def combine_reviews(reviews: Mapping[str, Review]) -> Review:
     """Merge the reviews of environments such as test and prod. One named '' is returned as is."""
-    first, *others = reviews.values()
+    parts = list(reviews.values())
+    first = parts[0]
     if "" in reviews:
         return first
-    # A finding that several environments have is reported once, with all their names.
+
+    back_out = first.back_out
+    if back_out and len(parts) > 1:
+        back_out = _combine_back_outs(reviews)
+    note = f"Each environment is reviewed separately. This review covers {join_names(reviews)}."
+    return replace(
+        first,
+        concerns=_combine_findings(reviews),
+        changes=[*dict.fromkeys(cause for part in parts for cause in part.changes)],
+        flows=[change for part in parts for change in part.flows],
+        old_problems=sum(part.old_problems for part in parts),
+        is_exhaustive=all(part.is_exhaustive for part in parts),
+        notes=[note, *dict.fromkeys(note for part in parts for note in part.notes)],
+        back_out=back_out,
+    )
+
+
+def _combine_findings(reviews: Mapping[str, Review]) -> list[Finding]:
+    """Return each distinct finding once, with the names of the environments that have it."""
     environments: dict[Finding, list[str]] = {}
     for name, review in reviews.items():
         for finding in review.concerns:
             environments.setdefault(finding, []).append(name)
-    concerns = (
+    findings = (
         replace(
             finding,
             summary=f"in {join_names(names)}, {finding.summary}",
@@ -151,17 +172,7 @@ def combine_reviews(reviews: Mapping[str, Review]) -> Review:
         )
         for finding, names in environments.items()
     )
-    note = f"Each environment is reviewed separately. This review covers {join_names(reviews)}."
-    return replace(
-        first,
-        concerns=sorted(concerns, key=finding_sort_key),
-        changes=[*dict.fromkeys(cause for review in reviews.values() for cause in review.changes)],
-        flows=[change for review in reviews.values() for change in review.flows],
-        old_problems=sum(review.old_problems for review in reviews.values()),
-        is_exhaustive=all(review.is_exhaustive for review in reviews.values()),
-        notes=[note, *dict.fromkeys(note for review in reviews.values() for note in review.notes)],
-        back_out=_combine_back_outs(reviews) if others and first.back_out else first.back_out,
-    )
+    return sorted(findings, key=finding_sort_key)
 
 
 def _combine_back_outs(reviews: Mapping[str, Review]) -> BackOut:

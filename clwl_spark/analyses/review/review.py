@@ -6,7 +6,7 @@ yet been compared with the user's --accept patterns. A finding's `accept` is emp
 information.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -33,7 +33,7 @@ from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.vocabulary import Bind, DefBind, QmType, QueueType, Via
 from clwl_spark.paths.changes.effect import Effect, unchanged_paths
 from clwl_spark.paths.changes.restart import after_restart
-from clwl_spark.paths.compare import FlowComparison
+from clwl_spark.paths.compare import FlowChange, FlowComparison
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.findings import Cause, Finding, finding_sort_key
 from clwl_spark.paths.model import Put
@@ -114,91 +114,145 @@ def review_change(
     Channels, commands, assertions and quality gates are checked too. Pass `effect` if some paths
     are computed already. `only` limits the review to those puts.
     """
-    before = change.before
-    after = change.after
     edits = edits_between(
-        before.snapshot, after.snapshot, change.statements, is_scripted=change.is_scripted
+        change.before.snapshot,
+        change.after.snapshot,
+        change.statements,
+        is_scripted=change.is_scripted,
     )
     if effect is None:
-        paths, _ = unchanged_paths(before, criteria.rule_set)
-        effect = Effect(paths, after)
-    traffic = merged_by_class(criteria.traffic, effect.before, after.snapshot)
+        paths, _ = unchanged_paths(change.before, criteria.rule_set)
+        effect = Effect(paths, change.after)
+    return _Reviewer(change, criteria, effect, edits, only).review()
 
-    # Compare the puts that the change can affect. In a small estate, compare all possible puts, so
-    # that the count of old problems is complete.
-    is_small = not criteria.only_verdict and (
-        len(before.defined) * before.snapshot.select(QUEUES.name).num_rows <= _SMALL_ESTATE
-    )
-    comparison = only
-    if comparison is None:
-        puts = [*effect.possible_puts(members=True), *filter(effect.affects, traffic)]
-        if is_small:
-            puts += entry_points(before)
-        comparison = effect.comparison({put: traffic.get(put, 0.0) for put in puts})
 
-    # Report the flows that change, and the commands to blame for them.
-    blame = Blame(edits, (before, after))
-    senders = frozenset(put.qmgr for put in traffic)
-    flow_review = FlowReview(effect, blame, senders, adds_information=not criteria.only_verdict)
-    concerns = [*flow_review.concerns(comparison.changes), *change.concerns]
-    # A flow that the change cannot affect is the same object on both sides.
-    affected = [flow for flow in comparison.changes if flow.before is not flow.after]
-    faults = NewFaults(effect, affected, edits, blame)
-    new_qmgrs = change.new_qmgrs
-    concerns += (*faults.of_longer_messages(), *faults.of_lower_limits())
-    drained = [edit for edit in edits if _drains_instance(edit)]
-    # These checks are about the whole configuration, so a review of some puts skips them.
-    if only is None:
-        concerns += (
-            *faults.of_channels(),
-            *faults.of_objects(),
-            *faults.of_design(),
-            *faults.of_dead_letter_authority(),
+class _Reviewer:
+    """Compares the flows of one change, and runs the checks on them and on its edits."""
+
+    def __init__(
+        self,
+        change: ReviewedChange,
+        criteria: Criteria,
+        effect: Effect,
+        edits: Sequence[Edit],
+        only: FlowComparison | None,
+    ) -> None:
+        self._change = change
+        self._criteria = criteria
+        self._effect = effect
+        self._edits = edits
+        self._drained = [edit for edit in edits if _drains_instance(edit)]
+        self._traffic = merged_by_class(criteria.traffic, effect.before, change.after.snapshot)
+        self._is_exhaustive = not criteria.only_verdict and _is_small(change.before)
+        self._is_limited = only is not None
+        self._comparison = self._compare_flows() if only is None else only
+
+    def review(self) -> Review:
+        """Run all checks, and put their findings together."""
+        flows = self._comparison.changes
+        blame = Blame(self._edits, (self._change.before, self._change.after))
+        senders = frozenset(put.qmgr for put in self._traffic)
+        adds_information = not self._criteria.only_verdict
+        flow_review = FlowReview(self._effect, blame, senders, adds_information)
+        # A flow that the change cannot affect is the same object on both sides.
+        affected = [flow for flow in flows if flow.before is not flow.after]
+        faults = NewFaults(self._effect, affected, self._edits, blame)
+
+        concerns = [
+            *flow_review.concerns(flows),
+            *self._change.concerns,
+            *faults.of_longer_messages(),
+            *faults.of_lower_limits(),
+            *self._configuration_concerns(faults),
+            *self._unproven_concerns(),
+            *self._midway_concerns(faults),
+        ]
+        findings = list(self._criteria.acceptance.by_name(concerns))
+        findings = _with_later_effects(findings, faults, flow_review, self._criteria)
+        return self._result(findings, affected)
+
+    def _compare_flows(self) -> FlowComparison:
+        """Compare the puts that the change can affect, before and after it."""
+        effect = self._effect
+        puts = [*effect.possible_puts(members=True), *filter(effect.affects, self._traffic)]
+        # With all possible puts, the count of old problems is complete.
+        if self._is_exhaustive:
+            puts += entry_points(self._change.before)
+        return effect.comparison({put: self._traffic.get(put, 0.0) for put in puts})
+
+    def _configuration_concerns(self, faults: NewFaults) -> Iterator[Concern]:
+        """Yield the findings about the whole configuration, which a review of some puts skips."""
+        if self._is_limited:
+            return
+        change = self._change
+        yield from faults.of_channels()
+        yield from faults.of_objects()
+        yield from faults.of_design()
+        yield from faults.of_dead_letter_authority()
+        gate_failures = list(faults.of_gates(change.rejects))
+        yield from gate_failures or _quarantine(change)
+        yield from _bound_handles(self._drained, self._traffic)
+        yield from faults.of_bound_channels()
+        yield from _lost_repositories(change.after, self._edits)
+        yield from _failing_assertions(change, self._criteria)
+
+    def _unproven_concerns(self) -> Iterator[Concern]:
+        """Yield the risky parts of the change whose effect no flow shows."""
+        change = self._change
+        unproven = UnprovenChanges(
+            self._effect,
+            self._comparison.changes,
+            self._edits,
+            change.statements,
+            change.is_scripted,
+            change.existing,
+            only_these_flows=self._is_limited,
+            unused=change.new_qmgrs,
         )
-        concerns += [*faults.of_gates(change.rejects)] or _quarantine(change)
-        concerns += (*_bound_handles(drained, traffic), *faults.of_bound_channels())
-        concerns += (*_lost_repositories(after, edits), *_failing_assertions(change, criteria))
+        yield from unproven.concerns()
+        yield from disputed_concerns(change.before, change.after, change.statements)
 
-    # Report the risky parts of the change whose effect no flow shows.
-    unproven = UnprovenChanges(
-        effect,
-        comparison.changes,
-        edits,
-        change.statements,
-        change.is_scripted,
-        change.existing,
-        only_these_flows=only is not None,
-        unused=new_qmgrs,
-    )
-    concerns += (*unproven.concerns(), *disputed_concerns(before, after, change.statements))
+    def _midway_concerns(self, faults: NewFaults) -> Iterator[Concern]:
+        """Yield the puts that fail only partway through a script, or when it restarts a channel."""
+        if self._change.is_scripted and self._criteria.checks_order and not self._is_limited:
+            statements = self._change.statements
+            flows = self._comparison.changes
+            steps = StepCheck(self._effect, statements, self._edits, flows, self._traffic)
+            yield from steps.concerns()
+            yield from faults.of_restarts(statements)
 
-    # Report the puts that fail only partway through a script, or when it restarts a channel.
-    if change.is_scripted and criteria.checks_order and only is None:
-        step_check = StepCheck(effect, change.statements, edits, comparison.changes, traffic)
-        concerns += (*step_check.concerns(), *faults.of_restarts(change.statements))
-    findings = _with_later_effects(
-        [*criteria.acceptance.by_name(concerns)], faults, flow_review, criteria
-    )
+    def _result(self, findings: Sequence[Finding], affected: Sequence[FlowChange]) -> Review:
+        flows = self._comparison.changes
+        assumption = describe_assumptions(flow.after for flow in flows if flow.is_changed)
+        old_problems = _count_old_faults(self._comparison)
+        back_out = None
+        if self._criteria.wants_back_out:
+            back_out = build_back_out(self._effect, self._edits, self._change.statements, affected)
+        return Review(
+            concerns=_without_repeats(findings, self._edits),
+            changes=_listed_changes(self._edits),
+            flows=flows,
+            old_problems=old_problems,
+            is_exhaustive=self._is_exhaustive,
+            notes=_notes(self._change, assumption, is_drained=bool(self._drained)),
+            back_out=back_out,
+            allow_unknown=self._criteria.allow_unknown,
+        )
 
-    # Put the result together. A changed status is listed only if a command caused it.
-    assumption = describe_assumptions(flow.after for flow in comparison.changes if flow.is_changed)
-    old_faults = {
-        (problem.ending.owner, problem.ending.object) for problem in comparison.old_problems
-    }
-    back_out = None
-    if criteria.wants_back_out:
-        back_out = build_back_out(effect, edits, change.statements, affected)
+
+def _is_small(network: Network) -> bool:
+    return len(network.defined) * len(network.snapshot.select(QUEUES.name)) <= _SMALL_ESTATE
+
+
+def _count_old_faults(comparison: FlowComparison) -> int:
+    """Count the objects at which messages fail both before and after the change."""
+    return len({(old.ending.owner, old.ending.object) for old in comparison.old_problems})
+
+
+def _listed_changes(edits: Sequence[Edit]) -> list[Cause]:
+    """Return the distinct causes of the edits. A status counts only if a command changed it."""
     causes = (edit.cause for edit in edits if not edit.is_status or edit.statements)
-    return Review(
-        concerns=_without_repeats(findings, edits),
-        changes=list(dict.fromkeys(causes)),
-        flows=comparison.changes,
-        old_problems=len(old_faults),
-        is_exhaustive=is_small,
-        notes=_notes(change, assumption, is_drained=bool(drained)),
-        back_out=back_out,
-        allow_unknown=criteria.allow_unknown,
-    )
+    return list(dict.fromkeys(causes))
 
 
 def _notes(change: ReviewedChange, assumption: str, *, is_drained: bool) -> list[str]:
@@ -267,24 +321,38 @@ def _with_later_effects(
     later = _after_restart(now)
     if later:
         compared.append((later.blame, later.flows))
-        flows = replace(review, effect=later.effect, blame=later.blame, adds_information=False)
-        limits = (*later.of_longer_messages(), *later.of_lower_limits())
-        keys = {(finding.key, finding.verdict) for finding in known}
-        findings += (
-            replace(finding, summary=f"after channels restart, {finding.summary}")
-            for finding in accept_by_name([*flows.concerns(later.flows), *limits])
-            if finding.accept and (finding.key, finding.verdict) not in keys
-        )
+        findings += _new_after_restart(known, accept_by_name(_flow_concerns(later, review)))
 
-    # These commands are already blamed for stopped or diverted messages, so their resets are not
-    # harm a second time.
-    reported = {
+    # The resets of a command that is already blamed are not harm a second time.
+    resets = reset_concerns(now.edits, compared, _blamed_for_flows(findings))
+    return [*findings, *accept_by_name(resets)]
+
+
+def _flow_concerns(faults: NewFaults, review: FlowReview) -> list[Concern]:
+    """Review the flows of `faults` for changed paths and limits, with the settings of `review`."""
+    review = replace(review, effect=faults.effect, blame=faults.blame, adds_information=False)
+    limits = (*faults.of_longer_messages(), *faults.of_lower_limits())
+    return [*review.concerns(faults.flows), *limits]
+
+
+def _new_after_restart(known: Sequence[Finding], later: Iterable[Finding]) -> list[Finding]:
+    """Return the problems among the `later` findings that are not known, marked as such."""
+    keys = {(finding.key, finding.verdict) for finding in known}
+    return [
+        replace(finding, summary=f"after channels restart, {finding.summary}")
+        for finding in later
+        if finding.accept and (finding.key, finding.verdict) not in keys
+    ]
+
+
+def _blamed_for_flows(findings: Sequence[Finding]) -> set[Cause]:
+    """Return the commands that are blamed for stopped or diverted messages."""
+    return {
         cause
         for finding in findings
         if finding.accept and finding.kind in (Kind.STOPPED, Kind.DIVERTED)
         for cause in finding.causes
     }
-    return [*findings, *accept_by_name(reset_concerns(now.edits, compared, reported))]
 
 
 def _without_repeats(findings: Sequence[Finding], edits: Sequence[Edit]) -> list[Finding]:
@@ -293,41 +361,52 @@ def _without_repeats(findings: Sequence[Finding], edits: Sequence[Edit]) -> list
     A command that changes several things keeps all its findings, or accepting one would hide them.
     """
     several = {edit.cause for edit in edits if _changes_several_things(edit)}
-    blamed: dict[Cause, list[Finding]] = {}
+    problems = _problems_by_cause(findings)
+
+    def is_repeated(finding: Finding, cause: Cause) -> bool:
+        is_single = cause not in several
+        return any(_says_all_of(other, finding, is_single=is_single) for other in problems[cause])
+
+    def is_needed(finding: Finding) -> bool:
+        can_be_dropped = finding.kind in _RANKS and finding.causes and finding.accept
+        if not can_be_dropped:
+            return True
+        repeats = (is_repeated(finding, cause) for cause in finding.causes)
+        # A broken reference needs to be reported for only one of its commands.
+        if finding.kind == Kind.REFERENCE:
+            return not any(repeats)
+        return not all(repeats)
+
+    return sorted(filter(is_needed, findings), key=finding_sort_key)
+
+
+def _problems_by_cause(findings: Sequence[Finding]) -> dict[Cause, list[Finding]]:
+    """Return, for each command, the findings that blame it and are more than information."""
+    problems: dict[Cause, list[Finding]] = {}
     for finding in findings:
         if finding.accept:
             for cause in finding.causes:
-                blamed.setdefault(cause, []).append(finding)
+                problems.setdefault(cause, []).append(finding)
+    return problems
 
-    def is_repeat(finding: Finding, cause: Cause, other: Finding) -> bool:
-        """Return whether the finding `other` says all that `finding` says about a command."""
-        # Only a finding of a lower rank, which is more specific, can replace another.
-        if _RANKS.get(other.kind, 0) >= _RANKS[finding.kind]:
-            return False
-        # A broken reference is a repeat if the other finding mentions the same name.
-        if (
-            finding.kind == Kind.REFERENCE
-            and finding.identity.value
-            and finding.identity.value in other.summary
-        ):
-            return True
-        # Otherwise only an `unknown` is dropped, and only if the other finding covers the whole
-        # command or the same value.
-        is_whole = cause not in several or other.kind in (Kind.REJECTED, Kind.UNREADABLE)
-        is_same = is_whole or finding.identity.value == other.identity.value
-        return is_same and finding.verdict == Verdict.UNKNOWN and not other.accepted
 
-    def is_needed(finding: Finding) -> bool:
-        """Return whether a finding is kept. Only the kinds in _RANKS can be dropped."""
-        if finding.kind not in _RANKS or not (finding.causes and finding.accept):
-            return True
-        repeats = (
-            any(is_repeat(finding, cause, other) for other in blamed[cause])
-            for cause in finding.causes
-        )
-        return not (any(repeats) if finding.kind == Kind.REFERENCE else all(repeats))
+def _says_all_of(other: Finding, finding: Finding, *, is_single: bool) -> bool:
+    """Return whether `other` says all that `finding` says about a command that both blame.
 
-    return sorted(filter(is_needed, findings), key=finding_sort_key)
+    `is_single` means that the command changes only one thing.
+    """
+    # Only a finding of a lower rank, which is more specific, can replace another.
+    if _RANKS.get(other.kind, 0) >= _RANKS[finding.kind]:
+        return False
+    value = finding.identity.value
+    # A broken reference is a repeat if the other finding mentions the same name.
+    if finding.kind == Kind.REFERENCE and value and value in other.summary:
+        return True
+    # Otherwise only an `unknown` is dropped, and only if the other finding covers the whole command
+    # or the same value.
+    is_whole = is_single or other.kind in (Kind.REJECTED, Kind.UNREADABLE)
+    is_same = is_whole or value == other.identity.value
+    return is_same and finding.verdict == Verdict.UNKNOWN and not other.accepted
 
 
 def _changes_several_things(edit: Edit) -> bool:
@@ -382,14 +461,7 @@ def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Concer
 
     Puts do not show that for weeks, because their names stay cached.
     """
-    lost: dict[str, list[Cause]] = {}
-    for edit in edits:
-        # A queue manager's `clusters` are those of which it is a full repository.
-        if edit.kind == "qmgr" and edit.old:
-            kept = edit.new.clusters if edit.new else set()
-            for cluster in sorted(edit.old.clusters - kept):
-                lost.setdefault(cluster, []).append(edit.cause)
-    for cluster, causes in lost.items():
+    for cluster, causes in _ended_repository_roles(edits).items():
         members = after.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
         repositories = {member[c.QMGR] for member in members if member[c.QMTYPE] == QmType.REPOS}
         if len(repositories) == 1:
@@ -400,6 +472,27 @@ def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Concer
             about = ("", cluster)
             finding = change_finding(Kind.UNCONFIRMED, Verdict.UNKNOWN, text, causes, about=about)
             yield named(finding, Put(*about))
+
+
+def _ended_repository_roles(edits: Sequence[Edit]) -> dict[str, list[Cause]]:
+    """Return, by cluster, the commands that end a queue manager's role as a full repository."""
+    lost: dict[str, list[Cause]] = {}
+    for edit in edits:
+        # A queue manager's `clusters` are those of which it is a full repository.
+        if edit.kind == "qmgr" and edit.old:
+            kept = edit.new.clusters if edit.new else set()
+            for cluster in sorted(edit.old.clusters - kept):
+                lost.setdefault(cluster, []).append(edit.cause)
+    return lost
+
+
+def _assertion_verdict(old: AssertionVerdict, new: AssertionVerdict) -> tuple[Verdict, str]:
+    """Return the verdict on an assertion that does not pass, and a phrase for its state."""
+    if new == AssertionVerdict.ERROR:
+        return Verdict.UNKNOWN, "cannot be evaluated"
+    if old == AssertionVerdict.FAILED:
+        return Verdict.OK, "already failed before the change"
+    return Verdict.HARM, "now fails"
 
 
 def _failing_assertions(change: ReviewedChange, criteria: Criteria) -> Iterator[Finding]:
@@ -414,14 +507,7 @@ def _failing_assertions(change: ReviewedChange, criteria: Criteria) -> Iterator[
         [result.assertion for result in failing], SnapshotAnswers(change.before, criteria.rule_set)
     )
     for old, new in zip(earlier.results, failing, strict=True):
-        verdict = Verdict.HARM
-        state = "now fails"
-        if new.verdict == AssertionVerdict.ERROR:
-            verdict = Verdict.UNKNOWN
-            state = "cannot be evaluated"
-        elif old.verdict == AssertionVerdict.FAILED:
-            verdict = Verdict.OK
-            state = "already failed before the change"
+        verdict, state = _assertion_verdict(old.verdict, new.verdict)
         rule = new.assertion
         cause = Cause("", rule.name, rule.file, rule.line)
         yield change_finding(

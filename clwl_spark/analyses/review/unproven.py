@@ -35,7 +35,7 @@ from clwl_spark.mq.attributes import (
 )
 from clwl_spark.mq.read.base import initial_value
 from clwl_spark.mq.read.keywords import DEFAULT_OBJECTS
-from clwl_spark.mq.read.records import AuthorityKey
+from clwl_spark.mq.read.records import AuthorityKey, RuleChange
 from clwl_spark.mq.read.security import applies_to_rule
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import CHLAUTH, QmType, QueueType, Usage
@@ -82,6 +82,8 @@ _WHO_USES: Final = {
     "namelist": "DISPLAY NAMELIST({}) ALL",
 }
 """The command that shows what depends on an object, where the declaration names no better one."""
+_Record = tuple[str, AuthorityKey]
+"""An authority record, with its queue manager."""
 
 
 class _Doubt(NamedTuple):
@@ -156,43 +158,40 @@ class UnprovenChanges:
 
     def _object_doubts(self, edit: Edit) -> Iterator[_Doubt]:
         """Yield the risks of a new, altered or deleted MQ object that no simulated put checks."""
-        old = edit.old
-        new = edit.new
-        key = (edit.qmgr, edit.kind, edit.name)
-
         # _WHO_USES lists the kinds of object that are checked here. A template only supplies the
         # defaults of later DEFINE commands.
         if edit.kind not in _WHO_USES or edit.name in _TEMPLATES:
             return
-        # An object that the input omitted is treated as altered, from attributes that are not
-        # known.
-        if new and not old and edit.qmgr not in self.unused and self._is_omitted(edit):
-            old = ObjectState(new.subtype)
+        old = self._earlier_state(edit)
         yield from _exclusive_xmitq_doubts(edit)
-
-        # The object is new. If its queue manager is new too (`unused`), it may fail to join its
-        # cluster.
-        if not old:
-            yield from self._new_object_doubts(edit, edit.sides[0])
-            if edit.qmgr in self.unused:
-                yield from self._joining_doubts(edit, edit.sides[0])
+        if old:
+            yield from self._existing_object_doubts(edit, old)
             return
+
+        yield from self._new_object_doubts(edit, edit.sides[0])
+        if edit.qmgr in self.unused:
+            yield from self._joining_doubts(edit, edit.sides[0])
+
+    def _earlier_state(self, edit: Edit) -> ObjectState | None:
+        """Return an edited object as it was; without attributes if the input only omitted it."""
+        if edit.new and not edit.old and edit.qmgr not in self.unused and self._is_omitted(edit):
+            return ObjectState(edit.new.subtype)
+        return edit.old
+
+    def _existing_object_doubts(self, edit: Edit, old: ObjectState) -> Iterator[_Doubt]:
+        """Yield the risks of altering or deleting an object, or replacing it by another type."""
+        new = edit.new
         confirm = _WHO_USES.get(old.subtype) or _WHO_USES[edit.kind]
         is_followed = self.only_these_flows or self._is_followed(edit)
-
-        # The object is deleted, or is replaced by one of another type.
-        if not new or new.subtype != old.subtype:
-            if not is_followed:
-                what = f"deleting {old.subtype or edit.kind} {edit.name}"
-                danger = _NO_REPOSITORY if old.subtype == "CLUSSDR" else _UNSEEN
-                yield _Doubt(key, what, danger, confirm, [edit.cause], "DELETE", is_removal=True)
-            return
-        risks = {
-            keyword: self._unproven_risk(edit, old, new, keyword, is_followed=is_followed)
-            for keyword in edit.keywords
-        }
-        risky = {keyword: declaration for keyword, declaration in risks.items() if declaration}
-        yield from _attribute_doubts(edit, risky, confirm)
+        if new and new.subtype == old.subtype:
+            risky = {}
+            for keyword in edit.keywords:
+                risk = self._unproven_risk(edit, old, new, keyword, is_followed=is_followed)
+                if risk:
+                    risky[keyword] = risk
+            yield from _attribute_doubts(edit, risky, confirm)
+        elif not is_followed:
+            yield _deletion_doubt(edit, old, confirm)
 
     def _is_omitted(self, edit: Edit) -> bool:
         """Return whether an object that a change seems to add existed but was not in the input.
@@ -233,35 +232,51 @@ class UnprovenChanges:
             and new.get(keyword) not in ("YES", "ENABLED", "0")
             and self._is_subscribed(new.get("TOPICSTR"))
         ]
-        label = new.get("CERTLABL").upper()
-        if edit.kind == "qmgr" and label and edit.qmgr.upper() not in label:
-            owners = (qmgr for qmgr in self._before.defined if qmgr.upper() in label)
-            labels = (self._before.attribute(owner, "qmgr", owner, "CERTLABL") for owner in owners)
-            if new.get("CERTLABL") in labels:
-                keywords.append("CERTLABL")
+        if edit.kind == "qmgr" and self._is_borrowed_label(edit.qmgr, new.get("CERTLABL")):
+            keywords.append("CERTLABL")
         risky = {keyword: attribute_declaration(edit.kind, keyword) for keyword in keywords}
         yield from _attribute_doubts(edit, risky, _WHO_USES[edit.kind])
 
+    def _is_borrowed_label(self, qmgr: str, label: str) -> bool:
+        """Return whether a CERTLABL has the name of another queue manager, which uses it."""
+        upper = label.upper()
+        if not label or qmgr.upper() in upper:
+            return False
+        owners = (other for other in self._before.defined if other.upper() in upper)
+        labels = (self._before.attribute(owner, "qmgr", owner, "CERTLABL") for owner in owners)
+        return label in labels
+
     def _joining_doubts(self, edit: Edit, new: ObjectState) -> Iterator[_Doubt]:
         """Yield a risk if a new member of an existing cluster may not connect, or be reached."""
-        key = (edit.qmgr, edit.kind, edit.name)
-        snapshot = self._after.snapshot
-        # If none of its clusters had an ingested member before, there is no existing cluster to
-        # join.
-        if not any(map(self._ingested_members, snapshot.clusters(edit.qmgr))):
+        clusters = self._after.snapshot.clusters(edit.qmgr)
+        joins_existing_cluster = any(map(self._ingested_members, clusters))
+        if not joins_existing_cluster:
             return
-        danger = ""
-        if edit.kind == "listener" and not edit.name.startswith(_SYSTEM):
-            is_started = any(
-                (statement.key, _verb(statement)) == (key, "START") for statement in self.statements
-            )
-            if new.get("CONTROL") == "MANUAL" and not is_started:
-                danger = "it has CONTROL(MANUAL), and no command starts it"
-        elif new.subtype == "CLUSRCVR" and not snapshot.qmgr(edit.qmgr).get(c.UNIFORM_CLUSTER):
-            # If any member has a CLUSSDR, the lint rule receiver-without-sender reports this.
-            danger = "" if snapshot.select(CLUSTER_SENDERS.name).num_rows else _NO_REPOSITORY
-        if danger:
-            yield _Doubt(key, f"adding {edit.name}", danger, _WHO_USES[edit.kind], [edit.cause], "")
+        key = (edit.qmgr, edit.kind, edit.name)
+        if edit.kind == "listener" and self._is_never_started(key, new):
+            danger = "it has CONTROL(MANUAL), and no command starts it"
+        elif new.subtype == "CLUSRCVR" and self._lacks_manual_senders(edit.qmgr):
+            danger = _NO_REPOSITORY
+        else:
+            return
+        yield _Doubt(key, f"adding {edit.name}", danger, _WHO_USES[edit.kind], [edit.cause], "")
+
+    def _is_never_started(self, key: QmgrObjectKey, listener: ObjectState) -> bool:
+        """Return whether a listener, other than MQ's own, needs a START that no command gives."""
+        _, _, name = key
+        is_manual = listener.get("CONTROL") == "MANUAL" and not name.startswith(_SYSTEM)
+        return is_manual and not any(
+            statement.key == key and _verb(statement) == "START" for statement in self.statements
+        )
+
+    def _lacks_manual_senders(self, qmgr: str) -> bool:
+        """Return whether a queue manager needs a CLUSSDR, and no queue manager has one.
+
+        If any has one, the lint rule receiver-without-sender reports those that do not.
+        """
+        snapshot = self._after.snapshot
+        is_uniform = snapshot.qmgr(qmgr).get(c.UNIFORM_CLUSTER)
+        return not (is_uniform or snapshot.select(CLUSTER_SENDERS.name).num_rows)
 
     def _is_subscribed(self, topic: str) -> bool:
         """Return whether an earlier subscription can be above, at or below a topic string."""
@@ -275,33 +290,39 @@ class UnprovenChanges:
     ) -> Declaration | None:
         """Return how a changed attribute can stop messages; None if it is safe or was simulated."""
         declaration = attribute_declaration(edit.kind, keyword)
-        # A local queue that a channel sends from counts as a transmission queue, whatever its
-        # USAGE.
-        is_sent = old.subtype == QueueType.QLOCAL and self._before.rows(
-            MESSAGE_CHANNELS, edit.qmgr, c.XMITQ, edit.name
-        )
-        subtype = Usage.XMITQ if is_sent else old.subtype
-
         # A modelled attribute is one whose effect the compared flows show.
+        subtype = self._used_as(edit, old)
         is_modelled = declaration.risk == Risk.MODELLED or subtype in declaration.modelled_on
         if declaration.risk == Risk.HARMLESS or (is_modelled and is_followed):
             return None
 
-        # The attribute's declaration decides whether this particular change is safe, as when a
-        # limit is raised. A value is UNSTATED if the files do not show it.
+        # The declaration decides whether this particular change is safe, as when a limit is raised.
+        alteration = self._alteration(edit, old, new, keyword)
+        if alteration is None or declaration.is_safe(alteration):
+            return None
+        return declaration
+
+    def _used_as(self, edit: Edit, old: ObjectState) -> str:
+        """Return an object's type; XMITQ for any local queue that a channel sends from."""
+        is_sent = old.subtype == QueueType.QLOCAL and self._before.rows(
+            MESSAGE_CHANNELS, edit.qmgr, c.XMITQ, edit.name
+        )
+        return Usage.XMITQ if is_sent else old.subtype
+
+    def _alteration(
+        self, edit: Edit, old: ObjectState, new: ObjectState, keyword: str
+    ) -> Alteration | None:
+        """Return how an attribute changes; None if it may only be missing from one side's files."""
         before = partial(_effective_value, self._before, edit, old)
         after = partial(_effective_value, self._after, edit, new)
         was = before(keyword)
         now = after(keyword)
         # Two captures can show different attributes of an object that has not changed.
-        if UNSTATED in (was, now) and not any(
-            keyword in statement.keywords for statement in edit.statements
-        ):
+        is_set_by_command = any(keyword in statement.keywords for statement in edit.statements)
+        if UNSTATED in (was, now) and not is_set_by_command:
             return None
-
         takes_messages = partial(self._takes_messages, edit.qmgr)
-        alteration = Alteration(was, now, old.subtype, before, after, takes_messages)
-        return None if declaration.is_safe(alteration) else declaration
+        return Alteration(was, now, old.subtype, before, after, takes_messages)
 
     def _takes_messages(self, qmgr: str, name: str) -> bool:
         """Return whether a queue can serve as a DEADQ or BOQNAME after the change.
@@ -351,17 +372,18 @@ class UnprovenChanges:
         # never is.
         if name.startswith(_SYSTEM) or state.subtype == QueueType.QMODEL:
             return (qmgr, name) in self._objects_in_use and state.subtype != QueueType.QMODEL
-        # A transmission queue without CLCHNAME is followed if a flow uses it, or if all the
-        # channels that send from it are known and followed.
         if state.get("USAGE") == Usage.XMITQ and not state.get("CLCHNAME"):
-            senders = self._before.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, name)
-            return (qmgr, name) in self._objects_in_use or (
-                self._before.has_all_channels(qmgr)
-                and all(self._is_channel_followed(qmgr, sender[c.CHANNEL]) for sender in senders)
-            )
+            return (qmgr, name) in self._objects_in_use or self._are_senders_followed(qmgr, name)
         # Only another member's flows show the effect of leaving a cluster.
         left = state.clusters - (edit.new or state).clusters
         return all(self._ingested_members(cluster) - {qmgr} for cluster in left)
+
+    def _are_senders_followed(self, qmgr: str, xmitq: str) -> bool:
+        """Return whether all channels that serve a transmission queue are known and followed."""
+        senders = self._before.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, xmitq)
+        return self._before.has_all_channels(qmgr) and all(
+            self._is_channel_followed(qmgr, sender[c.CHANNEL]) for sender in senders
+        )
 
     def _is_channel_followed(self, qmgr: str, name: str) -> bool:
         """Return whether a review's simulation can show the effect of changing a sender channel.
@@ -452,17 +474,8 @@ class UnprovenChanges:
 
     def _authority_doubts(self) -> Iterator[_Doubt]:
         """Yield a risk for each authority that a change revokes, as who needs it is not known."""
-        # Collect the records to check: those that a command deletes (`gone`) or takes authorities
-        # from, and those that differ between the snapshots.
-        causes: dict[tuple[str, AuthorityKey], Cause] = {}
-        revoked: dict[tuple[str, AuthorityKey], frozenset[str]] = {}
-        for statement in self.statements:
-            if statement.is_removed:
-                continue
-            for change in statement.authorities:
-                if change.gone or change.removed:
-                    causes[statement.qmgr, change.key] = statement.cause
-                    revoked[statement.qmgr, change.key] = change.removed or frozenset({"ALL"})
+        causes, revoked = self._revoking_commands()
+        # The records that differ between the snapshots are checked too.
         causes |= {
             (edit.qmgr, edit.record): edit.cause
             for edit in self.edits
@@ -471,16 +484,20 @@ class UnprovenChanges:
         for (qmgr, key), cause in causes.items():
             lost = self._lost_authorities(qmgr, key, revoked.get((qmgr, key), frozenset()))
             if lost and qmgr not in self.unused:
-                name = qmgr if key.objtype == "QMGR" else key.profile
-                who = f"{key.entity_type.lower()} {key.entity}"
-                yield _Doubt(
-                    (qmgr, AUTHREC, name),
-                    f"taking {','.join(sorted(lost))} for {name} from {who}",
-                    "an application or channel that needs this authority fails with 2035",
-                    "DISPLAY CONN(*) TYPE(ALL) USERID OBJNAME OPENOPTS",
-                    [cause],
-                    " ".join([key.entity, *sorted(lost)]),
-                )
+                yield _authority_doubt(qmgr, key, lost, cause)
+
+    def _revoking_commands(self) -> tuple[dict[_Record, Cause], dict[_Record, frozenset[str]]]:
+        """Return the last command that deletes or reduces each record, and what it revokes."""
+        causes: dict[_Record, Cause] = {}
+        revoked: dict[_Record, frozenset[str]] = {}
+        for statement in self.statements:
+            if statement.is_removed:
+                continue
+            for change in statement.authorities:
+                if change.gone or change.removed:
+                    causes[statement.qmgr, change.key] = statement.cause
+                    revoked[statement.qmgr, change.key] = change.removed or frozenset({"ALL"})
+        return causes, revoked
 
     def _lost_authorities(self, qmgr: str, key: AuthorityKey, revoked: frozenset[str]) -> set[str]:
         """Return the non-admin authorities that a user or group loses on a profile's objects.
@@ -488,56 +505,56 @@ class UnprovenChanges:
         `revoked` has the authorities that a command removes. They count as lost if the files have
         no authority records to compare.
         """
-        old = _authorities_by_profile(self._before, qmgr, key)
+        if self._before.snapshot.lookup(AUTHORITIES, c.QMGR, [qmgr]):
+            old = _authorities_by_profile(self._before, qmgr, key)
+        else:
+            old = {key.profile: {*revoked}}
         new = _authorities_by_profile(self._after, qmgr, key)
-        names = {key.profile}
-        if key.objtype in ("QUEUE", "TOPIC"):
-            # A record matters only for objects that exist before and after the change.
-            column = key.objtype.lower()
-            was, now = (
-                side.snapshot.names(f"{column}s", column, lambda col: col(c.QMGR) == qmgr)
-                for side in (self._before, self._after)
-            )
-            names = {name for name in was & now if profile_matches(key.profile, name)}
-            # The profile itself is checked too if it matches no such object, or is not the name of
-            # one. It is skipped if the change adds or deletes an object of that name.
-            if key.profile not in was ^ now and (key.profile not in now or not names):
-                names.add(key.profile)  # It can be a cluster queue, or one of MQ's own.
-        if not self._before.snapshot.lookup(AUTHORITIES, c.QMGR, [qmgr]):
-            old = {key.profile: {*revoked}}  # The files have no records, so any may exist.
+
         if key.objtype == "QMGR":
             # All records are for the one queue manager, whatever their profile.
-            names = {""}
-            old = {"": set().union(*old.values())}
-            new = {"": set().union(*new.values())}
-
+            return _lost(had=set().union(*old.values()), has=set().union(*new.values()))
         lost: set[str] = set()
-        # For each object, only the most specific profile that matches its name applies.
-        for name in names:
-            had = old.get(most_specific_profile(old, name) or "", set())
-            has = new.get(most_specific_profile(new, name) or "", set())
-            if "ALL" not in has:
-                lost |= had - has
-        return lost - _ADMINISTRATIVE
+        for name in self._names_under_profile(qmgr, key):
+            lost |= _lost(had=_authorities_on(name, old), has=_authorities_on(name, new))
+        return lost
+
+    def _names_under_profile(self, qmgr: str, key: AuthorityKey) -> set[str]:
+        """Return the object names on which a change to an authority record can take effect."""
+        if key.objtype not in ("QUEUE", "TOPIC"):
+            return {key.profile}
+        was = _object_names(self._before, qmgr, key.objtype)
+        now = _object_names(self._after, qmgr, key.objtype)
+        # A record matters only for objects that exist before and after the change.
+        names = {name for name in was & now if profile_matches(key.profile, name)}
+
+        # The profile may itself name a cluster queue, or one of MQ's own, that the files lack.
+        is_added_or_deleted = key.profile in was ^ now
+        is_covered = key.profile in now and names
+        if not (is_added_or_deleted or is_covered):
+            names.add(key.profile)
+        return names
 
     # ---- commands that change no stored object
 
     def _command_doubts(self) -> Iterator[_Doubt]:
         """Yield the risks of MQSC that snapshots cannot show, such as CLEAR or a new password."""
-        # Group the commands by object. Skip the setup of a new queue manager, and removed commands
-        # that MQ rejected anyway.
-        about: dict[QmgrObjectKey, list[ScriptStatement]] = defaultdict(list)
-        for statement in self.statements:
-            is_setup = statement.qmgr in self.unused and _can_be_setup(statement)
-            if not (is_setup or (statement.is_removed and statement.rejection)):
-                about[statement.key].append(statement)
-
         edited = {(edit.qmgr, edit.kind, edit.name): edit for edit in self.edits}
-        for key, statements in about.items():
+        for key, statements in self._statements_by_object().items():
             for statement in statements:
                 what, declaration = self._describe_command(statement, statements, edited.get(key))
                 if what:
                     yield _command_doubt(statement, what, declaration)
+
+    def _statements_by_object(self) -> dict[QmgrObjectKey, list[ScriptStatement]]:
+        """Group the commands, except a new queue manager's setup and removed invalid commands."""
+        by_object: dict[QmgrObjectKey, list[ScriptStatement]] = defaultdict(list)
+        for statement in self.statements:
+            is_setup = statement.qmgr in self.unused and _can_be_setup(statement)
+            never_ran = statement.is_removed and statement.rejection
+            if not (is_setup or never_ran):
+                by_object[statement.key].append(statement)
+        return by_object
 
     def _describe_command(
         self, statement: ScriptStatement, related: Sequence[ScriptStatement], edit: Edit | None
@@ -566,38 +583,45 @@ class UnprovenChanges:
     def _unmatched_commands(self) -> Iterator[_Doubt]:
         """Yield each SET for a missing object, and each removal of a rule that the files lack."""
         for statement in self.statements:
-            verb, _ = statement.words
-            if verb != "SET" or statement.is_removed:
+            if _verb(statement) != "SET" or statement.is_removed:
                 continue
-            qmgr, record_kind, profile = statement.key
-            kind, name = named_object(statement)
-            rule = statement.rule
-            # `rule` is set for SET CHLAUTH. Removing a rule that the files lack is a doubt, unless
-            # they are known to have every rule.
+            rule = statement.rule  # Only SET CHLAUTH has one.
             if rule and rule.action.startswith("REMOVE"):
-                rules = self._before.definitions(qmgr, CHLAUTH)
-                is_known = (
-                    any(applies_to_rule(rule, other) for other in rules) or "BLOCK" in rule.type
-                )
-                if not (is_known or has_all_chlauth_rules(self._before, qmgr)):
-                    yield _Doubt(
-                        (qmgr, CHLAUTH, profile),
-                        what=f"removing a CHLAUTH rule for {profile}",
-                        danger="it is not in the files",
-                        confirm="DISPLAY CHLAUTH(*) ALL",
-                        causes=[statement.cause],
-                        value=statement.quotable,
-                        is_removal=True,
-                    )
-            elif name and self._is_missing(qmgr, kind, name):
-                yield _Doubt(
-                    (qmgr, record_kind, name),
-                    what=f"{statement.action} for {name}",
-                    danger=f"{qmgr} has no {kind} of that name",
-                    confirm=f"DISPLAY {kind.upper()}({{}})",
-                    causes=[statement.cause],
-                    value=statement.quotable,
-                )
+                yield from self._unknown_rule_doubts(statement, rule)
+            else:
+                yield from self._missing_object_doubts(statement)
+
+    def _unknown_rule_doubts(
+        self, statement: ScriptStatement, rule: RuleChange
+    ) -> Iterator[_Doubt]:
+        """Yield a doubt if a removed CHLAUTH rule is not in the files, and they may lack some."""
+        qmgr, _, profile = statement.key
+        rules = self._before.definitions(qmgr, CHLAUTH)
+        is_known = any(applies_to_rule(rule, other) for other in rules) or "BLOCK" in rule.type
+        if not (is_known or has_all_chlauth_rules(self._before, qmgr)):
+            yield _Doubt(
+                (qmgr, CHLAUTH, profile),
+                what=f"removing a CHLAUTH rule for {profile}",
+                danger="it is not in the files",
+                confirm="DISPLAY CHLAUTH(*) ALL",
+                causes=[statement.cause],
+                value=statement.quotable,
+                is_removal=True,
+            )
+
+    def _missing_object_doubts(self, statement: ScriptStatement) -> Iterator[_Doubt]:
+        """Yield a doubt if a SET command is for an object that does not exist."""
+        qmgr, record_kind, _ = statement.key
+        kind, name = named_object(statement)
+        if name and self._is_missing(qmgr, kind, name):
+            yield _Doubt(
+                (qmgr, record_kind, name),
+                what=f"{statement.action} for {name}",
+                danger=f"{qmgr} has no {kind} of that name",
+                confirm=f"DISPLAY {kind.upper()}({{}})",
+                causes=[statement.cause],
+                value=statement.quotable,
+            )
 
     def _is_missing(self, qmgr: str, kind: str, name: str) -> bool:
         """Return whether an object certainly exists neither before nor after the change."""
@@ -624,78 +648,58 @@ class UnprovenChanges:
         related: Sequence[ScriptStatement],
         declaration: Declaration,
     ) -> str:
-        """Label a command that may stop messages, such as `STOP LISTENER(L1)`; blank if safe."""
+        """Label a command that may stop messages, such as `STOP LISTENER(L1)`; blank if safe.
+
+        `related` has all the commands about the same object.
+        """
         verb, word = statement.words
         qmgr, _, name = statement.key
         label = f"{verb} {word}({name})" if name else f"{verb} {word}"
-        # `related` has all commands about the same object. The last START or STOP among them
-        # decides whether it runs afterwards.
-        kept_verbs = [_verb(other) for other in related if not other.is_removed]
-        switches = [kept for kept in kept_verbs if kept in ("START", "STOP")]
-        last = switches[-1] if switches else ""
         if statement.is_removed:
-            # A container runs its script at each start, so removing a START can leave the object
-            # stopped. That does not matter if its DEFINE is removed too.
-            is_deleted = not kept_verbs and any(_verb(other) == "DEFINE" for other in related)
-            is_dropped = verb == "START" and word != "CHANNEL" and not (last or is_deleted)
-            return f"removing {label}" if is_dropped else ""
-        if verb == "STOP" and last == "START":
+            return f"removing {label}" if _may_stay_stopped(statement, related) else ""
+        if verb == "STOP" and _last_start_or_stop(related) == "START":
             return ""
-        # The flows show the effect of a stopped channel only if a script was run, and the channel
-        # is followed.
+
         if (verb, word) == ("STOP", "CHANNEL"):
-            is_followed = self.only_these_flows or self._is_channel_followed(qmgr, name)
-            return "" if self.is_scripted and is_followed else label
-        return label if statement.action and declaration.risk == Risk.CAN_STOP else ""
+            is_risky = not self._is_stop_simulated(qmgr, name)
+        else:
+            is_risky = bool(statement.action) and declaration.risk == Risk.CAN_STOP
+        return label if is_risky else ""
+
+    def _is_stop_simulated(self, qmgr: str, channel: str) -> bool:
+        """Return whether the flows show the effect of STOP CHANNEL, which needs a script run."""
+        is_followed = self.only_these_flows or self._is_channel_followed(qmgr, channel)
+        return self.is_scripted and is_followed
 
     def _describe_hidden_change(
         self, statement: ScriptStatement, related: Sequence[ScriptStatement], edit: Edit | None
     ) -> tuple[str, Declaration]:
         """Return (label, risk) for MQSC on a password or an object that snapshots omit.
 
-        The label is blank if the command is safe.
-
-        `related` has all the commands about the same object, and `edit` is that object's edit, if
-        it has one.
+        The label is blank if the command is safe. `related` has all the commands about the same
+        object, and `edit` is that object's edit, if it has one.
         """
-        verb, word = statement.words
-        _, kind, name = statement.key
-        safe = ("", Declaration())
-        deleting = f"deleting {word}({name})"
+        _, _, name = statement.key
+        if name in _TEMPLATES:  # A template affects no message.
+            return "", Declaration()
         defining = [other for other in related if _verb(other) in ("DEFINE", "ALTER")]
-        is_kept = any(not other.is_removed for other in defining)
+        if statement.is_removed or _verb(statement) == "DELETE":
+            return _describe_hidden_removal(statement, defining, edit), Declaration()
 
-        # A template affects no message. Removing a command is safe if the snapshots show the
-        # effect, if another command still defines the object, or if it was a DELETE.
-        if name in _TEMPLATES or (
-            statement.is_removed and (statement.is_stored or is_kept or verb == "DELETE")
-        ):
-            return safe
-        if statement.is_removed:
-            label = deleting if verb == "DEFINE" else f"removing ALTER {word}({name})"
-            return label, Declaration()
-        if verb == "DELETE":
-            # The snapshots do not show the deletion if they omit this kind of object, or this
-            # SYSTEM object.
-            is_unseen = not statement.is_stored or (name.startswith(_SYSTEM) and not edit)
-            return (deleting, Declaration()) if is_unseen and not is_kept else safe
-
-        # Compare the command with its earlier form, from the diff or from the existing files.
-        earlier = [other for other in defining if other.is_removed and _verb(other) == verb]
-        if statement.key in self.existing:
-            earlier.append(self.existing[statement.key])
-        keywords = self._hidden_keywords(statement, earlier[-1] if earlier else None, edit)
-        risky = sorted(
-            keyword
-            for keyword in keywords
-            if attribute_declaration(kind, keyword).risk != Risk.HARMLESS
+        earlier = self._earlier_form(statement, defining)
+        return _describe_hidden_attributes(
+            statement, self._hidden_keywords(statement, earlier, edit)
         )
-        if not risky:
-            return safe
-        declaration = attribute_declaration(kind, risky[0])
-        subject = f"{word}({name})" if name else word
-        label = f"changing {join_names(risky)} of {subject}"
-        return label, declaration if declaration.risk == Risk.CAN_STOP else Declaration()
+
+    def _earlier_form(
+        self, statement: ScriptStatement, defining: Sequence[ScriptStatement]
+    ) -> ScriptStatement | None:
+        """Return the command that this one replaces, from the existing files or else the diff."""
+        verb = _verb(statement)
+        removed = (
+            other for other in reversed(defining) if other.is_removed and _verb(other) == verb
+        )
+        return self.existing.get(statement.key, next(removed, None))
 
     def _hidden_keywords(
         self, statement: ScriptStatement, earlier: ScriptStatement | None, edit: Edit | None
@@ -705,29 +709,34 @@ class UnprovenChanges:
         `earlier` is the previous form of the command, if one is known. `edit` has the differences
         that the snapshots do show.
         """
-        verb, _ = statement.words
-        old = earlier.parameters if earlier else {}
-        new = statement.parameters
-
-        # An ALTER in a script keeps the attributes that it does not state.
-        if self.is_scripted and verb == "ALTER":
-            new = old | new
-        # A DEFINE of a new object changes no existing attribute.
-        if not (earlier or verb == "ALTER" or ("REPLACE" in new and self._may_exist(statement))):
+        if not earlier and self._defines_new_object(statement):
             return set()
-
-        differing = {keyword for keyword in old | new if old.get(keyword) != new.get(keyword)}
-        differing -= _NO_ATTRIBUTES
+        differing = self._differing_keywords(statement, earlier)
         if not (statement.command and statement.is_stored):
             return differing
         # Of a stored object, a snapshot omits only the secrets.
         if not self._may_exist(statement):
             return set()
+        shown = set(edit.keywords if edit else ())
+        return (differing & _secret_keywords(statement.command.kept)) - shown
 
-        # `kept` has the uninterpreted attributes, each with the prefix =. A secret is masked as
-        # ***.
-        secrets = {key[1:] for key, value in statement.command.kept.items() if value == "***"}
-        return differing & secrets.difference(edit.keywords if edit else ())
+    def _defines_new_object(self, statement: ScriptStatement) -> bool:
+        """Return whether a command is a DEFINE that cannot replace an existing object."""
+        if _verb(statement) == "ALTER":
+            return False
+        return not ("REPLACE" in statement.parameters and self._may_exist(statement))
+
+    def _differing_keywords(
+        self, statement: ScriptStatement, earlier: ScriptStatement | None
+    ) -> set[str]:
+        """Return the attributes that a command sets otherwise than its earlier form did."""
+        old = earlier.parameters if earlier else {}
+        new = statement.parameters
+        # An ALTER in a script keeps the attributes that it does not state.
+        if self.is_scripted and _verb(statement) == "ALTER":
+            new = old | new
+        differing = {keyword for keyword in old | new if old.get(keyword) != new.get(keyword)}
+        return differing - _NO_ATTRIBUTES
 
     def _may_exist(self, statement: ScriptStatement) -> bool:
         """Return whether the object of an MQSC command may have existed before the change.
@@ -750,6 +759,68 @@ class UnprovenChanges:
 def _verb(statement: ScriptStatement) -> str:
     verb, _ = statement.words
     return verb
+
+
+def _last_start_or_stop(statements: Sequence[ScriptStatement]) -> str:
+    """Return the verb that decides whether an object runs after its commands; blank if none."""
+    last = ""
+    for statement in statements:
+        if not statement.is_removed and _verb(statement) in ("START", "STOP"):
+            last = _verb(statement)
+    return last
+
+
+def _may_stay_stopped(removed: ScriptStatement, related: Sequence[ScriptStatement]) -> bool:
+    """Return whether removing a command can leave its object, other than a channel, stopped.
+
+    A container runs its script at each start, so removing a START can do that. It does not matter
+    if the DEFINE is removed too.
+    """
+    verb, word = removed.words
+    are_all_removed = all(other.is_removed for other in related)
+    is_deleted = are_all_removed and "DEFINE" in map(_verb, related)
+    is_start = verb == "START" and word != "CHANNEL"
+    return is_start and not (_last_start_or_stop(related) or is_deleted)
+
+
+def _describe_hidden_removal(
+    statement: ScriptStatement, defining: Sequence[ScriptStatement], edit: Edit | None
+) -> str:
+    """Label a DELETE or a removed command whose effect snapshots do not show; blank if safe.
+
+    `defining` has the DEFINE and ALTER commands about the same object.
+    """
+    verb, word = statement.words
+    _, _, name = statement.key
+    is_still_defined = any(not other.is_removed for other in defining)
+    if statement.is_removed:
+        is_unseen = verb != "DELETE" and not statement.is_stored
+    else:
+        # The snapshots can omit this kind of object, or this SYSTEM object.
+        is_unseen = not statement.is_stored or (name.startswith(_SYSTEM) and not edit)
+    if is_still_defined or not is_unseen:
+        return ""
+    return f"removing ALTER {word}({name})" if verb == "ALTER" else f"deleting {word}({name})"
+
+
+def _describe_hidden_attributes(
+    statement: ScriptStatement, keywords: set[str]
+) -> tuple[str, Declaration]:
+    """Return (label, risk) for the attributes that a command changes unseen; blank if harmless."""
+    _, word = statement.words
+    _, kind, name = statement.key
+    risky = sorted(
+        keyword
+        for keyword in keywords
+        if attribute_declaration(kind, keyword).risk != Risk.HARMLESS
+    )
+    if not risky:
+        return "", Declaration()
+    declaration = attribute_declaration(kind, risky[0])
+    if declaration.risk != Risk.CAN_STOP:
+        declaration = Declaration()
+    subject = f"{word}({name})" if name else word
+    return f"changing {join_names(risky)} of {subject}", declaration
 
 
 def _can_be_setup(statement: ScriptStatement) -> bool:
@@ -829,6 +900,13 @@ def _attribute_doubts(
         )
 
 
+def _deletion_doubt(edit: Edit, old: ObjectState, confirm: str) -> _Doubt:
+    key = (edit.qmgr, edit.kind, edit.name)
+    what = f"deleting {old.subtype or edit.kind} {edit.name}"
+    danger = _NO_REPOSITORY if old.subtype == "CLUSSDR" else _UNSEEN
+    return _Doubt(key, what, danger, confirm, [edit.cause], "DELETE", is_removal=True)
+
+
 def _exclusive_xmitq_doubts(edit: Edit) -> Iterator[_Doubt]:
     """Yield a risk if a generic CLCHNAME now sends channels to a queue that only one can open."""
     new = edit.new
@@ -840,6 +918,11 @@ def _exclusive_xmitq_doubts(edit: Edit) -> Iterator[_Doubt]:
     ):
         risky = {"SHARE": attribute_declaration("queue", "SHARE")}
         yield from _attribute_doubts(edit, risky, _WHO_USES["QLOCAL"])
+
+
+def _secret_keywords(kept: Mapping[str, object]) -> set[str]:
+    """Return the secrets among a command's uninterpreted attributes, which have the prefix =."""
+    return {key[1:] for key, value in kept.items() if value == "***"}
 
 
 def _dropped_keywords(statement: ScriptStatement) -> set[str]:
@@ -868,6 +951,37 @@ def _effective_value(network: Network, edit: Edit, state: ObjectState, keyword: 
     if keyword in state.values or keyword in state.defaults:
         return state.get(keyword)
     return initial_value(edit.kind, state.subtype, keyword)
+
+
+def _authority_doubt(qmgr: str, key: AuthorityKey, lost: set[str], cause: Cause) -> _Doubt:
+    name = qmgr if key.objtype == "QMGR" else key.profile
+    who = f"{key.entity_type.lower()} {key.entity}"
+    return _Doubt(
+        (qmgr, AUTHREC, name),
+        what=f"taking {','.join(sorted(lost))} for {name} from {who}",
+        danger="an application or channel that needs this authority fails with 2035",
+        confirm="DISPLAY CONN(*) TYPE(ALL) USERID OBJNAME OPENOPTS",
+        causes=[cause],
+        value=" ".join([key.entity, *sorted(lost)]),
+    )
+
+
+def _object_names(network: Network, qmgr: str, objtype: str) -> set[str]:
+    """Return the names of a queue manager's queues or topics. `objtype` is QUEUE or TOPIC."""
+    column = objtype.lower()
+    return network.snapshot.names(f"{column}s", column, lambda col: col(c.QMGR) == qmgr)
+
+
+def _authorities_on(name: str, by_profile: Mapping[str, set[str]]) -> set[str]:
+    """Return the authorities on an object, which only the most specific matching profile gives."""
+    return by_profile.get(most_specific_profile(by_profile, name) or "", set())
+
+
+def _lost(had: set[str], has: set[str]) -> set[str]:
+    """Return the authorities that are no longer held, except administrative ones."""
+    if "ALL" in has:
+        return set()
+    return had - has - _ADMINISTRATIVE
 
 
 def _authorities_by_profile(network: Network, qmgr: str, key: AuthorityKey) -> dict[str, set[str]]:

@@ -41,6 +41,8 @@ _CONTROL: Final = re.compile(
 )
 _ASSIGNMENT: Final = re.compile(r"(?m)^[ \t]*+(?:export |local )?(\w++)=(.*)")
 _KEY: Final = re.compile(r"""(?<![\w-])([A-Za-z_][\w-]*+)["']?\s*+[:=]""")
+_LineEdits = Sequence[tuple[str, set[str]]]
+"""The lines that only one version of a file has, each with its keys."""
 
 
 def unread_changes(old: FileTree, new: FileTree) -> tuple[list[Finding], list[str]]:
@@ -49,26 +51,20 @@ def unread_changes(old: FileTree, new: FileTree) -> tuple[list[Finding], list[st
     findings = []
     unrelated = []
     for file in files.changed():
-        name = str((new if file in files.after else old).root / file)
         doubt = None if file in files.ignored else files.doubt(file)
         if doubt:
-            text = f"{name} has changed, and {doubt.why}"
-            causes = [Cause("", "changed", name)]
-            fault = _file_fault(file, files.before.get(file, ""), files.after.get(file, ""))
-            findings.append(
-                change_finding(
-                    Kind.NOT_CHECKED, doubt.verdict, text, causes, fix=doubt.fix, fault=fault
-                )
-            )
+            findings.append(files.finding(file, doubt))
         # A script's commands are reviewed elsewhere. Only a script without any is reported here.
         elif file in files.scripts:
             if is_mqsc_file(file) and lacks_commands(files.after.get(file, "")):
-                findings.append(no_commands_finding(name))
+                findings.append(no_commands_finding(files.shown(file)))
         # A file whose values were filled into the templates has been read, so it is not listed.
         elif not files.is_filled_in(file):
-            unrelated.append(name)
-    notes = [f"Changed, but not read as MQ definitions: {first_names(unrelated)}."]
-    return findings, notes if unrelated else []
+            unrelated.append(files.shown(file))
+
+    if not unrelated:
+        return findings, []
+    return findings, [f"Changed, but not read as MQ definitions: {first_names(unrelated)}."]
 
 
 def _file_fault(file: str, was: str, now: str) -> Fault:
@@ -120,6 +116,22 @@ class _Files:
             )
         ]
 
+    def shown(self, file: str) -> str:
+        """Return a file's name for reports, which is that in the later version if it has one."""
+        tree = self.new if file in self.after else self.old
+        return str(tree.root / file)
+
+    def finding(self, file: str, doubt: _Doubt) -> Finding:
+        name = self.shown(file)
+        return change_finding(
+            Kind.NOT_CHECKED,
+            doubt.verdict,
+            f"{name} has changed, and {doubt.why}",
+            [Cause("", "changed", name)],
+            fix=doubt.fix,
+            fault=_file_fault(file, self.before.get(file, ""), self.after.get(file, "")),
+        )
+
     def is_filled_in(self, file: str) -> bool:
         """Return whether the project file lists a file as a source of MQSC template values."""
         named = {
@@ -156,26 +168,36 @@ class _Files:
         if not (is_values or self._templates):
             return None
         edits = [*_changed_lines(now, was), *_changed_lines(was, now)]
+        used = self._variables_set_by(file, edits, is_values=is_values)
+        if used:
+            return _Doubt(f"sets {first_names(sorted(used))}, which a template of MQSC uses")
+        if self._changes_template_logic(file, edits):
+            return _Doubt("has template logic that decides which MQSC runs")
+        if is_values and edits:
+            return self._unnamed_values_doubt(file)
+        return None
+
+    def _variables_set_by(self, file: str, edits: _LineEdits, *, is_values: bool) -> set[str]:
+        """Return the variables of any template that a file's changed lines can set."""
         keys = {key for _, line_keys in edits for key in line_keys}
         used: set[str] = set()
         for template in self._templates:
             used |= template.set_by(file, keys, is_values=is_values)
-        if used:
-            return _Doubt(f"sets {first_names(sorted(used))}, which a template of MQSC uses")
+        return used
 
+    def _changes_template_logic(self, file: str, edits: _LineEdits) -> bool:
+        """Return whether a template's changed lines have a condition, a loop or an include."""
         is_template = any(template.file == file for template in self._templates)
-        # _CONTROL matches a template's conditions, loops and includes.
-        if is_template and any(_CONTROL.search(line) for line, _ in edits):
-            return _Doubt("has template logic that decides which MQSC runs")
+        return is_template and any(_CONTROL.search(line) for line, _ in edits)
 
-        # No template names a changed key. A loop or condition can still use it under another name.
-        has_logic = any(template.has_logic for template in self._templates)
-        verdict = Verdict.UNKNOWN if has_logic else Verdict.OK
-
-        # The effect of changed values is known only if the review filled them in, and no template
-        # has logic.
-        is_open = is_values and edits and (has_logic or not self.is_filled_in(file))
-        return _Doubt("has values that MQSC may depend on", verdict=verdict) if is_open else None
+    def _unnamed_values_doubt(self, file: str) -> _Doubt | None:
+        """Return the doubt about a values file whose changed keys no template names."""
+        why = "has values that MQSC may depend on"
+        # A loop or condition can still use such a key under another name.
+        if any(template.has_logic for template in self._templates):
+            return _Doubt(why)
+        # The effect of the values is known only if the review filled them in.
+        return None if self.is_filled_in(file) else _Doubt(why, verdict=Verdict.OK)
 
     @cached_property
     def _templates(self) -> list["_Template"]:
@@ -229,29 +251,43 @@ def _parse_template(
     `is_script` means that the file itself has MQSC. `values` are the texts of the values files, in
     which one variable can be built from others.
     """
-    # A Helm template can choose a file of MQSC.
-    is_chooser = ".Files." in text and "mqsc" in text.lower()
-    if not ((is_script or is_chooser) and _EXPRESSION.search(text)):
+    if not _is_mqsc_template(text, is_script=is_script):
         return None
     lines = [line for line in text.splitlines() if not line.lstrip().startswith(("*", "#"))]
-    logic = [line for line in lines if _CONTROL.search(line)]
+    logic = list(filter(_CONTROL.search, lines))
+    deciding = _lines_deciding_mqsc(file, text, lines, is_script=is_script) + logic
+    variables = {variable for line in deciding for variable in _variables_in(line)}
+    if not (variables or logic):
+        return None
 
-    # Keep only the lines that decide the MQSC: those that choose a file or set a variable in a Helm
-    # template, and the commands in a file such as a shell script.
-    if not is_script:
-        lines = [line for line in lines if ".Files." in line or ":=" in line] + logic
-    elif not is_mqsc_file(file):
-        statements, _ = statements_in(text, file)
-        lines = [statement.text for statement in statements] + logic
-    variables = {variable for line in lines for variable in _variables_in(line)}
     if variables:
         variables = _with_indirect_variables(variables, (text, *values))
+    has_logic = is_script and bool(logic)
+    is_chart = ".Values." in text
+    return _Template(file, variables, _assigned_variables(text), has_logic, is_chart)
 
-    # An assignment such as `QM=${QM:-QM1}` still takes its value from outside, so it does not
-    # count.
-    assigned = {variable for variable, value in _ASSIGNMENT.findall(text) if variable not in value}
-    template = _Template(file, variables, assigned, is_script and bool(logic), ".Values." in text)
-    return template if variables or logic else None
+
+def _is_mqsc_template(text: str, *, is_script: bool) -> bool:
+    """Return whether a text has variables, and has MQSC or is a Helm template that chooses some."""
+    chooses_mqsc = ".Files." in text and "mqsc" in text.lower()
+    return (is_script or chooses_mqsc) and bool(_EXPRESSION.search(text))
+
+
+def _lines_deciding_mqsc(file: str, text: str, lines: list[str], *, is_script: bool) -> list[str]:
+    """Return the lines that have or choose a template's MQSC. `lines` has all but comments."""
+    if not is_script:
+        # These lines of a Helm template choose a file, or set a variable.
+        return [line for line in lines if ".Files." in line or ":=" in line]
+    if is_mqsc_file(file):
+        return lines
+    # In a file such as a shell script, only the MQSC commands count.
+    statements, _ = statements_in(text, file)
+    return [statement.text for statement in statements]
+
+
+def _assigned_variables(text: str) -> set[str]:
+    """Return the shell variables that a text sets, except from outside as in `QM=${QM:-QM1}`."""
+    return {variable for variable, value in _ASSIGNMENT.findall(text) if variable not in value}
 
 
 def _with_indirect_variables(variables: set[str], texts: Iterable[str]) -> set[str]:
@@ -325,8 +361,27 @@ def _redeployed_scripts(names: Iterable[str], was: str, now: str) -> list[str]:
     return sorted(name for name in names if old[name] != new[name])
 
 
-_Definitions = dict[tuple[str, str], dict[tuple[str, str], Mapping[str, str]]]
-"""By file and queue manager, the attributes of each object that the file defines."""
+_Objects = dict[tuple[str, str], Mapping[str, str]]
+"""The attributes of each object that one file defines, by kind and name."""
+_Definitions = dict[tuple[str, str], _Objects]
+"""By file and queue manager."""
+
+
+class _FileVersions(NamedTuple):
+    """The objects that one file defines, before and after the change."""
+
+    file: str
+    was: _Objects
+    now: _Objects
+
+    @property
+    def removed(self) -> set[tuple[str, str]]:
+        return self.was.keys() - self.now.keys()
+
+    @property
+    def altered(self) -> set[tuple[str, str]]:
+        """The objects that are new, or have other attributes."""
+        return {key for key, attributes in self.now.items() if self.was.get(key) != attributes}
 
 
 class _HiddenChange(NamedTuple):
@@ -378,45 +433,69 @@ def _overridden_changes(
     `inferred` has the owners that clwl worked out, by file. A file whose queue managers are stated
     in the project file is skipped.
     """
-    # An owner is certain if a deployment mounts the script there, or if the file is named after it.
-    certain = (OwnerEvidence.MOUNT, OwnerEvidence.FILE_NAME)
-    unsure = {file for file, owner in inferred.items() if owner.evidence not in certain}
-    order = {key: at for at, key in enumerate(after)}
+    unsure = _files_with_unsure_owner(inferred)
     for (file, qmgr), was in before.items():
         now = after.get((file, qmgr), {})
         if was == now or old.entry(str(old.root / file)).qmgrs:
             continue
-        name = str((new if now else old).root / file)
-        removed = was.keys() - now.keys()
-        altered = {key for key, attributes in now.items() if was.get(key) != attributes}
-
-        for (other, other_qmgr), other_now in after.items():
-            if other_qmgr != qmgr or other == file or (other, qmgr) not in before:
-                continue
-            other_was = before[other, qmgr]
-            is_unsure = bool(unsure & {file, other})
-            # A removal has no effect if the other file defines the object too.
-            hidden = removed & other_now.keys()
-            if not is_unsure:
-                # Moving a definition is harmless if the queue managers of both files are known.
-                hidden &= other_was.keys()
-            runs_later = order[other, qmgr] > order.get((file, qmgr), len(order))
-            # An alteration has no effect if a later file still gives the object other attributes.
-            if runs_later:
-                hidden |= {
-                    key
-                    for key in altered & other_now.keys()
-                    if other_was.get(key) == other_now[key] != now[key]
-                }
-            # The two files may not really run together if an owner is unsure, or if they are in
-            # different folders.
-            if hidden and (is_unsure or PurePath(other).parent != PurePath(file).parent):
-                names = first_names(sorted(object_name for _, object_name in hidden))
+        tree = new if now else old
+        name = str(tree.root / file)
+        changed = _FileVersions(file, was, now)
+        for other, runs_later in _other_files(file, qmgr, before, after):
+            hidden = _hidden_objects(changed, other, unsure, runs_later=runs_later)
+            if hidden:
                 text = (
-                    f"the change to {names} in {name} has no effect if {new.root / other} "
-                    "runs on the same queue manager, and was not checked otherwise"
+                    f"the change to {_object_names(hidden)} in {name} has no effect if "
+                    f"{new.root / other.file} runs on the same queue manager, and was not checked "
+                    "otherwise"
                 )
                 yield _HiddenChange(text, name, file)
+
+
+def _files_with_unsure_owner(inferred: Mapping[str, Owner]) -> set[str]:
+    # An owner is certain if a deployment mounts the script there, or if the file is named after it.
+    certain = (OwnerEvidence.MOUNT, OwnerEvidence.FILE_NAME)
+    return {file for file, owner in inferred.items() if owner.evidence not in certain}
+
+
+def _other_files(
+    file: str, qmgr: str, before: _Definitions, after: _Definitions
+) -> Iterator[tuple[_FileVersions, bool]]:
+    """Yield a queue manager's other files that both versions have, and whether each runs later."""
+    runs_later = False
+    for (other, other_qmgr), now in after.items():
+        if (other, other_qmgr) == (file, qmgr):
+            runs_later = True
+        elif other_qmgr == qmgr and (other, qmgr) in before:
+            yield _FileVersions(other, before[other, qmgr], now), runs_later
+
+
+def _hidden_objects(
+    changed: _FileVersions, other: _FileVersions, unsure: set[str], *, runs_later: bool
+) -> set[tuple[str, str]]:
+    """Return the objects whose change in one file is hidden by another, which may not really run.
+
+    `unsure` has the files whose queue manager is not certain.
+    """
+    is_unsure = changed.file in unsure or other.file in unsure
+    is_same_folder = PurePath(other.file).parent == PurePath(changed.file).parent
+    if is_same_folder and not is_unsure:
+        return set()  # The two files certainly run together.
+
+    # A removal has no effect if the other file defines the object too.
+    hidden = changed.removed & other.now.keys()
+    if not is_unsure:
+        # Moving a definition is harmless if the queue managers of both files are known.
+        hidden &= other.was.keys()
+    # An alteration has no effect if a later file still gives the object other attributes.
+    if runs_later:
+        unchanged = other.now.keys() - other.altered
+        hidden |= {key for key in changed.altered & unchanged if other.now[key] != changed.now[key]}
+    return hidden
+
+
+def _object_names(keys: Iterable[tuple[str, str]]) -> str:
+    return first_names(sorted(name for _, name in keys))
 
 
 def _guessed_additions(
@@ -430,15 +509,23 @@ def _guessed_additions(
         if file not in inferred or inferred[file].evidence != OwnerEvidence.PROPOSED:
             continue
         added = now.keys() - before.get((file, qmgr), {}).keys()
-        defined_elsewhere = set()
-        for (_, other_qmgr), defined in before.items():
-            if other_qmgr != qmgr:
-                defined_elsewhere |= added & defined.keys()
+        defined_elsewhere = _defined_elsewhere(added, qmgr, before)
         if defined_elsewhere:
             name = str(new.root / file)
-            names = first_names(sorted(object_name for _, object_name in defined_elsewhere))
+            names = _object_names(defined_elsewhere)
             text = f"{name} was guessed to run on {qmgr}, but may redefine {names} elsewhere"
             yield _HiddenChange(text, name, file)
+
+
+def _defined_elsewhere(
+    keys: set[tuple[str, str]], qmgr: str, definitions: _Definitions
+) -> set[tuple[str, str]]:
+    """Return those of some objects that the file of another queue manager defines."""
+    found = set()
+    for (_, other_qmgr), defined in definitions.items():
+        if other_qmgr != qmgr:
+            found |= keys & defined.keys()
+    return found
 
 
 def _definitions_by_file(part: EnvironmentFiles) -> _Definitions:
