@@ -130,13 +130,13 @@ def _transfer_to(step: Step, host: str | None) -> Transfer | None:
     If the host is not known, the transfer is known only if the step has no choice of hosts.
     """
     if host is None:
-        return next(iter(step.transfers), None) if len(valid_hosts(step.hop)) <= 1 else None
-    routes = (
-        (transfer, transfer.branch.route)
-        for transfer in step.transfers
-        if transfer.branch and transfer.branch.route
-    )
-    return next((transfer for transfer, route in routes if route[c.DEST_QMGR] == host), None)
+        has_choice = len(valid_hosts(step.hop)) > 1
+        return None if has_choice else next(iter(step.transfers), None)
+    for transfer in step.transfers:
+        route = transfer.branch and transfer.branch.route
+        if route and route[c.DEST_QMGR] == host:
+            return transfer
+    return None
 
 
 def _channel_handle(paths: Paths, hop: Hop, before: Transfer) -> tuple[tuple[str, ...], int]:

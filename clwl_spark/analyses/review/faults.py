@@ -563,8 +563,10 @@ def _sets(edit: Edit, kinds: str, keywords: str) -> bool:
 
     `kinds` and `keywords` are lists of object kinds and attributes, separated by spaces.
     """
-    changed = {*keywords.split()} & {*edit.keywords} if edit.kind in kinds.split() else ()
-    return any(edit.new and (edit.new.get(keyword) or keyword == "REPOS") for keyword in changed)
+    if edit.kind not in kinds.split() or not edit.new:
+        return False
+    changed = {*keywords.split()} & {*edit.keywords}
+    return "REPOS" in changed or any(map(edit.new.get, changed))
 
 
 def _words(finding: Finding) -> set[str]:

@@ -234,7 +234,8 @@ class FlowReview:
         # put.
         if not senders or change.put.object_name != ANY_QUEUE or change.messages:
             return False
-        return senders.isdisjoint(ending.qmgr for ending in change.before.eventual) and all(
+        may_await_replies = any(ending.qmgr in senders for ending in change.before.eventual)
+        return not may_await_replies and all(
             ending.cause == "CHANNEL_DOWN"
             and snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [ending.object])
             for ending in harm
@@ -606,10 +607,10 @@ def _group_fault(group: Sequence[_Difference]) -> Fault:
     # of shares, is identified by its first name.
     if kind == Kind.DIVERTED:
         faults = {Fault(kind, ending.qmgr, ending.queue) for ending in endings}
+    elif endings:
+        faults = {ending.fault for ending in endings}
     else:
-        faults = {ending.fault for ending in endings} or {
-            Fault(kind.replace("_", "-"), "", min(names))
-        }
+        faults = {Fault(kind.replace("_", "-"), "", min(names))}
     first, *others = sorted(faults)
     # A channel's fault is the same whichever flows cross the channel.
     if kind == Kind.CHANNEL:
@@ -647,6 +648,16 @@ def _describe_shifts(change: FlowChange) -> str:
     return ", ".join(parts)
 
 
+def _describe_part(difference: _Difference, ending: Ending) -> str:
+    """Return the words that go before "messages" if only copies, or only some of them, end so."""
+    flow = difference.change.after
+    if ending in flow.streamed or flow.is_publication:
+        return "copies of the "
+    if difference.share < 1 - SHARE_TOLERANCE:
+        return f"{percent(difference.share)} of the "
+    return ""
+
+
 def _describe_former_destinations(change: FlowChange) -> str:
     """Name the destinations that a put no longer reaches, or else all that it used to reach."""
     old = {*change.before.eventual, *change.before.streamed}
@@ -669,10 +680,7 @@ def _describe_difference(difference: _Difference) -> str:
         return f"the share of {messages} changes on {_describe_shifts(change)}"
     if ending.is_unknown:
         return f"cannot confirm that {messages} arrive: {ending.detail}"
-    if ending in change.after.streamed or change.after.is_publication:
-        messages = f"copies of the {messages}"
-    elif difference.share < 1 - SHARE_TOLERANCE:
-        messages = f"{percent(difference.share)} of the {messages}"
+    messages = _describe_part(difference, ending) + messages
     if difference.kind == Kind.DIVERTED:
         earlier = _describe_former_destinations(change)
         itself = ", the sender itself," if ending.qmgr == put.qmgr else ""

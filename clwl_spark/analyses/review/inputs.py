@@ -301,15 +301,23 @@ def _check_has_definitions(tree: FileTree, parts: Sequence[EnvironmentFiles]) ->
     # A git revision is read from a temporary folder, so its `actual` path differs from its root.
     if is_used or tree.actual != tree.root:
         return
-    rejects = [reject for reading in tree.readings for reject in reading.rejects]
-    rejects += tree.unreadable
-    why = f" ({rejects[0].file}:{rejects[0].line}: {rejects[0].reason})" if rejects else ""
+    why = _first_reject_in_brackets(tree)
     folder = tree.root if tree.root.name else absolute_path(tree.root)
     raise InputError(
         f"no queue manager's definitions were found in {folder}{why}. Provide MQSC "
         "scripts, dmpmqcfg dumps or DISPLAY output, with --observer if they name no queue "
         "manager"
     )
+
+
+def _first_reject_in_brackets(tree: FileTree) -> str:
+    """Describe a tree's first unreadable line, to follow a sentence; blank if it has none."""
+    rejects = [reject for reading in tree.readings for reject in reading.rejects]
+    rejects += tree.unreadable
+    if not rejects:
+        return ""
+    first = rejects[0]
+    return f" ({first.file}:{first.line}: {first.reason})"
 
 
 def _read_tree(

@@ -431,16 +431,17 @@ class UnprovenChanges:
         """The XMITQs, channels and final queues that the affected puts used before the change."""
         flows = [change.before for change in self._affected_flows]
         links = {crossing.link for flow in flows for crossing in flow.crossings}
-        return {
-            *(
-                (ending.qmgr, ending.queue)
-                for flow in flows
-                for ending in flow.eventual
-                if ending.has_arrived
-            ),
-            *((link.qmgr, name) for link in links for name in (link.xmitq, link.channel)),
-            *((link.dest, link.channel) for link in links),
+        objects = {
+            (ending.qmgr, ending.queue)
+            for flow in flows
+            for ending in flow.eventual
+            if ending.has_arrived
         }
+        for link in links:
+            objects.add((link.qmgr, link.xmitq))
+            objects.add((link.qmgr, link.channel))
+            objects.add((link.dest, link.channel))
+        return objects
 
     @cached_property
     def _has_subscribers(self) -> bool:

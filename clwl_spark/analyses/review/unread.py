@@ -105,16 +105,15 @@ class _Files:
         """Return the files that differ between two revisions, except those only renamed."""
         before = self.before
         after = self.after
-        # A file that only one version has was renamed if the other version has its text.
-        moved = {*before.values()} & {*after.values()}
-        return [
-            file
-            for file in sorted(before | after)
-            if before.get(file) != after.get(file)
-            and (
-                (file in before and file in after) or before.get(file, after.get(file)) not in moved
-            )
-        ]
+        common_texts = {*before.values()} & {*after.values()}
+
+        def is_changed(file: str) -> bool:
+            if file in before and file in after:
+                return before[file] != after[file]
+            # A file that only one version has was renamed if the other version has its text.
+            return before.get(file, after.get(file)) not in common_texts
+
+        return list(filter(is_changed, sorted(before | after)))
 
     def shown(self, file: str) -> str:
         """Return a file's name for reports, which is that in the later version if it has one."""

@@ -52,7 +52,8 @@ class TimedChange:
         """
         stages: list[Stage] = []
         definitions: Mapping[str, pa.Table] | None = None
-        for stage in _split_at(_split_at(real, self.times.start), self.times.end):
+        split_at_start = _split_at(real, self.times.start)
+        for stage in _split_at(split_at_start, self.times.end):
             # Outside its time range, the change only leaves channels to start again, in the stage
             # where it ends.
             if stage.start not in self.times:
