@@ -53,6 +53,7 @@ class Operation:
     message_id: bytes | None = None
     at: Moment | None = None
     topic: str = ""
+    shows_destination: bool = True
 
 
 def is_probe(document: Document) -> bool:
@@ -131,6 +132,7 @@ def _route_record(operation: Operation, later: Iterator[Operation]) -> Record | 
     reason = _feedback_reason(operation.feedback)
     # Any feedback but "not delivered" means a failure, even if it is not a reason code (None).
     has_failed = reason != 0
+    has_destination = operation.shows_destination and not has_failed
     put = {
         "qmgr": operation.qmgr,
         "object_type": "TOPIC" if operation.topic else "QUEUE",
@@ -139,7 +141,7 @@ def _route_record(operation: Operation, later: Iterator[Operation]) -> Record | 
         "message_id": operation.message_id,
         "reason": reason,
         # A put that failed has no destination, and one without a remote queue manager is local.
-        "dest_qmgr": None if has_failed else operation.remote_qmgr or operation.qmgr,
+        "dest_qmgr": (operation.remote_qmgr or operation.qmgr) if has_destination else None,
         **(_remote_route(operation, later) if _is_remote(operation) else _local_route(operation)),
     }
     return Record("observed_routes", put, KIND)
@@ -221,11 +223,13 @@ def _requested_put(parameters: dict[str, str], summary: Document, error: object)
     hops = summary.get("channelCount", 0)
     final = text_field(summary, "finalQueueManager")
     # After more than one channel, the final queue manager is not the put's own destination.
+    is_direct = isinstance(hops, int) and hops <= 1
     return Operation(
         kind="PUT" if final or failed else "",
         qmgr=parameters.get("m", ""),
         queue=parameters.get("q", ""),
-        remote_qmgr=final if isinstance(hops, int) and hops <= 1 else "",
+        remote_qmgr=final if is_direct else "",
+        shows_destination=is_direct,
         feedback=str(failed.get("mqrc", "")),
     )
 

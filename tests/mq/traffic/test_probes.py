@@ -137,6 +137,11 @@ def test_the_commands_options_tell_the_put_however_they_are_written(words):
     assert (row["qmgr"], row["object_name"], row["dest_qmgr"]) == ("QM1", "A", "QM2")
 
 
+def test_a_summary_of_several_channels_gives_no_destination_of_the_first_hop():
+    (row,) = of_json(parameters="-m QM1 -q A", finalQueueManager="QM3", channelCount=2)
+    assert (row["qmgr"], row["reason"], row["dest_qmgr"]) == ("QM1", 0, None)
+
+
 def test_a_put_that_is_shown_goes_before_the_command_and_has_its_moment_in_utc():
     details = {"queueManager": "QM5", "objectType": "topic", "objectName": "news"}
     shown = {"operation": "MQPUT", "epochMilliSec": 1_001, "details": details}
