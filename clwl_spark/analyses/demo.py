@@ -79,7 +79,10 @@ def route_samples(context: Context) -> RunSummary:
 
 
 def check_is_demo(lake: Lake, is_own: Column) -> None:
-    """Raise `LakeStateError` if the lake has a row of `snapshots` that is not `is_own`."""
+    """Raise `LakeStateError` if the lake has other data, which the demo must not overwrite.
+
+    `is_own` is a filter on the table `snapshots` that is true for the demo's snapshots.
+    """
     snapshots = lake.read_or_empty(SNAPSHOTS.name)
     if not snapshots.where(~is_own).isEmpty():
         raise LakeStateError(

@@ -65,7 +65,10 @@ def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
 
 
 def _suggested_commands(paths: Paths, flows: Iterable[Flow]) -> Iterator[tuple[Put, str]]:
-    """Yield each complete command in the fix for a harmful ending, after the put that it is for."""
+    """Yield (put, MQSC command) for the fixes that are suggested where messages do not arrive.
+
+    A command that still has a placeholder for the user to fill in is left out.
+    """
     for flow in flows:
         for problem in flow.problems:
             if problem.is_harm:
@@ -74,7 +77,11 @@ def _suggested_commands(paths: Paths, flows: Iterable[Flow]) -> Iterator[tuple[P
 
 
 def extract_commands(network: Network, fix: str) -> list[str]:
-    """Extract `COMMAND ON 'QM'` MQSC from a fix's advice text, for known queue managers only."""
+    """Return the MQSC commands in a fix's advice text, in the form that `what-if --change` takes.
+
+    For example, "run START CHANNEL(TO.QM2) on QM1" gives `START CHANNEL(TO.QM2) ON 'QM1'`. A
+    command is left out if it has a placeholder, or if its queue manager is not in the snapshot.
+    """
     return [
         f"{command} ON '{qmgr}'"
         for command, qmgrs in _COMMAND.findall(fix)

@@ -175,7 +175,11 @@ def read_host_shares(
 
 
 def _choosers(views: NamedFrames, names: Collection[str], *, with_approach: bool) -> DataFrame:
-    """Return the choosers that use one of the names, or with `with_approach` all on their paths."""
+    """Return the choosers whose shares are to be reported: those that use one of the names.
+
+    With `with_approach`, all choosers are returned. `views` has only the paths that were selected
+    for these names, so this adds just the other hops of those paths.
+    """
     stretches = _view(views, "choice_stretches")
     if not with_approach:
         stretches = stretches.where(_is_named(names))
@@ -259,17 +263,23 @@ def _narrowed(
 def _stopped_before(paths: DataFrame, meetings: DataFrame) -> DataFrame:
     """Return the IDs of the paths whose messages stop before they get to one of the queues.
 
-    `meetings` has each path and hop that uses one of the queues. A path is selected if its
-    application put to the same name as those paths, but it ends before the earliest such hop.
+    For example, they wait for the channel to the gateway that would choose the queue's host.
+    `meetings` has the path ID and hop number of each hop that uses one of the queues. A path is
+    selected if its application put to the same name as one of those paths, but it has too few hops
+    to get that far.
     """
     # `happens` is false for the hops that only show where a stopped message's route leads.
-    ends = paths.groupBy(PATH_ID).agg(
+    path_ends = paths.groupBy(PATH_ID).agg(
         F.min_by(c.OBJECT_NAME, "step").alias(c.OBJECT_NAME),
         F.max(F.when(F.col("happens"), F.col("hop"))).alias("last_hop"),
     )
-    ends = checkpoint(ends)
-    met = meetings.join(ends, PATH_ID).groupBy(c.OBJECT_NAME).agg(F.min("hop").alias("met_at"))
-    stopped = ends.join(checkpoint(met), c.OBJECT_NAME).where(F.col("last_hop") < F.col("met_at"))
+    path_ends = checkpoint(path_ends)
+    first_meetings = (
+        meetings.join(path_ends, PATH_ID).groupBy(c.OBJECT_NAME).agg(F.min("hop").alias("met_at"))
+    )
+    stopped = path_ends.join(checkpoint(first_meetings), c.OBJECT_NAME).where(
+        F.col("last_hop") < F.col("met_at")
+    )
     return stopped.select(PATH_ID)
 
 
@@ -317,4 +327,5 @@ def _intervals(counts: DataFrame, choosers: DataFrame, width: int) -> list[HostI
 
 
 def _order(row: Chosen) -> tuple[object, ...]:
+    """Return a sort key: by chooser, time and host, with the rows without a host last."""
     return row.chooser, row.starts_at, row.host is None, row.host

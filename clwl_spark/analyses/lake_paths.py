@@ -40,8 +40,11 @@ def flows_through(
 ) -> tuple[dict[Put, Flow], bool, int]:
     """Find the puts whose messages use a queue, channel or queue manager, with their paths.
 
-    The `recorded` puts are searched. With `possible`, or if none matches, so are all puts that the
-    definitions allow. Returns (path by put, whether all were searched, number skipped as too many).
+    `recorded` are the puts of the lake's traffic, and are searched first. If none of them uses the
+    object, or with `possible`, the puts that the definitions allow are searched too.
+
+    Returns each matching put's flow, whether the possible puts were searched, and how many of those
+    were skipped because there were too many.
     """
     # `kind` is the type of the object called `name`. The scope is a cheap first filter, with the
     # puts that might use it.
@@ -60,8 +63,8 @@ def flows_through(
 
     # A blank snapshot ID is enough here, because the requests are only compared with each other.
     followed = {put.request("") for put in flows}
-    points = entry_points(paths.network, select=scope.senders_to)
-    others = [put for put in points if put.request("") not in followed]
+    possible_puts = entry_points(paths.network, select=scope.senders_to)
+    others = [put for put in possible_puts if put.request("") not in followed]
     flows |= users(others[:_MAX_PUTS])
     return flows, True, len(others[_MAX_PUTS:])
 

@@ -112,7 +112,11 @@ def put_shares(
 
 
 def _plan_with_shares_of_mix(paths: Paths, puts: Sequence[PutVolume], mix: Balance) -> None:
-    """Give each put's plan in `paths` the shares that it has in the mix, instead of by itself."""
+    """Overwrite the route shares in the puts' cached plans with their shares in the `mix`.
+
+    A plan's own shares assume that no other put uses its channels. After this call, `paths` follows
+    each put with the shares that it gets when all of `puts` compete for the channels.
+    """
     requests = [put.request(paths.network.snapshot_id) for put in puts]
     paths.plans_of(requests)  # This fills `paths.plans`.
     for request, row in zip(requests, mix.requests, strict=True):
@@ -141,7 +145,10 @@ def lake_traffic_shares(context: Context, snapshot_id: str) -> TrafficSharesResu
 
 
 def _loads(routes: pa.Table) -> Row:
-    """Sum counted routes by destination, by channel and by request."""
+    """Return the `queue_managers`, `channels` and `requests` lists of a `TrafficSharesResult`.
+
+    `routes` has a message count for each put and route. Failed puts appear only in `requests`.
+    """
     rows = routes.to_pylist()
     delivered = [row for row in rows if not row[c.REASON]]
     return {
@@ -202,6 +209,8 @@ def advise_weights_in_lake(
     check_qmgr(qmgr, paths.network.defined, snapshot_id)
     advice = weights.advise_weights(put, ratio, paths)
     stored_puts = count_puts(context.lake, paths)
+    # Test the advice on the stored messages that use this queue manager's channels. If it forwards
+    # any, the messages of all senders must be replayed. Otherwise its own are enough.
     if _forwards_any(qmgr, stored_puts, paths):
         return _with_replay(context, advice, paths, qmgr, only_sender="")
     if any(stored.qmgr == qmgr for stored in stored_puts):
@@ -211,7 +220,8 @@ def advise_weights_in_lake(
 
 def _forwards_any(qmgr: str, puts: Iterable[Put], paths: Paths) -> bool:
     """Return whether a queue manager sends any put's messages over a channel on a later hop."""
-    # Without a length, no MAXMSGL hides the later hops of shorter messages.
+    # The length is set to 0 because a put stands for messages of several lengths. If its longest
+    # exceeded a MAXMSGL, the path would end there, although the shorter ones go on.
     flows = paths.each_flow(replace(put, length=0) for put in puts)
     later_steps = (step for flow in flows for step in flow.steps[1:])
     return any(step.hop.place.qmgr == qmgr and step.crossings for step in later_steps)

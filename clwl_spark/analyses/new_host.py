@@ -122,8 +122,8 @@ def classify_design(path: CurrentPath, rows: Sequence[Row]) -> Design:
         return Design.NOT_SHARED
     if any(row[c.QTYPE] != QueueType.QLOCAL and row[c.CLUSTER] for row in on_hosts):
         return Design.ALIAS_ON_EACH_HOST
-    passed = (row for row in rows if row[c.QMGR] in path.others and row[c.QUEUE] in path.names)
-    if any(row[c.QTYPE] != QueueType.QLOCAL for row in passed):
+    on_the_way = (row for row in rows if row[c.QMGR] in path.others and row[c.QUEUE] in path.names)
+    if any(row[c.QTYPE] != QueueType.QLOCAL for row in on_the_way):
         return Design.ALIAS_ON_A_GATEWAY
     return Design.SHARED_QUEUE
 
@@ -167,7 +167,11 @@ def _clusters_of(definitions: Iterable[Row]) -> set[str]:
 
 
 def _outvoted_targets(definitions: Iterable[Row], chosen: Iterable[Sequence[Row]]) -> set[str]:
-    """Return the queues that only the aliases which lost the majority vote have as their target."""
+    """Return the alias targets that only a minority of the current hosts use.
+
+    For example, if ORDERS is an alias for A on two hosts and for B on one, the result is B.
+    `definitions` are all of the hosts' rows, and `chosen` has the majority's rows for each name.
+    """
     targets = {row[c.TARGET] for row in definitions if row[c.QTYPE] == QueueType.QALIAS}
     return targets - {models[0][c.TARGET] for models in chosen}
 
@@ -212,7 +216,10 @@ def _sharing_of(name: str, clusters: Sequence[str], new: str) -> tuple[dict[str,
 def _share_existing_queue(
     new: str, existing: Sequence[Row], models: Sequence[Row]
 ) -> Iterator[Need]:
-    """Yield the steps that share the new host's queue in those clusters of the hosts it lacks."""
+    """Yield the steps that share the new host's existing queue in all of the models' clusters.
+
+    The queue also stays in the clusters that it is in now.
+    """
     clusters = _clusters_of(models)
     current_clusters = _clusters_of(existing)
     if clusters <= current_clusters:
@@ -412,9 +419,11 @@ def _define_receiver(new: str, name: str, cluster: str, host_rows: Sequence[Row]
 
 
 def _alter_existing_channel(existing: Sequence[Row], host_rows: Sequence[Row]) -> Iterator[Need]:
-    """Yield the MQSC that raises a new host's CLUSRCVR to the other hosts' rank and priority.
+    """Yield the steps that let a new host's existing CLUSRCVRs in one cluster get messages.
 
-    One good channel is enough. The member is resumed if any of its channels shows it as suspended.
+    A channel gets none if its CLWLRANK or CLWLPRTY is below that of the current hosts' channels
+    (`host_rows`). One good channel is enough, so only the one that needs the fewest changes is
+    altered. A suspended queue manager is also resumed.
     """
     best = min(
         existing,
@@ -478,8 +487,8 @@ def _cluster_sender_needs(
         else:
             why = f"define a CLUSSDR to a full repository of {cluster}; the snapshot shows none"
             yield Need(new, "", why)
-    for repository, joined in by_repository.items():
-        yield from _connect_to_repository(new, repository, joined, senders)
+    for repository, its_clusters in by_repository.items():
+        yield from _connect_to_repository(new, repository, its_clusters, senders)
 
 
 def _first_repository(cluster: str, channels: Sequence[Row]) -> _Repository | None:
@@ -679,8 +688,9 @@ def _read_definitions(
     topology = read_checked_topology(lake, [snapshot_id])
     on_path = topology.queues.where(F.col(c.QUEUE).isin(sorted(path.names)))
     queues = _owners_rows(on_path, c.QUEUE)
-    shared_in = {row[c.CLUSTER] for row in _host_definitions(path, queues) if row[c.CLUSTER]}
-    clusters = shared_in or _clusters_reaching(path.hosts, traced)
+    queue_clusters = {row[c.CLUSTER] for row in _host_definitions(path, queues) if row[c.CLUSTER]}
+    # If the queue is not shared, the new host joins the clusters by which messages reach it now.
+    clusters = queue_clusters or _clusters_reaching(path.hosts, traced)
 
     is_relevant = F.col(c.CLUSTER).isin(sorted(clusters)) | (F.col(c.QMGR) == new)
     receivers = _owners_rows(topology.cluster_channels.where(is_relevant), c.CHANNEL)

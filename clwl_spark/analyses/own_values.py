@@ -67,28 +67,30 @@ def own_message_id(message_id: bytes | None) -> str | None:
     """
     with suppress(UnicodeDecodeError):
         text = (message_id or b"").rstrip(b"\0 ").decode()
-        # A few hexadecimal digits, such as 4142, can spell a word by chance.
+        # Bytes that were loaded as hexadecimal can spell a word by chance, as 4142 spells AB. So a
+        # single character, or only letters, does not count as text.
         if text.isprintable() and len(text) > 1 and not text.isalpha():
-            is_own = stored_message_id(text) == text.encode()
-            return text if is_own else None
+            loads_as_itself = stored_message_id(text) == text.encode()
+            return text if loads_as_itself else None
     return None
 
 
 def puts_with_value(lake: Lake, text: str) -> DataFrame:
-    """Return the period's rows of `messages` whose message ID or any kept value is a text."""
-    matches = _has_message_id(text)
+    """Return the period's rows of `messages` whose message ID or any kept value equals `text`."""
+    has_id = _has_message_id(text)
     messages = lake.read_or_empty(MESSAGES.name)
     names = list(read_kept_types(lake))
     if not names:
-        return messages.where(matches)
+        return messages.where(has_id)
 
     has_value = reduce(Column.__or__, (_kept_value(name) == text for name in names))
-    # If MQ's record or another export has supplied the message, the user's row is a repeat.
+    # If the lake already had the message, as from MQ's own records, the user's values are only in
+    # `repeated_puts`. So the messages whose repeat has the value match too.
     repeats = _sole_repeats(lake.read_or_empty(REPEATED_PUTS.name)).where(has_value)
-    repeated = [c.QMGR, c.PUT_TIME, c.MESSAGE_ID]
-    marked = repeats.select(*repeated).distinct().withColumn("is_repeated", F.lit(True))
-    rows = marked.join(messages, repeated, "right")
-    return rows.where(matches | has_value | F.col("is_repeated")).select(*messages.columns)
+    message_key = [c.QMGR, c.PUT_TIME, c.MESSAGE_ID]
+    marked = repeats.select(*message_key).distinct().withColumn("is_repeated", F.lit(True))
+    rows = marked.join(messages, message_key, "right")
+    return rows.where(has_id | has_value | F.col("is_repeated")).select(*messages.columns)
 
 
 def _has_message_id(text: str) -> Column:
@@ -146,7 +148,11 @@ def read_kept_values(lake: Lake, puts: Sequence[PutKey]) -> list[dict[str, str |
 def _texts_in_turn(
     puts: Sequence[PutKey], texts_by_put: dict[PutKey, list[str]]
 ) -> Iterator[tuple[PutKey, str]]:
-    """Pair each put with one of its key's texts. Puts with the same key take them in turn."""
+    """Pair each put with the JSON text of its kept values, which is blank if it has none.
+
+    Several messages can have the same key. The first such put then gets the key's first text, the
+    second put the second text, and so on, so that all of the values are shown.
+    """
     turns: dict[PutKey, int] = defaultdict(int)
     for put in puts:
         texts = texts_by_put.get(put, [""])
@@ -155,7 +161,11 @@ def _texts_in_turn(
 
 
 def _values_of_repeats(lake: Lake, wanted: DataFrame) -> dict[PutKey, str]:
-    """Collect `kept_values` of the wanted repeats. They match by message ID, without put_seq."""
+    """Return the kept values of the repeats as JSON text, by put key with `put_seq` set to None.
+
+    `wanted` has the queue managers and put times to read. A repeat is matched with its message by
+    message ID instead of put_seq, so one without an ID is left out.
+    """
     repeats = _values_by_put(wanted, _sole_repeats(lake.read_or_empty(REPEATED_PUTS.name)))
     return {
         put._replace(put_seq=None): texts[0] for put, texts in repeats.items() if put.message_id

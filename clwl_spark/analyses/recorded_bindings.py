@@ -37,9 +37,10 @@ _NO_HOST: Final = "?"
 
 
 class Period(NamedTuple):
-    """The puts from `start` until the next period. `paths` opens the real and the replayed paths.
+    """A span of time in which one real configuration was in force. It lasts until the next period.
 
-    It is None if the two are the same.
+    `start` is in microseconds. `paths` is a function that returns the real and the replayed paths,
+    or None if there is nothing to compare.
     """
 
     start: int
@@ -47,7 +48,11 @@ class Period(NamedTuple):
 
 
 class _Outdated(NamedTuple):
-    """Only `kept_share` of the opens of one kind keep their record. The others get `rest`."""
+    """A kind whose recorded choice is less likely in the replay, during one period.
+
+    The fraction `kept_share` of its opens keep their record. The others get the record `rest`,
+    which lacks that choice.
+    """
 
     kind: int
     period: int
@@ -131,7 +136,8 @@ def _find_outdated(kinds: Sequence[Row], periods: Sequence[Period]) -> Iterator[
 
 
 def _outdated_in_period(kinds: Sequence[Row], real: Paths, replayed: Paths) -> Iterator[_Outdated]:
-    """Compare the real and the replayed hops of each kind of one period."""
+    """Yield the kinds of one period whose recorded choice the replay makes less likely."""
+    # Without the sender's definitions, the real shares are unknown, so its records are kept.
     kinds = [kind for kind in kinds if kind["qmgr"] in real.network.defined]
     flows = real.flows(map(_put_of, kinds))
     places = {hop.place for flow in flows.values() for hop in flow.hops}
@@ -172,20 +178,28 @@ def _compare_choices(text: str, hops: Sequence[tuple[Hop, Hop]]) -> tuple[float,
 def _reduced_likelihoods(
     record: Sequence[RecordedPut], hops: Sequence[tuple[Hop, Hop]]
 ) -> dict[str, float]:
-    """Return the replayed share over the real one, for each queue manager where that is below 1."""
+    """Return the queue managers whose recorded choice is less likely in the replay, with a ratio.
+
+    The ratio is the recorded host's replayed share divided by its real share. For example, it is
+    0.5 if that host had half of the messages and now gets a quarter. `hops` pairs each real hop
+    with the replayed one.
+    """
     ratios: dict[str, float] = {}
     for real, replayed in hops:
         qmgr = real.place.qmgr
         hosts = recorded_hosts(record, qmgr)
-        before = _share_of(hosts, real)
-        ratio = round(_share_of(hosts, replayed) / before, 6) if before else 1
+        real_share = _share_of(hosts, real)
+        ratio = round(_share_of(hosts, replayed) / real_share, 6) if real_share else 1
         if ratio < ratios.get(qmgr, 1):
             ratios[qmgr] = ratio
     return ratios
 
 
 def _share_of(hosts: Collection[str], hop: Hop) -> float:
-    """Return the share of a hop's messages that go to some hosts. Without a route, they stay."""
+    """Return the share of a hop's messages that go to one of the `hosts`.
+
+    Messages that take no route count for the hop's own queue manager.
+    """
 
     def host_of(route: Row | None) -> str:
         return route[c.DEST_QMGR] if route else hop.place.qmgr

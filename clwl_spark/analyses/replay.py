@@ -61,15 +61,16 @@ def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str 
     """Route the stored messages to their ends under the snapshot of `paths`, and count the hops.
 
     The snapshot applies to every message, whenever it was put. A queue manager that is down puts
-    nothing. Duplicates are rejected if the lake rejected any. `sender` leaves out all others.
+    nothing. Duplicates are rejected if the lake rejected any. If `sender` is not blank, only the
+    messages that were put on that queue manager are routed.
     """
     snapshot = paths.network.snapshot
     messages = _messages_to_replay(lake, paths, sender)
     replayer = Replayer.on_snapshot(paths, options).like(lake)
     hops = max(_HOPS, hop_limit(lake))
     with releasing():
-        # A message can carry the route that MQ really chose. Drop those that this snapshot
-        # outdates.
+        # A message can carry the route that MQ really chose, which routing then follows. Where this
+        # snapshot makes that route less likely, some records are dropped so that it chooses again.
         if paths.rule_set.semantics.follows_records:
             queues = snapshot.names(QUEUES.name, c.QUEUE)
             messages = without_outdated_records(messages, _real_periods(lake, paths), queues)
@@ -99,10 +100,11 @@ def _messages_to_replay(lake: Lake, paths: Paths, sender: str) -> DataFrame:
 
 
 def _real_periods(lake: Lake, replayed: Paths) -> list[Period]:
-    """Return the periods of the lake's captures, under which MQ made its recorded choices.
+    """Return the periods in which each of the lake's captured configurations was in force.
 
-    Each period can open the paths of its capture together with `replayed`, for comparison. A
-    snapshot with `changed_tables` is derived from events, and is not a capture.
+    MQ made its recorded choices under these configurations, so the replay compares each of them
+    with `replayed`. A snapshot with `changed_tables` is derived from events, and starts no period.
+    A lake without captures gets one period with nothing to compare.
     """
 
     def open_paths(snapshot_id: str) -> tuple[Paths, Paths]:
@@ -140,10 +142,11 @@ def _as_routes(hops: pa.Table, snapshot: Snapshot) -> pa.Table:
 
 
 def _dispositions(hops: pa.Table, snapshots: Snapshots) -> DispositionCounts:
-    """Count how the messages end, by looking up the ending ID of each counted hop.
+    """Count the replayed messages by how they end, such as delivered, waiting or refused.
 
-    An ending ID has a row for each way in which the hop's messages end. COPIES is how many messages
-    or copies end that way per hop, and IS_EXPECTED marks a number that is only an expected share.
+    Each row of `hops` has a count and an ending ID. `snapshots.endings` has a row for each way in
+    which the messages with that ID end. Its COPIES is the number that end this way per counted hop,
+    and IS_EXPECTED marks a number that is only an estimate.
     """
     sums = hops.group_by(ENDING_ID).aggregate([(COUNT, "sum")])
     counts = {row[ENDING_ID]: row[f"{COUNT}_sum"] for row in sums.to_pylist()}

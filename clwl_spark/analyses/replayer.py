@@ -43,8 +43,8 @@ class Replayer:
         snapshots = Snapshots(snapshot, (SnapshotRef(snapshot.snapshot_id, 0),), is_complete=True)
         router = Router(snapshots, options, paths.rule_set.semantics, open_paths=lambda _: paths)
 
-        # Leave out the publications received from another queue manager. `paths` plans them as
-        # later hops, and as a first hop they have another plan (`RuleSet.is_onward`).
+        # The router's cache must not get the publications that name the queue manager they came
+        # from. Their plan depends on whether they are a first or a later hop (`RuleSet.is_onward`).
         known = [
             plan
             for request, plan in paths.plans.copy().items()
@@ -68,10 +68,11 @@ class Replayer:
         return cls(Router(snapshots, options, rule_set.semantics, rule_set.exit_function))
 
     def like(self, lake: Lake, midnight: int | None = None) -> Self:
-        """Return a copy that rejects duplicates if a lake rejected any.
+        """Return a copy of the replayer that is set up to route as a lake did.
 
-        With `midnight`, in microseconds, the copy starts from the routing state that the lake saved
-        for that time.
+        It rejects duplicates if the lake rejected any. With `midnight`, in microseconds, it starts
+        from the routing state that the lake saved for that time, and otherwise from an empty
+        history.
         """
         router = self.router
         if not rejected_duplicates(lake).isEmpty():

@@ -82,19 +82,19 @@ def expected_routes(paths: Paths, requests: Mapping[Request, float], *, is_first
 
 
 def without_deliveries(routes: pa.Table) -> pa.Table:
-    """Drop the rows of later hops that only deliver a message to a local queue.
+    """Drop the later hops that only deliver to a local queue, because they make no routing choice.
 
-    A put keeps all of its rows if any of them fails or leaves the queue manager. First hops are
-    always kept.
+    All rows of a later hop's put are kept if any of them fails or leaves the queue manager. First
+    hops are always kept.
     """
     is_delivery = pc.field(c.IS_LOCAL) & (pc.field(c.REASON) == 0)
-    deciding = set(request_keys(routes.filter(~is_delivery)))
-    is_kept = pa.array([key in deciding for key in request_keys(routes)], pa.bool_())
+    puts_with_other_results = set(request_keys(routes.filter(~is_delivery)))
+    is_kept = pa.array([key in puts_with_other_results for key in request_keys(routes)], pa.bool_())
     return routes.filter(pc.or_(routes[IS_FIRST], is_kept))
 
 
 def request_keys(routes: pa.Table) -> Iterable[tuple[str, ...]]:
-    """Return the PUT and `via` of each row."""
+    """Return the put of each row: its queue manager, object type, two object names and `via`."""
     return as_tuples(routes.select([*PUT, c.VIA]))
 
 
@@ -143,7 +143,10 @@ def _balanced_hops(put: PutPlan) -> dict[FirstHop, float]:
 
 
 def _reason_if_all_fail(routes: Iterable[Row]) -> int:
-    """Return the lowest reason code of a choice's routes, which is 0 if one of them works."""
+    """Return 0 if one of the routes works, and otherwise the reason code with which the put fails.
+
+    That is the lowest of the routes' codes, or NO_DESTINATIONS_AVAILABLE if there are no routes.
+    """
     # PUT_REASON is the reason code of a put that fails after this route has been chosen.
     reasons = (route[c.PUT_REASON] or 0 for route in routes)
     return min(reasons, default=Reason.NO_DESTINATIONS_AVAILABLE.value)

@@ -114,20 +114,22 @@ def planning_scope(
     )
     kinds = checkpoint(_queue_kinds(shared))
     stand_ins = _stand_in_queues(shared, kinds)
-    planned_in = replace(
+    topology_with_stand_ins = replace(
         topology,
         queues=checkpoint(topology.queues.unionByName(stand_ins)),
         cluster_channels=checkpoint(_with_stand_in_channels(planned_as, topology)),
     )
-    rows = checkpoint(_exception_queues(view_keys, topology.queues))
-    requests = _puts_to_kinds(planned_as, planned_in, edition).union(_puts_to_exceptions(rows))
+    exceptions = checkpoint(_exception_queues(view_keys, topology.queues))
+    requests = _puts_to_kinds(planned_as, topology_with_stand_ins, edition).union(
+        _puts_to_exceptions(exceptions)
+    )
     return PlanningScope(
-        planned_in,
+        topology_with_stand_ins,
         checkpoint(planned_as.select(*VIEW_KEY, _PLANNED_AS)),
         facts,
         checkpoint(_as_requests(requests)),
         kinds,
-        checkpoint(rows.select(VIEWER, c.QUEUE).distinct()),
+        checkpoint(exceptions.select(VIEWER, c.QUEUE).distinct()),
     )
 
 
@@ -328,10 +330,12 @@ def _routes_of_plans(planned: Plans, scope: PlanningScope) -> DataFrame:
     """Return each put's possible remote routes, with the xmitq now and after a channel restart."""
     sender = F.col(c.QMGR).alias(_PLANNED_AS)
     unit = F.col(c.OBJECT_NAME).alias(UNIT)
-    of_plan = planned.plans.select(c.PLAN_ID, sender, unit)
+    put_of_plan = planned.plans.select(c.PLAN_ID, sender, unit)
     rows = planned.candidates.where(_is_possible_candidate() & ~F.col(c.IS_LOCAL))
     possible = checkpoint(
-        rows.join(of_plan, c.PLAN_ID).select(_PLANNED_AS, UNIT, c.DEST_QMGR, c.CHANNEL).distinct()
+        rows.join(put_of_plan, c.PLAN_ID)
+        .select(_PLANNED_AS, UNIT, c.DEST_QMGR, c.CHANNEL)
+        .distinct()
     )
     # A put whose transmission queue a definition names has no candidates and no cluster channel.
     by_definition = planned.plans.where(
@@ -357,9 +361,10 @@ def _with_xmitqs(channels: DataFrame, scope: PlanningScope) -> DataFrame:
     `channels` has distinct (planned_as, channel, dest_qmgr). `planned_as` names a queue manager, or
     a group of them with the same transmission queues, which any member can represent.
     """
-    stood_for = scope.planned_as.groupBy(_PLANNED_AS).agg(F.min(VIEWER).alias(VIEWER))
+    # A group takes the settings of its first member, and a real name takes its own.
+    representatives = scope.planned_as.groupBy(_PLANNED_AS).agg(F.min(VIEWER).alias(VIEWER))
     themselves = scope.planned_as.select(F.col(VIEWER).alias(_PLANNED_AS), VIEWER)
-    facts = scope.facts.join(stood_for.union(themselves).distinct(), VIEWER)
+    facts = scope.facts.join(representatives.union(themselves).distinct(), VIEWER)
     by_sender = channels.groupBy(_PLANNED_AS).agg(
         F.collect_list(F.struct(c.CHANNEL, c.DEST_QMGR)).alias(_CHANNELS)
     )
@@ -535,17 +540,23 @@ def _queues_by_unit(possible: PossibleRoutes) -> DataFrame:
 def _count_neighbours(selected_routes: DataFrame, routes: DataFrame) -> DataFrame:
     """Count and name the other queues on each selected queue's channels and transmission queues.
 
-    Both arguments have a row per queue and route. `routes` covers all queues.
+    Both arguments have a row per queue and route, and `routes` covers all queues. The result has a
+    row per selected queue that has neighbours. Each neighbour counts once: as ON_CHANNEL if the two
+    share a channel, and otherwise as ON_XMITQ.
     """
     on_xmitq = selected_routes.select(c.QUEUE, c.XMITQ).distinct()
     # A transmission queue that definitions name has one channel, whatever the destination.
-    to = F.when(F.col(c.CHANNEL) != "", F.col(c.DEST_QMGR)).otherwise("").alias(c.DEST_QMGR)
-    others = routes.select(F.col(c.QUEUE).alias(_OTHER), c.XMITQ, c.CHANNEL, to)
-    same = selected_routes.select(c.QUEUE, c.XMITQ, c.CHANNEL, to, F.lit(1).alias(_SAME_CHANNEL))
+    destination = (
+        F.when(F.col(c.CHANNEL) != "", F.col(c.DEST_QMGR)).otherwise("").alias(c.DEST_QMGR)
+    )
+    others = routes.select(F.col(c.QUEUE).alias(_OTHER), c.XMITQ, c.CHANNEL, destination)
+    own_channels = selected_routes.select(
+        c.QUEUE, c.XMITQ, c.CHANNEL, destination, F.lit(1).alias(_SAME_CHANNEL)
+    )
     pairs = (
         on_xmitq.join(others, c.XMITQ)
         .where(F.col(_OTHER) != F.col(c.QUEUE))
-        .join(same, [c.QUEUE, *_ROUTE], "left")
+        .join(own_channels, [c.QUEUE, *_ROUTE], "left")
         .groupBy(c.QUEUE, _OTHER)
         .agg(F.max(F.coalesce(_SAME_CHANNEL, F.lit(0))).alias(_SAME_CHANNEL))
     )
@@ -590,22 +601,29 @@ def possible_legs(
 
 
 def _paths_with_standbys(network: Network, rule_set: RuleSet) -> Paths:
-    """Return paths that follow the standby routes too. A workload exit is not called."""
-    chosen = Paths(network, replace(rule_set, exit_function=None))
+    """Return a route predictor (`Paths`) that also follows the routes that are only standbys.
+
+    A standby is used only if other routes are down. A workload exit is not called.
+    """
+    usual_paths = Paths(network, replace(rule_set, exit_function=None))
 
     def with_standbys(requests: Collection[Request]) -> dict[Request, PutPlan]:
         return {
             request: replace(plan, routes=_routes_with_standbys(plan))
-            for request, plan in chosen.plans_of(requests).items()
+            for request, plan in usual_paths.plans_of(requests).items()
         }
 
-    return Paths(network, chosen.rule_set, with_standbys)
+    return Paths(network, usual_paths.rule_set, with_standbys)
 
 
 def _legs_from(
     start: Put, hops: Mapping[Put, Hop], queues: Mapping[str, TransmissionQueues]
 ) -> frozenset[Transport]:
-    """Return the legs of all hops that a put leads to. `queues` is by queue manager."""
+    """Return the channels and transmission queues that the put `start` can use, on all its hops.
+
+    `hops` has the hop of every put that it can lead to, and `queues` has each queue manager's
+    transmission queue settings.
+    """
     reached, _ = walk_hops(start, lambda put: hops[put].onward, MAX_HOPS)
     return frozenset(leg for put in reached for leg in _hop_legs(hops[put], queues[put.qmgr]))
 
@@ -642,16 +660,16 @@ def _hop_legs(hop: Hop, queues: TransmissionQueues) -> Iterator[Transport]:
     plan = hop.plan
     # A definition names the transmission queue, so no cluster channel is involved.
     if plan[c.REASON] == 0 and plan[c.KIND] == PlanKind.XMITQ:
-        to = next((put.qmgr for put, _ in hop.onward), plan[c.RESOLVED_QMGR])
-        yield Transport(qmgr, plan[c.XMITQ], None, to)
+        dest_qmgr = next((put.qmgr for put, _ in hop.onward), plan[c.RESOLVED_QMGR])
+        yield Transport(qmgr, plan[c.XMITQ], None, dest_qmgr)
     for route in hop.routes:
         if route[c.IS_LOCAL]:
             continue
         channel = route[c.CHANNEL]
-        to = route[c.DEST_QMGR]
+        dest_qmgr = route[c.DEST_QMGR]
         next_xmitq = xmitq_after_next_start(channel, queues)
-        for xmitq in (current_xmitq(channel, to, queues), next_xmitq):
-            yield Transport(qmgr, xmitq, channel, to, is_lasting=xmitq == next_xmitq)
+        for xmitq in (current_xmitq(channel, dest_qmgr, queues), next_xmitq):
+            yield Transport(qmgr, xmitq, channel, dest_qmgr, is_lasting=xmitq == next_xmitq)
 
 
 class UnknownQueueError(InputError):
@@ -726,8 +744,8 @@ def analyse_separation(
     )
     by_route = checkpoint(count_queues_by_route(possible))
     limit = min(question.limit, MAX_LIMIT)
-    first = by_route.orderBy(F.desc(QUEUES), F.desc(BESIDE), VIEWER, *_ROUTE).limit(limit)
-    listed = _with_queue_names(possible, checkpoint(first)).withColumnRenamed(VIEWER, c.QMGR)
+    busiest = by_route.orderBy(F.desc(QUEUES), F.desc(BESIDE), VIEWER, *_ROUTE).limit(limit)
+    listed = _with_queue_names(possible, checkpoint(busiest)).withColumnRenamed(VIEWER, c.QMGR)
     queues = _collect_neighbours(possible, by_route, question) if question.qmgr else []
     total = by_route.count()
     lines = _collect_rows(listed)

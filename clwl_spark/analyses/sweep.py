@@ -252,7 +252,11 @@ class FirstHopCosts:
     def _affected_groups(
         self, groups: Sequence[_RequestGroup], *, has_exit: bool
     ) -> Iterator[tuple[OutageCase, _RequestGroup, Statuses]]:
-        """Yield each outage, each group of puts it can affect, and the new channel statuses."""
+        """Yield (outage, group of puts, new channel statuses) wherever the routes may change.
+
+        The statuses cover all of the group's channels that the outage makes worse. `has_exit` means
+        that a workload exit is in use, so that any candidate's status can matter.
+        """
         uses = _uses_by_channel(groups, has_exit=has_exit)
         for case, hits in self._hits.items():
             statuses: dict[int, dict[tuple[str, str], str]] = defaultdict(dict)
@@ -274,6 +278,7 @@ class FirstHopCosts:
         `hops` has the shares of the group's first hops during the outage. `group.hops` has those
         before it.
         """
+        # A queue manager that is down puts nothing. `finish` counts its messages as not put.
         senders = group.messages.keys() - down_qmgrs(case)
         messages = sum(group.messages[qmgr] for qmgr in senders)
         requests = sum(group.requests[qmgr] for qmgr in senders)
@@ -292,14 +297,23 @@ class FirstHopCosts:
 
 
 def _candidates_key(plan: PutPlan, sender: str) -> Hashable:
-    """Return a key that is equal for the puts that choose alike among the same candidates."""
+    """Return a key that is equal for puts on which every outage has the same effect.
+
+    They have the same candidates, number of copies and CLWLMRUC. `sender` keeps the puts of
+    different queue managers apart, and is blank if that is not needed.
+    """
     return tuple(map(_candidate, plan.candidates)), plan.plan["choices"], plan.clwlmruc, sender
 
 
 def _uses_by_channel(
     groups: Sequence[_RequestGroup], *, has_exit: bool
 ) -> dict[tuple[str, str], list[_ChannelUse]]:
-    """List the groups that have each channel as a candidate, by (queue manager, its channel)."""
+    """Return the groups of puts that have each channel as a candidate, by (destination, channel).
+
+    This shows which groups to plan again when a channel fails. A use does not matter if the
+    candidate has already lost in a way that a worse status cannot change. With a workload exit
+    (`has_exit`), every use matters.
+    """
     uses = defaultdict(list)
     for index, group in enumerate(groups):
         for row in group.plan.candidates:
@@ -313,7 +327,10 @@ def _uses_by_channel(
 def _worsened_uses(
     hit: StatusOverride, uses: Iterable[_ChannelUse], groups: Sequence[_RequestGroup]
 ) -> Iterator[_ChannelUse]:
-    """Yield the uses of a channel in which a hit makes its status worse."""
+    """Yield those `uses` of a channel for which an outage (`hit`) makes its status worse.
+
+    A use is skipped if the status is already as bad, or if the outage affects only another sender.
+    """
     for use in uses:
         # `hit.on` names the only sender that is hit, if any.
         has_hit_sender = not hit.on or hit.on in groups[use.group].messages
@@ -397,7 +414,11 @@ class LaterHopCosts:
         _add_later_loads(self._usual, flow, messages)
 
     def add(self, case: OutageCase, paths: Paths, change: FlowChange, messages: float) -> None:
-        """Add the effect of a failure on one flow. `paths` are those without the failure."""
+        """Add an outage's effect on one put's later hops: channel loads, moves and waits.
+
+        `change` has the put's flow before and during the outage `case`, and `messages` is its
+        number of messages. `paths` are those without the outage.
+        """
         _add_later_loads(self._shifts[case], change.before, -messages)
         _add_later_loads(self._shifts[case], change.after, messages)
         cost = self._costs[case]
@@ -411,6 +432,7 @@ class LaterHopCosts:
                     channel: messages * visits * max(share - old[channel], 0.0)
                     for channel, share in new.items()
                 }
+                # The key None is for the messages that wait. Any other gain is a move.
                 cost.messages_waiting += gains.pop(None, 0.0)
                 cost.messages_moved += sum(gains.values())
 
@@ -446,7 +468,7 @@ def _sent_shares(step: Step) -> defaultdict[Hashable, float]:
     The messages that stay on the queue manager have the key "", and those that wait have None.
     """
     shares: defaultdict[Hashable, float] = defaultdict(float)
-    # A route has a transfer for each subscriber at its end.
+    # A publication's route has a transfer for each subscriber at its end, but is counted once.
     one_per_route = {
         id(transfer.branch): transfer for transfer in step.transfers if transfer.branch
     }
@@ -528,7 +550,8 @@ class SweepCase:
     def add(self, change: FlowChange, messages: float) -> None:
         """Count one put's messages that stop arriving in this outage, or whose fate is unknown."""
         self.new_harm.add(change.put, change.new_harm, messages)
-        # A message that waits, and would then fail, has two harmful endings.
+        # A message that waits, and would then fail, has two harmful endings. The limit keeps it
+        # from being counted twice.
         share = min(sum(change.new_harm.values()), sum(change.before.endings.values()))
         self.messages_harmed += messages * share
         self.flows_harmed += bool(change.new_harm)
@@ -677,7 +700,11 @@ class _Sweep:
         )
 
     def _take_new_requests(self, puts: Iterable[Put]) -> dict[Request, float]:
-        """Return the messages of the puts' requests that no earlier batch has counted."""
+        """Return the message count of each of the puts' requests, and mark it as counted.
+
+        Puts that differ only in their options share one request, even across batches. A request
+        that an earlier call has returned is left out, so that its messages count only once.
+        """
         requests = {}
         for put in puts:
             # Several puts share a request, which must be counted only once.
@@ -699,6 +726,8 @@ class _Sweep:
         self, paths: Paths, flows: Mapping[Put, Flow], loads: Mapping[Put, float]
     ) -> None:
         """Add to each case the messages that it stops or delays. `flows` are those without it."""
+        # A forwarded put is compared even if an outage only moves its messages, because that
+        # changes the loads of its later hops.
         forwarded = {put for put, flow in flows.items() if loads[put] and _is_forwarded(flow)}
         for case, changes in flow_changes_during(paths, flows, list(self._cases), forwarded):
             for change in changes:
@@ -724,7 +753,11 @@ class _Sweep:
     def _add_usual_and_stopped_flows(
         self, paths: Paths, flows: Mapping[Put, Flow], loads: Mapping[Put, float]
     ) -> None:
-        """Add each flow to the usual loads, and take it away in the outage of its own sender."""
+        """Add each put to the later hops' usual loads, and to the outage of its own queue manager.
+
+        During that outage the put is not made, so its load disappears. `_add_changed_flows` leaves
+        these puts out. `loads` has each put's number of messages.
+        """
         outage_of = {qmgr: case for case in self._cases for qmgr in down_qmgrs(case)}
         for put, flow in flows.items():
             self._later.add_usual(flow, loads[put])
@@ -744,5 +777,7 @@ def _is_forwarded(flow: Flow) -> bool:
 
 
 def _worst_first(case: SweepCase) -> tuple[Any, ...]:
+    """Return a sort key that ranks outages by their harmed, waiting, not put and moved messages."""
+    # The values in `cost` are already negated, so that the largest sorts first.
     waiting, not_put, *_ = case.survival.cost
     return -round(case.messages_harmed, 6), waiting, not_put, case.all_hops.cost

@@ -200,7 +200,7 @@ class TopicCost:
         strings = round(self.strings * members / self.members)
         subscribers = round(self.subscribers * members / self.members)
         direct = ClusterRoute.DIRECT.value
-        hosted = ClusterRoute.TOPICHOST.value
+        topichost = ClusterRoute.TOPICHOST.value
         # The busiest queue manager holds a proxy for every string but its own. Unless all of them
         # subscribe, one has no strings of its own.
         peak = strings if subscribers < members else strings - strings // members
@@ -208,14 +208,14 @@ class TopicCost:
         host_proxies = strings * hosts - round(strings * hosts / members)
         proxies = {
             direct: TotalAndPeak(strings * (members - 1), peak),
-            hosted: TotalAndPeak(host_proxies, peak if hosts else 0),
+            topichost: TotalAndPeak(host_proxies, peak if hosts else 0),
         }
 
         to_and_from_all = 2 * (members - 1)
         host_channels = hosts * (members - 1) + hosts * (members - hosts)
         channels = {
             direct: TotalAndPeak(members * (members - 1), to_and_from_all),
-            hosted: TotalAndPeak(host_channels, to_and_from_all if hosts else 0),
+            topichost: TotalAndPeak(host_channels, to_and_from_all if hosts else 0),
         }
         return replace(
             self,
@@ -453,10 +453,11 @@ def _saved_proxies() -> dict[str, Column]:
 
 
 def _count_local_strings(strings: DataFrame, hosts: DataFrame) -> DataFrame:
-    """Count the subscribed topic strings under each cluster topic, to estimate proxy subscriptions.
+    """Count the subscribed topic strings of each cluster topic, to estimate the proxies saved.
 
-    The counts are all strings, those that SUBSCOPE keeps local, and the local ones on topic hosts.
-    The last matters because a host holds no proxy for its own subscriptions.
+    `asked` counts all of them, STAYS those that SUBSCOPE keeps local, and _AT_HOST the local ones
+    on the topic's `hosts`. A host holds no proxy for its own subscriptions, so each of those saves
+    one proxy fewer.
     """
     marked = strings.join(hosts.withColumn(IS_HOST, F.lit(True)), [*_TOPIC_KEY, c.QMGR], "left")
     stays = F.col(STAYS)
@@ -616,7 +617,9 @@ def _check_question(question: TopicQuestion) -> None:
 
 
 def _read_inputs(lake: Lake, snapshot_id: str, topology: TopologyFrames) -> dict[str, DataFrame]:
-    """Read a snapshot's topics, channels and subscriptions, with effective user SUBSCOPEs.
+    """Read a snapshot's topics, cluster channels and subscriptions, by table name.
+
+    A user subscription gets its effective SUBSCOPE, which it can inherit from the topics above it.
 
     Source: SEMANTICS P39.
     """

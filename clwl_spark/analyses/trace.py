@@ -81,7 +81,10 @@ def examine_hops(
 def _failure_causes(
     hops: Sequence[Hop], puts: Sequence[PlannedPut]
 ) -> dict[RouteEnd, list[Finding]]:
-    """Return the findings that explain each ending with a reason code, at its first hop."""
+    """Return the findings that explain each ending that has a reason code.
+
+    `puts` has the planned put of each hop. If several hops have the same ending, the first is used.
+    """
     causes: dict[RouteEnd, list[Finding]] = {}
     for hop, put in zip(hops, puts, strict=True):
         for ending, _ in hop.endings:
@@ -131,9 +134,10 @@ def _inbound_channels(hops: Sequence[Hop], puts: Sequence[PlannedPut]) -> dict[P
 
 
 def _unaddressed_puts(hops: Sequence[Hop]) -> set[Put]:
-    """Return the puts that are not addressed to their queue manager.
+    """Return the puts for which nobody asked for their queue manager by name.
 
-    These are the first put, and those that the previous hop reached by resolving a cluster queue.
+    These are the application's own put, and the puts on a host that workload balancing chose for a
+    cluster queue.
     """
     puts = {hops[0].place}
     for hop in hops:
@@ -366,17 +370,17 @@ def _subscriptions_on_path(paths: Paths, hops: Sequence[Hop]) -> list[Subscripti
     queue manager.
     """
     at_hops = []
-    beyond = []
+    at_copy_destinations = []
     for hop in hops:
         # The first arrival is on the hop's own queue manager, and the others are where it sends
         # copies.
         arrivals = publication_arrivals(hop, paths.network.snapshot_id)
         at_hops += arrivals[:1]
-        beyond += arrivals[1:]
-    beyond.sort(key=lambda arrival: arrival.qmgr)
+        at_copy_destinations += arrivals[1:]
+    at_copy_destinations.sort(key=lambda arrival: arrival.qmgr)
     subscriptions = (
         subscription
-        for arrival in (*at_hops, *beyond)
+        for arrival in (*at_hops, *at_copy_destinations)
         for subscription in paths.subscribers[arrival]
     )
     return list(dict.fromkeys(subscriptions))

@@ -28,7 +28,10 @@ OUTAGE_DAY: Final = "tuesday"
 
 
 def check_lake(lake: Lake) -> None:
-    """Raise `LakeStateError` unless all snapshots are the story's, by their names and times."""
+    """Raise `LakeStateError` if the lake has snapshots that the tutorial did not create.
+
+    The tutorial's are recognized by their names and times.
+    """
     captured = F.col(c.VALID_FROM).isin([datetime(2026, 9, day, 6, tzinfo=UTC) for day in _DATES])
     name = F.col(c.SNAPSHOT_ID)
     # The snapshots that are derived from the outage's events are named DAY@TIME.

@@ -298,7 +298,10 @@ def summarize_hops(hops: Sequence[MessageHop]) -> str:
 
 
 def _continues_at_next_hop(hop: MessageHop, hops: Sequence[MessageHop]) -> bool:
-    """Return whether the message was sent from this hop, and the next hop is among `hops`."""
+    """Return whether the message has left this hop for a later one that is also in `hops`.
+
+    That later hop then says where the message is now.
+    """
     was_sent = hop.state == MessageState.SENT
     return was_sent and any(
         other.number == hop.number + 1 and _is_reached_from(dict(other.row), [hop], _DEPARTED)
@@ -362,7 +365,10 @@ def _describe_route(hop: MessageHop) -> str:
 
 
 def _route_count_text(hop: MessageHop) -> str:
-    """Return a suffix such as ", one of 3 routes". Publications choose per copy, and get none."""
+    """Return a suffix that says how a hop's route was chosen, such as ", one of 3 routes".
+
+    A publication makes a choice for each copy, so its routes are not counted.
+    """
     if hop.row.get(c.ROUTE_SOURCE) == RouteSource.RECORDED:
         return ", as MQ recorded"
     if hop.row[c.BOUND]:
@@ -421,6 +427,7 @@ def _explain_backlog(hop: MessageHop) -> str:
         return _explain_by_count(hop, waits.last)
     if waits.put_from is not None:
         return _explain_by_time(hop, waits.put_from)
+    # A known filter without any limit selects all messages, which only edition 1 does.
     if waits.is_known:
         return "edition 1 of the semantics treats every message routed to a channel as waiting"
     return f"{channel} was up according to the snapshot in effect at that time"
@@ -469,9 +476,10 @@ def _with_unreached_hops(
 
 
 def _merge_stored_hops(lake: Lake, legs: Sequence[Row]) -> list[Row]:
-    """Return, in the form of legs, a message's later hops that are not among its `legs`.
+    """Return the later hops that were predicted for a message but are not among its `legs`.
 
-    A hop that already has a leg only gives it its sequence number on that queue manager.
+    They come from the table `hops`, and get the columns of a leg. As a side effect, a leg that
+    lacks its sequence number on its queue manager (AT_SEQ) gets it from that table.
     """
     put = legs[0]
     reached = {(leg[HOP], leg[c.QMGR]): leg for leg in legs}
@@ -488,17 +496,19 @@ def _merge_stored_hops(lake: Lake, legs: Sequence[Row]) -> list[Row]:
 
 
 def _as_of(legs: Sequence[Row], at: int) -> list[Row]:
-    """Keep the legs that apply to a message at a time.
+    """Return the legs that a message is on at the time `at`.
 
-    A leg that began with a reallocation is updated in place with the time of the move and the route
-    that the message had before.
+    If a leg began when MQ reallocated the message, it is also updated in place: MOVED_AT gets the
+    time of the move, and PUT_TO and PUT_BY the destination and channel that the message left.
     """
-    left = {(leg[HOP], leg[c.QMGR], leg[GONE_AT]): leg for leg in legs if leg[GONE_AT]}
+    abandoned = {(leg[HOP], leg[c.QMGR], leg[GONE_AT]): leg for leg in legs if leg[GONE_AT]}
     current = [leg for leg in legs if _applies_at(leg, at)]
     for leg in current:
-        old = left.get((leg[HOP], leg[c.QMGR], leg[REACHED_AT]))
-        if old and not leg[MOVED_AT]:
-            leg.update({MOVED_AT: old[GONE_AT], PUT_TO: old[PUT_TO], PUT_BY: old[PUT_BY]})
+        previous = abandoned.get((leg[HOP], leg[c.QMGR], leg[REACHED_AT]))
+        if previous and not leg[MOVED_AT]:
+            leg.update(
+                {MOVED_AT: previous[GONE_AT], PUT_TO: previous[PUT_TO], PUT_BY: previous[PUT_BY]}
+            )
     return current
 
 
@@ -543,9 +553,10 @@ def _rejected_next_hops(lake: Lake, put: Row, last: Sequence[MessageHop]) -> lis
 def _is_reached_from(
     row: Row, before: Iterable[MessageHop], states: Collection[MessageState]
 ) -> bool:
-    """Return whether any hop in `before` sends a message to the queue manager of `row`.
+    """Return whether a previous hop may lead to the queue manager of the leg `row`.
 
-    Only hops whose state is in `states` count. A non-cluster channel may lead to any queue manager.
+    Only the hops in `before` whose state is in `states` count. A hop without a cluster channel
+    matches any queue manager, because its row does not show where its channel leads.
     """
     matching = [hop for hop in before if hop.state in states]
     return any(not hop.row[c.CHANNEL] or hop.row[c.DEST_QMGR] == row[c.QMGR] for hop in matching)
@@ -606,11 +617,13 @@ def _locate(lake: Lake, query: MessageQuery, edition: Edition, rule_set: RuleSet
 
 
 def _queries_for_value(lake: Lake, wanted: MessageQuery) -> tuple[list[MessageQuery], int]:
-    """Return a query for each of the latest puts with the user's value, and how many others match.
+    """Find the puts whose own message ID or kept column has the value that the user gave.
 
-    A value such as ORD:17 only looks like `QM:PUT_SEQ`, so it names no queue manager.
+    Returns a query for each of the latest few, and the number of further matches.
     """
     puts = puts_with_value(lake, wanted.text)
+    # Filter only by --qmgr. If put_seq is set, `qmgr` was parsed from a value such as ORD:17, which
+    # only looks like `QM:PUT_SEQ`.
     if wanted.qmgr and wanted.put_seq is None:
         puts = puts.where(F.col(c.QMGR) == wanted.qmgr)
     latest = puts.select(*_KEY, c.PUT_TIME).orderBy(F.desc(c.PUT_TIME), *_KEY)
@@ -690,7 +703,11 @@ def _is_failure(ending: Ending) -> bool:
 
 
 def _is_hidden_by_hops(failure: Ending, state: str) -> bool:
-    """Return whether the hops, whose overall state is `state`, lack this failure or its cause."""
+    """Return whether a `failure` tells the user something that the message's hops do not show.
+
+    `state` is the hops' overall state. Either they show no failure, or they show one but MQ
+    recorded another that clwl did not predict.
+    """
     seems_fine = state in (MessageState.ARRIVED, MessageState.SENT, MessageState.ON_XMITQ)
     lacks_cause = state == MessageState.FAILED and failure.cause == NOT_PREDICTED
     return seems_fine or lacks_cause
@@ -698,6 +715,7 @@ def _is_hidden_by_hops(failure: Ending, state: str) -> bool:
 
 def _read_legs(lake: Lake, query: MessageQuery) -> list[Row]:
     """Read the matching messages' routes on all hops, after simulations up to `query.at`."""
+    # Every routed message has a row in `outcomes`, so this cheap test can save the larger query.
     if lake.read_or_empty(OUTCOMES.name).where(query.condition).isEmpty():
         return []
     # XMITQ_ORDER starts with `turn`, a column that these rows do not have.
@@ -754,7 +772,7 @@ def _follow_hops(
 
 
 def _value_of(lake: Lake, table: Table, column: str, put: Row) -> Any:  # noqa: ANN401
-    """Return a cell of a message's row in a table; None if it has none."""
+    """Return one column's value in a table's row for the message `put`; None if there is no row."""
     time = to_epoch_micros(put[c.PUT_TIME].astimezone(UTC))
     rows = lake.read_times(table.name, TimeRanges.of([(time, time + 1)]))
     return rows.where(_is_row_of(put)).agg(F.max(column)).collect()[0][0]
@@ -769,8 +787,8 @@ def _differs_from_record(hops: Sequence[MessageHop], recorded: Sequence[Row]) ->
     taken = {
         (hop.row[c.QMGR], hop.moved.qmgr if hop.moved else hop.row[c.DEST_QMGR]) for hop in hops
     }
-    others = {(hop.row[c.QMGR], host) for hop in hops for host in hop.hosts} - taken
-    return any((record[c.QMGR], record[c.DEST_QMGR]) in others for record in recorded)
+    not_taken = {(hop.row[c.QMGR], host) for hop in hops for host in hop.hosts} - taken
+    return any((record[c.QMGR], record[c.DEST_QMGR]) in not_taken for record in recorded)
 
 
 def _put_fields(lake: Lake, row: Row) -> Row:
@@ -891,7 +909,7 @@ class _HopLocator:
         return self._with_queue_state(hop)
 
     def _verdicts(self, plan: Row, candidates: Sequence[Row]) -> list[Row]:
-        """Return a plan's candidates, the routes first, with the rule that removed each other."""
+        """Return a put's candidates, each with `why` it was eliminated. The routes come first."""
         reasons = elimination_reasons(candidates, plan[c.QMGR], plan[c.VIA], self.rules.algorithm)
         verdicts = [
             {name: candidate[name] for name in _CANDIDATE_COLUMNS} | {"why": reason}
@@ -905,6 +923,7 @@ class _HopLocator:
         """Determine the state of a message that is put to a transmission queue."""
         row = hop.row
         at = self.query.at
+        # The message was refused because the transmission queue was full.
         if row[WAIT_END] == WaitEnd.REFUSED:
             return replace(
                 hop, state=MessageState.FAILED, row={**row, c.REASON: Reason.Q_FULL.value}
@@ -972,15 +991,19 @@ class _HopLocator:
         )
 
     def _with_channel_state(self, hop: MessageHop) -> MessageHop:
-        """Mark a message as waiting (WAITS) or SENT, according to its channel's backlog."""
+        """Return the hop with the state WAITS or SENT, according to its channel's backlog.
+
+        The backlog is the last N messages, or those put from some time on, or all of them. If no
+        backlog is known, the message counts as sent.
+        """
         waits = self._waiting_filter(hop.row[c.QMGR], hop.row[c.CHANNEL])
         hop = replace(hop, waits=waits)
         is_unsent = waits.is_known
         # This is false if `clwl reallocate` has moved the message.
-        is_routed = hop.row[MOVED_AT] in (None, hop.row[REACHED_AT])
+        is_on_stored_route = hop.row[MOVED_AT] in (None, hop.row[REACHED_AT])
         # Where the lake's stored waits decide, a message that gets here has none, so it was sent.
         # A hop that was only added from the table `hops` has no MESSAGE_KEY, and is in no backlog.
-        if (waits.is_stored and is_routed) or hop.row[MESSAGE_KEY] is None:
+        if (waits.is_stored and is_on_stored_route) or hop.row[MESSAGE_KEY] is None:
             is_unsent = False
         elif waits.last is not None:
             rank, total = self._backlog_rank(hop)
@@ -1007,6 +1030,7 @@ class _HopLocator:
         is_message = reduce(
             and_, (F.col(column) == row[column] for column in (c.PUT_SEQ, MESSAGE_KEY))
         )
+        # DUPLICATE numbers identical messages, which are interchangeable.
         is_message &= F.col(DUPLICATE) <= row[DUPLICATE]
         ranked = rank_newest_first(rows, at)
         totals = ranked.agg(F.min(F.when(is_message, F.col(RANK))), F.count("*"))

@@ -107,15 +107,16 @@ def _denial_finding(
     # The finding names the user if a connection was denied, and otherwise the object or the
     # channel.
     subject = user if _is_connect(denial, values) and kind != "chlauth" else name
-    # A rule that blocks a client may be keeping a stranger out, as it should.
-    is_known = values.get("partner") if kind == "chlauth" else user
+    # The denial is harm only if the log identifies who was denied. For CHLAUTH, that must be a
+    # partner queue manager, because a rule that blocks a client may be keeping a stranger out.
+    identity = values.get("partner") if kind == "chlauth" else user
     return Finding(
         kind,
         qmgr,
         subject or user or values.get("host", ""),
         fill_template(meaning.summary, values),
         fill_template(meaning.fix, values),
-        Impact.HARM if is_known else Impact.SUSPECTED,
+        Impact.HARM if identity else Impact.SUSPECTED,
         established=kind != "user-rejected",
         confirm=fill_template(meaning.confirm, values),
         evidence=tuple(event.evidence for event in events),
@@ -126,18 +127,22 @@ def _denial_finding(
 
 
 def _with_subjects(finding: Finding, denial: _Denial, values: dict[str, str]) -> Finding:
-    """Let a denial's finding absorb those about the failed calls and channels that it explains.
+    """Return a denial's finding with the keys by which related findings are merged into it.
 
-    An application's log may lack the queue manager, the object or the user, so every combination
-    with those left out is listed too.
+    Those are the findings about the failed calls (2035) and the channel that the denial explains.
+    An application's log may lack the queue manager, the object or the user, so there is also a key
+    for every combination with those left out.
     """
     users = {"", denial.user, values.get("login", "")}
     targets = ("" if _is_connect(denial, values) else denial.name, "*")
-    calls = [denial_subject(*names) for names in product({denial.qmgr, ""}, targets, users)]
+    call_keys = [denial_subject(*names) for names in product({denial.qmgr, ""}, targets, users)]
     channel = values.get("channel", "")
-    links = (("status", denial.qmgr, channel), ("channel", channel)) if channel else ()
-    # Findings of one kind merge through `subjects`, and users must stay apart.
-    return replace(finding, subjects=() if denial.user else links, explains=(*calls, *links))
+    channel_keys = (("status", denial.qmgr, channel), ("channel", channel)) if channel else ()
+    # Findings of one kind that share `subjects` are merged. A denial that names a user has none, so
+    # that two users of one channel keep separate findings.
+    return replace(
+        finding, subjects=() if denial.user else channel_keys, explains=(*call_keys, *channel_keys)
+    )
 
 
 def _group_by_cause(events: Iterable[LogEvent]) -> dict[_Denial, list[LogEvent]]:
@@ -162,9 +167,15 @@ class _DeniedConnections:
         self._by_minute: dict[tuple[str, str, str], _Denial] = {}
 
     def cause_of(self, event: LogEvent) -> _Denial:
-        """Return the denied connection that an entry follows from, or else its own denial."""
+        """Return the denial under which a log entry is to be grouped.
+
+        An entry that only follows from a denied connection, such as a rejected user, gets that
+        connection's denial. Any other entry gets its own, which is remembered if it is of a
+        connection.
+        """
         denial = _own_denial(event)
         time, _ = event.order
+        # The first 16 characters of an ISO timestamp end with the minute.
         minute_key = (event.qmgr, denial.kind, time[:16])
         if denial.kind == "user-rejected":
             logins = filter(None, (event.values.get("login"), denial.user))
@@ -180,7 +191,11 @@ class _DeniedConnections:
 
 
 def _own_denial(event: LogEvent) -> _Denial:
-    """Return the denial that a log entry states by itself. One user's tool failures are one."""
+    """Return the denial that a log entry states, without looking at other entries.
+
+    All failures of one user that affect only administration tools give the same denial, whatever
+    the object, so that they become a single finding.
+    """
     kind = event.meaning.kind
     user = event.values.get("name", "")
     if kind == "not-authorized" and _affects_only_tools(event):

@@ -51,9 +51,10 @@ class Symptom:
         return Put(self.qmgr, self.object_name, self.object_qmgr, object_type=kind)
 
     def calls(self) -> list[Call]:
-        """Return the reason code that the user reported as a list of one failed MQ call.
+        """Return the user's reason code as a list of one failed MQ call, if a name is missing.
 
-        The list is empty without a reason code, or if both queue manager and object are named.
+        If both the queue manager and the object are named, the list is empty, because `failures`
+        then reports it as a failed put. It is also empty without a reason code.
         """
         if self.reason is None or self._is_whole_put:
             return []
@@ -151,7 +152,8 @@ def _failed_call_findings(estate: Estate, files: EvidenceFiles, symptom: Symptom
         for call in symptom.calls()
         if call.name or call.reason not in logged_reasons
     ]
-    # A guessed queue manager name matters only if the definitions were used, which `retry` shows.
+    # Downgrade the findings that may rest on a guessed queue manager name. Only one that was
+    # checked against the definitions can, and such a finding has `retry`.
     return [
         estate.guesses.applied_to(finding) if finding.retry else finding for finding in findings
     ]
@@ -159,8 +161,8 @@ def _failed_call_findings(estate: Estate, files: EvidenceFiles, symptom: Symptom
 
 def _failed_put_findings(estate: Estate, failures: list[Failure]) -> list[Finding]:
     """Explain the puts that were refused, and the messages that were dead-lettered or wait."""
-    # A guessed queue manager name matters only if the definitions were used, which `retry` or
-    # `established` shows.
+    # Downgrade the findings that may rest on a guessed queue manager name. Only one that was
+    # checked against the definitions can, and such a finding has `retry` or is `established`.
     return [
         estate.guesses.applied_to(finding) if finding.retry or finding.established else finding
         for finding in failure_findings(failures, estate.paths)

@@ -138,7 +138,10 @@ def _estate_of_files(files: EvidenceFiles, loaded: list[LoadFile], messages: int
 
 
 def _guessed_names(files: EvidenceFiles, observer: str | None) -> Guesses:
-    """Return the queue manager names that neither the files nor --observer prove."""
+    """Return the queue manager names that were guessed, so that findings can be downgraded.
+
+    `observer` is the value of --observer. If the user gave it, no name counts as unconfirmed.
+    """
     unconfirmed = () if observer else unconfirmed_names(files.readings)
     return Guesses(files.guessed, unconfirmed)
 
@@ -195,11 +198,15 @@ class _Checks:
         """Predict a put's split. If it has messages, add the real split and any causes of skew."""
         paths = self.paths
         split = predict_split(paths, paths.flow(put), algorithm)
-        own_puts = [(other, 1.0) for other in self.traffic if put_names(other) == put_names(put)]
-        if not own_puts:
+        # These are the recorded puts with the same sender and target. 1.0 is the share of their
+        # messages that a finding affects.
+        matching_puts = [
+            (other, 1.0) for other in self.traffic if put_names(other) == put_names(put)
+        ]
+        if not matching_puts:
             return split, []
         split, causes = with_traffic(paths, split, self._traffic_to_route(put))
-        flows = FlowUsage(paths, {}, self.traffic, history=self.history).affected(own_puts)
+        flows = FlowUsage(paths, {}, self.traffic, history=self.history).affected(matching_puts)
         return split, [replace(finding, flows=flows) for finding in causes]
 
     def _traffic_to_route(self, put: Put) -> Traffic:
@@ -214,6 +221,8 @@ class _Checks:
         )
         messages = source.read(MESSAGES.name)
         records = source.read_or_empty(OBSERVED_ROUTES.name)
+        # `lake` gives access to the stored shares, which do not describe other messages or
+        # definitions.
         return Traffic(
             puts=[*self.traffic],
             messages=messages,
@@ -302,6 +311,7 @@ def _begins_after_logs(context: Context, snapshot_id: str, files: EvidenceFiles)
     heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
     # Without any logged time, "9999" makes every snapshot count as older.
     log_end = max(files.logs.latest.values(), default="9999")
+    # A snapshot that was built only from the files has no row, so the result is then True.
     return all(
         valid_from and valid_from.isoformat() > log_end
         for valid_from in heads[c.VALID_FROM].to_pylist()
@@ -319,6 +329,7 @@ def _current_status(context: Context, network: Network, files: EvidenceFiles) ->
 
     def status_of(qmgr: str, channel: str) -> str | None:
         """Return the channel's status; '' if it is not known, and None if there is no channel."""
+        # The last argument limits the statuses to those from some files. A blank one allows all.
         status = worst_channel_status(network, qmgr, channel, "" if is_recent else sources)
         # A status whose queue manager was guessed may be that of the channel's other end.
         is_guess = qmgr in files.guessed or (files.guessed and not qmgr)

@@ -54,10 +54,14 @@ class Failure(NamedTuple):
 
 
 def browsed_failures(browsed: BrowsedMessages) -> Iterator[Failure]:
-    """Yield a failure per destination and reason of browsed dead-letter or XMITQ messages."""
+    """Yield a failure for each destination and reason among the browsed messages.
+
+    These are the messages that amqsbcg or dmpmqmsg found on a dead-letter or transmission queue.
+    """
     for address, group in browsed.groups.items():
-        # Most reasons arise at the destination, so that is where the dead-letter queue is.
-        is_elsewhere = address.reason in (
+        # Most failures happen on the destination queue manager, which then holds the message. These
+        # happen on the way. None means that the message is on a transmission queue.
+        is_before_destination = address.reason in (
             None,
             Reason.UNKNOWN_REMOTE_Q_MGR,
             Reason.MSG_TOO_BIG_FOR_CHANNEL,
@@ -65,7 +69,7 @@ def browsed_failures(browsed: BrowsedMessages) -> Iterator[Failure]:
         # The put's queue manager is the one that holds the message, and is blank if that is not
         # known.
         put = Put(
-            address.qmgr or ("" if is_elsewhere else address.dest_qmgr),
+            address.qmgr or ("" if is_before_destination else address.dest_qmgr),
             address.dest_queue,
             address.dest_qmgr,
         )
@@ -403,7 +407,10 @@ def _advice_templates(call: Call) -> tuple[str, str]:
 
 
 def _call_subjects(call: Call) -> tuple[tuple[str, ...], ...]:
-    """Return the subject by which the queue manager's log entry on a denial absorbs the call's."""
+    """Return the key that merges a call's 2035 into the queue manager's finding on that denial.
+
+    The result is empty for other reason codes.
+    """
     if call.reason != NOT_AUTHORIZED:
         return ()
     target = "" if call.verb == "connect" else call.name or "*"
@@ -489,10 +496,10 @@ def _replay_call(finding: Finding, call: Call, qmgr: str, paths: Paths) -> Findi
     if call.verb != "put" and replayed.depth != Depth.CONFIRMED:
         return finding  # The open may have been for a get.
     is_certain = bool(call.qmgr) and finding.impact == Impact.HARM and replayed.retry != "succeeds"
-    guess = "" if call.qmgr else f" This assumes that the application connects to {qmgr}."
+    assumption = "" if call.qmgr else f" This assumes that the application connects to {qmgr}."
     return replace(
         replayed,
-        summary=replayed.summary + guess,
+        summary=replayed.summary + assumption,
         impact=Impact.SUSPECTED if replayed.retry == "succeeds" else finding.impact,
         established=replayed.established and is_certain,
         entries=finding.entries,
@@ -522,6 +529,7 @@ def _connection_note(call: Call, qmgr: str, network: Network) -> str:
 
 
 def _unknown_qmgr_note(call: Call, qmgr: str, network: Network) -> str:
+    """Return a sentence if a call failed with 2058 for an undefined `qmgr`; otherwise ""."""
     if call.reason != _WRONG_QMGR or not qmgr:
         return ""
     ending = _suggest_similar(qmgr, sorted(network.defined))
@@ -529,6 +537,7 @@ def _unknown_qmgr_note(call: Call, qmgr: str, network: Network) -> str:
 
 
 def _unknown_channel_note(channel: str, qmgr: str, network: Network) -> str:
+    """Return a sentence if `qmgr` certainly does not define the client's channel; otherwise ""."""
     if not network.has_all_channels(qmgr) or network.channel(qmgr, channel):
         return ""
     ending = _suggest_similar(channel, sorted(network.definitions(qmgr, "channel")))

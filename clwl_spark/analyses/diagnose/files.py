@@ -191,7 +191,7 @@ class _Sorter:
         """
         self._parse_configurations()
         found = self.found
-        logged = {log.qmgr for log in found.logs.ends if log.qmgr}
+        qmgrs_in_logs = {log.qmgr for log in found.logs.ends if log.qmgr}
 
         # Infer the queue managers of the scripts that name none. A reading keeps its `error` if
         # that fails.
@@ -199,13 +199,17 @@ class _Sorter:
         # This raises an error if the files mix two environments, such as test and prod.
         check_environments(found.readings, self.sources)
         unnamed = {
-            at: reading.source
-            for at, reading in enumerate(found.readings)
+            position: reading.source
+            for position, reading in enumerate(found.readings)
             if reading.error and reading.source in self.unnamed
         }
-        for at, source in unnamed.items():
-            qmgr = min(logged) if len(logged) == len(unnamed) == 1 else _qmgr_named_after(source)
-            found.readings[at] = _read_configuration(self.unnamed[source], source, qmgr)
+        for position, source in unnamed.items():
+            qmgr = (
+                min(qmgrs_in_logs)
+                if len(qmgrs_in_logs) == len(unnamed) == 1
+                else _qmgr_named_after(source)
+            )
+            found.readings[position] = _read_configuration(self.unnamed[source], source, qmgr)
             found.guessed.add(qmgr)
             problem = f"it names no queue manager, so it was read as {qmgr}; use --observer NAME"
             found.damage.add(source, 0, problem)
@@ -260,7 +264,11 @@ class _Sorter:
             self._add_without_evidence(name, path)
 
     def _list_traffic_or_binary(self, name: str, path: Path, head: bytes, text: str) -> bool:
-        """List a file that need not be searched for evidence; return whether it is one."""
+        """Record a file as traffic or as an unrecognized binary; return False if it is neither.
+
+        Such a file need not be searched for logs or definitions. `head` and `text` are its first
+        block, as bytes and decoded.
+        """
         if _is_traffic(name, head, text):
             self.found.traffic.append((name, path))
             return True
@@ -270,7 +278,11 @@ class _Sorter:
         return False
 
     def _add_copy(self, head: bytes, rest: IO[bytes], name: str) -> None:
-        """Copy a stream to a temporary file, and add that file under the stream's name."""
+        """Read a stream from a temporary copy, because traffic can be read only from a real file.
+
+        `head` is the part of the stream that was already read. The evidence is reported under
+        `name`.
+        """
         copy = self._copy_to_temporary_file(head, rest)
         with copy.open("rb") as file:
             self._add_stream(file.read(_BLOCK), file, name, copy)
@@ -469,7 +481,10 @@ def _split_export(blocks: Iterator[str], name: str) -> Iterator[str]:
 
 
 def _reject_document_of_logs(parts: Sequence[str], name: str) -> None:
-    """Raise LimitError if the parts of an oversized JSON document have log entries."""
+    """Raise LimitError if an oversized JSON document has log entries, which would go unread.
+
+    Any other document is no error, because it may be traffic, which has no such limit.
+    """
     if any(map(log_entries.is_log, parts)):
         raise limits.LimitError(
             f"{name} exceeds the limit of {limits.format_limit(limits.EXPORT_BYTES)} for one "

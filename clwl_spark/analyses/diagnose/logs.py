@@ -95,9 +95,9 @@ def log_findings(logs: ErrorLogs, status_of: StatusLookup) -> Iterator[Finding]:
 
 
 def _standalone_findings(logs: ErrorLogs) -> Iterator[Finding]:
-    """Yield the findings that do not depend on what their channel did afterwards.
+    """Yield the findings for log events that no later start of a channel can resolve.
 
-    A "risk" has done no harm yet, and a "problem" is harm that no later start undoes.
+    These have the role "risk", which has done no harm yet, or "problem", whose harm remains.
     """
     for event in logs.events.values():
         if event.meaning.role == "risk":
@@ -148,10 +148,11 @@ def _with_assessment(finding: Finding, impact: Impact, note: str) -> Finding:
 def _unknown_error_findings(
     events: Sequence[LogEvent], cause: LogEvent, impact: Impact
 ) -> Iterator[Finding]:
-    """Yield the uninterpreted errors whose reason code a channel's main finding would hide.
+    """Yield extra findings for a channel's unrecognized log messages that carry a reason code.
 
-    `cause` and `impact` are those of the main finding. Only the errors since the channel last
-    worked count, and they are rated no worse than UNCLEAR.
+    A channel's main finding reports only one error, `cause`, so a different reason code would be
+    lost. Only the errors since the channel last worked count. They get the main finding's `impact`,
+    but no worse than UNCLEAR.
     """
     worked = _latest(events, "end")
     for event in events:
@@ -235,18 +236,18 @@ def _latest_errors(events: Sequence[LogEvent]) -> list[LogEvent]:
 
     If that attempt shows only symptoms, an earlier one since the channel last worked can show why.
     """
-    failed = _latest(events, *_DEPTHS)
-    before = [event for event in events if event.order < failed]
-    started = _latest(before, "start")
-    errors = _errors_since(events, _latest(before, "end"))
+    last_error = _latest(events, *_DEPTHS)
+    earlier_events = [event for event in events if event.order < last_error]
+    started = _latest(earlier_events, "start")
+    errors = _errors_since(events, _latest(earlier_events, "end"))
 
     def is_of_last_attempt(error: LogEvent) -> bool:
-        return error.order > started and _elapsed(_time(error.order), _time(failed)) <= _ATTEMPT
+        return error.order > started and _elapsed(_time(error.order), _time(last_error)) <= _ATTEMPT
 
     last_attempt = list(filter(is_of_last_attempt, errors))
     has_only_symptoms = all(_DEPTHS[error.meaning.role] < Depth.ERROR for error in last_attempt)
     if has_only_symptoms:
-        causes = [error for error in errors if _can_explain(error, _time(failed))]
+        causes = [error for error in errors if _can_explain(error, _time(last_error))]
         last_attempt += causes[:1]
     roles = list(_DEPTHS)
     return sorted(last_attempt, key=lambda error: roles.index(error.meaning.role))
@@ -336,8 +337,9 @@ class _Failure:
 
     @property
     def previous_abend(self) -> Order:
-        """The order of the channel's last abnormal end but one; _NEVER if there is none."""
-        # An event stands for all repeats of one entry, so this can be in the event's `previous`.
+        """The time and position of the channel's second-last abnormal end, or else _NEVER."""
+        # An event stands for all repeats of one entry. `order` is its last, and `previous` the one
+        # before that.
         orders = sorted(order for abend in self.abends for order in (abend.order, abend.previous))
         return orders[-2] if orders else _NEVER
 
@@ -442,6 +444,7 @@ def _cases_of_vague_entries(failure: _Failure) -> list[_Case]:
 
 def _cases_of_doubt(failure: _Failure) -> list[_Case]:
     """List the remaining reasons why a failure is only suspected to stop messages."""
+    # If the previous attempt also failed a short while ago, the next is expected to fail too.
     keeps_failing = failure.previous_abend > failure.worked and failure.is_failed_retry
     never_abended = failure.started != _NEVER and not failure.abends
     last_time = format_log_time(failure.failed_at)

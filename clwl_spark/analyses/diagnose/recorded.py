@@ -31,19 +31,20 @@ from clwl_spark.time_options import TimeSpan
 def with_account(
     diagnosis: Diagnosis, context: Context, snapshot_id: str, history: History, estate: Estate
 ) -> Diagnosis:
-    """Return a diagnosis that allows for the lake's doubts, and for MQ's records in the lake.
+    """Return the diagnosis of a snapshot, corrected by what is known about the lake's messages.
 
-    A finding is downgraded if it rests on an assumed bind option, or if the records refute it.
-    Failures that only the records show are added. Traffic in the user's own files takes precedence.
+    A finding is downgraded if it rests on an assumed bind option, or if MQ's records in the lake
+    refute it. Failures that only those records show are added, and so are the lake's doubts.
 
     `history` says which of the lake's messages were routed under the snapshot, and how they ended.
-    `estate` has what the user's own files show.
+    `estate` has what the user's own files show, which takes precedence.
     """
     periods = _periods_of(context, snapshot_id)
+    # Without puts, the lake has nothing to add.
     if periods is None:
         return diagnosis
     evidence_period, last_day = periods
-    # A diagnosis follows the unrouted puts itself.
+    # Unrouted puts are no reason for doubt here, because a diagnosis follows them itself.
     kinds = FINDERS.keys() - {DoubtKind.NOT_ROUTED}
     account = read_account(Inquiry(context.during(evidence_period)), kinds, counts=False)
     findings, doubts = _apply_doubts(diagnosis, account.doubts, last_day, history, estate)
@@ -68,10 +69,16 @@ def _apply_doubts(
     history: History,
     estate: Estate,
 ) -> tuple[list[Finding], list[Doubt]]:
-    """Return the findings as two kinds of doubt change them, and the last day's other doubts."""
+    """Return the findings as adjusted for the lake's doubts, and the doubts that remain to report.
+
+    An assumed bind option downgrades the findings of harm. A failure that only MQ recorded becomes
+    a finding, unless the user's files already show it. Any other doubt is returned if it overlaps
+    `last_day`, the last day of the lake's puts.
+    """
     findings = list(diagnosis.findings)
     other_doubts = []
     failed_in_files = _failed_in_files(estate)
+    # The doubt about bind options is based on routed messages, so it says nothing about others.
     has_only_routed_puts = history.is_all_routed and not estate.has_traffic
     for doubt in doubts:
         is_current = doubt.span.overlaps(last_day)
@@ -92,7 +99,10 @@ def _failed_in_files(estate: Estate) -> set[tuple[str, str]]:
 
 
 def _refuted_by_records(inquiry: Inquiry, snapshot_id: str) -> set[StoredCause]:
-    """Return the causes that MQ's records contradict, and with which no message still ends."""
+    """Return the predicted causes of harm that MQ's records show to be wrong.
+
+    A cause is left out if some messages of the inquiry's period still fail because of it.
+    """
     refuted = refuted_causes(inquiry.counts, snapshot_id)
     if refuted:
         refuted -= {ending.stored_cause for ending, _ in inquiry.dispositions.problems}
@@ -105,7 +115,8 @@ def _unless_refuted(finding: Finding, refuted: set[StoredCause]) -> Finding:
     `refuted` has the predicted causes that the records contradict. A finding is kept as it is if
     messages were seen to meet it, or if one of its causes is not refuted.
     """
-    # A channel's status is a finding of its own, without the messages that wait.
+    # A finding about a channel's status has no root causes, so it is matched as that channel being
+    # down.
     causes = finding.root_causes or {StoredCause("CHANNEL_DOWN", finding.qmgr, finding.object)}
     is_seen = finding.recorded or (
         finding.root_causes and any(flow.messages for flow in finding.flows)
@@ -143,8 +154,9 @@ def _recorded_endings(inquiry: Inquiry, history: History) -> Iterator[Finding]:
 def _periods_of(context: Context, snapshot_id: str) -> tuple[TimeSpan, TimeSpan] | None:
     """Return the period whose puts are evidence for a snapshot, and the last day of those puts.
 
-    The result is None if the lake has no such puts. A morning job has today's dumps and yesterday's
-    puts, so that day can precede the snapshot.
+    The period starts when the snapshot's definitions took effect, and ends at the next snapshot. It
+    always includes the last day, even if that precedes the snapshot, because a morning job has
+    today's dumps and yesterday's puts. The result is None if the lake has no such puts.
     """
     if context.lake.memory is not None or not context.lake.exists(OUTCOMES.name):
         return None
@@ -152,14 +164,16 @@ def _periods_of(context: Context, snapshot_id: str) -> tuple[TimeSpan, TimeSpan]
     starts = {ref.snapshot_id: ref.valid_from for ref in catalog.refs}
     if snapshot_id not in starts:
         return None
-    later = [start for start in starts.values() if start > starts[snapshot_id]]
-    until = from_epoch_micros(min(later)) if later else None
+    later_starts = [start for start in starts.values() if start > starts[snapshot_id]]
+    until = from_epoch_micros(min(later_starts)) if later_starts else None
     last_put = covered_period(context.lake.during(TimeSpan(until=until))).last_put
     if last_put is None:
         return None
-    last_day = to_epoch_micros(last_put) - DAY
-    since = min(last_day, starts[catalog.with_same_definitions(snapshot_id)[0]])
-    return TimeSpan(from_epoch_micros(since), until), TimeSpan(from_epoch_micros(last_day), until)
+    last_day_start = to_epoch_micros(last_put) - DAY
+    since = min(last_day_start, starts[catalog.with_same_definitions(snapshot_id)[0]])
+    return TimeSpan(from_epoch_micros(since), until), TimeSpan(
+        from_epoch_micros(last_day_start), until
+    )
 
 
 def _as_finding(doubt: Doubt, *, is_current: bool) -> Finding:
@@ -182,7 +196,11 @@ def _as_finding(doubt: Doubt, *, is_current: bool) -> Finding:
 
 
 def _with_unknown_binding(finding: Finding) -> Finding:
-    """Downgrade predicted harm to suspected, for messages that fail only if they are bound."""
+    """Downgrade a finding of harm to suspected, because it rests on an assumed bind option.
+
+    Routing used the queue's DEFBIND, as the real option was not recorded. With another option, the
+    messages might have arrived.
+    """
     # Harm stays if messages were seen waiting or dead-lettered (`held`), or if it rests on no
     # routed messages.
     if (

@@ -200,7 +200,10 @@ class _SkewAnalysis:
                 self.findings.append(finding)
 
     def compare_with_records(self) -> None:
-        """Compare the routed shares with MQ's records. A doubt says why that is not possible."""
+        """Add MQ's recorded shares to the split, and a finding if they differ from routing.
+
+        `ends.doubt` gets the reason if the two cannot be compared.
+        """
         ends = self.ends
         simulation = self.simulation
         ends.recorded = _recorded_ends(simulation.traffic.records, simulation.put)
@@ -219,27 +222,29 @@ class _SkewAnalysis:
 def _stored_arrivals(
     lake: Lake | None, shares: HostShares | None, flow: Flow, choosing: Sequence[Hop]
 ) -> tuple[StoredSplit | None, Counter[str]]:
-    """Return the stored split and its arrivals, if the lake shows where the messages ended.
+    """Return the put's split as the lake has stored it, and its arrivals by queue manager.
 
-    Otherwise the result is None and no arrivals, and the caller has to simulate them.
+    If the lake does not show where the messages ended, the result is None and an empty counter. The
+    caller then simulates them.
     """
     stored = stored_split(lake, shares, flow, choosing) if lake and shares else None
     if stored is None:
         return None, Counter()
-    # Without --hops, a message's end is unknown, but the first hop may show it.
-    decides = first_hop_decides(flow, choosing)
-    if not decides and any(row.unknown and row.hop == 1 for row in stored.rows):
+    # If the lake was routed without --hops, it has only the first hop. That is enough if each
+    # message ends on the host that its sender chose.
+    ends_at_first_choice = first_hop_decides(flow, choosing)
+    if not ends_at_first_choice and any(row.unknown and row.hop == 1 for row in stored.rows):
         return None, Counter()
-    return stored, stored.arrivals(with_unknown=decides)
+    return stored, stored.arrivals(with_unknown=ends_at_first_choice)
 
 
 def is_put(put: Put) -> Column:
     """Return a condition for the messages or records with a put's sender and target."""
     names = {c.QMGR: put.qmgr, c.OBJECT_NAME: put.object_name, c.OBJECT_QMGR: put.object_qmgr}
-    qmgr, name, named = (
+    has_qmgr, has_object_name, has_object_qmgr = (
         F.trim(F.coalesce(column, F.lit(""))) == value for column, value in names.items()
     )
-    return qmgr & name & named
+    return has_qmgr & has_object_name & has_object_qmgr
 
 
 def is_at(row: Row, hop: Hop) -> bool:
@@ -249,9 +254,10 @@ def is_at(row: Row, hop: Hop) -> bool:
 
 
 def _compared_with_records(split: PutSplit, ends: Split) -> PutSplit:
-    """Add the recorded shares and their verdict, if any trace reaches a host.
+    """Return the split with MQ's recorded shares, and a verdict on whether routing agrees.
 
-    `ends` has the put's counts by the host at the end of the path, and is changed in place.
+    `ends` has the put's counts by the host at the end of the path, and is changed in place. The
+    split is returned unchanged if MQ traced no message as far as a host.
     """
     for gateway in ends.recorded.keys() - {destination.qmgr for destination in split.destinations}:
         ends.unplaced += ends.recorded.pop(gateway)  # Their trace stops there.
@@ -313,7 +319,10 @@ def _doubt(choosing: Sequence[Hop], *, has_bound: bool) -> str:
 
 
 def _latest_messages(messages: DataFrame, put: Put, senders: set[str]) -> pa.Table:
-    """Collect the senders' latest messages up to the put's last one, and mark those of the put."""
+    """Collect the messages to simulate: the latest of these senders, up to the put's last message.
+
+    Later ones cannot affect the put's split. The column IS_OWN marks the messages of `put`.
+    """
     time = F.unix_micros(c.PUT_TIME)
     ((last,),) = messages.where(is_put(put)).agg(F.max(time)).collect()
     rows = messages.where(F.trim(c.QMGR).isin(sorted(senders)) & (time <= (last or 0)))
@@ -340,7 +349,7 @@ def _route(paths: Paths, messages: pa.Table, options: RouteOptions) -> list[Row]
 
 
 def _arrives(row: Row) -> int:
-    """Return the number of messages that arrive with a counted hop."""
+    """Return a row's number of messages if they arrive at this hop, and otherwise 0."""
     return int(row[COUNT]) if row[hop_columns.DISPOSITION] in ARRIVED else 0
 
 
@@ -366,7 +375,11 @@ def _hop_split(hop: Hop, rows: Sequence[Row]) -> Split:
 
 
 def _sharers(hop: Hop, rows: Sequence[Row]) -> list[Row]:
-    """Return the counted choices of a hop's channels for other targets, the most frequent first."""
+    """Return the rows of the other queues that compete with a hop for its channels, busiest first.
+
+    They are put on the same queue manager, and take turns in the same balancing. Bound messages
+    make no choice, so they are left out.
+    """
     place = hop.place
     channels = {(route[c.DEST_QMGR], route[c.CHANNEL]) for route in hop.routes}
     return [

@@ -153,10 +153,11 @@ def _hop_findings(
             findings.append(bound_channel_finding(network, hop))
         else:
             findings += _bind_on_open_findings(network, hop, planned)
-        # If the hop is routed by an outdated value in a cluster cache, that is the real fault. The
-        # finding about the setting itself is then left out.
-        stale = {_RESTS_ON.get(column) for _, column in stale_columns(network, hop)}
-        yield from (finding for finding in findings if finding.kind not in stale)
+        # If the hop is routed by an outdated CLWLWGHT or DEFBIND in a cluster cache, that is the
+        # real fault, and the finding about the setting is left out. _RESTS_ON has its kind for each
+        # column.
+        superseded_kinds = {_RESTS_ON.get(column) for _, column in stale_columns(network, hop)}
+        yield from (finding for finding in findings if finding.kind not in superseded_kinds)
 
 
 def _qmgrs_considered(flow: Flow) -> set[str]:
@@ -247,7 +248,10 @@ def _fix_simulator(paths: Paths, put: Put) -> Callable[[tuple[str, ...]], str]:
 
 
 def _improvement(before: Flow, after: Flow) -> str:
-    """Describe how a change alters a put's split; "" if not, or if it loses messages or hosts."""
+    """Return a clause on what a fix does to a put's split, such as "each message is balanced".
+
+    The result is "" if the fix changes nothing, or if fewer messages arrive or fewer hosts get any.
+    """
     old = arrival_shares(before)
     new = arrival_shares(after)
     if round(sum(new.values()) - sum(old.values()), 6) < 0 or len(new) < len(old):
@@ -353,11 +357,16 @@ def _uneven_channel_findings(network: Network, hop: Hop) -> Iterator[Finding]:
 
 
 def _routes_with_odd_weights(routes: Sequence[Row], host_count: int) -> Iterator[Row]:
-    """Yield the routes whose CLWLWGHT is not the default, unless all weights are equal."""
+    """Yield the routes to report for an uneven split: those without the default CLWLWGHT.
+
+    None is yielded if all weights are equal. `host_count` is the number of hosts that the routes
+    lead to.
+    """
     weights = {route[c.CLWLWGHT] for route in routes}
     for route in routes:
         weight = route[c.CLWLWGHT]
-        # The checks of the whole snapshot already report a lopsided weight.
+        # If each host has one route, the checks of the whole snapshot already report a weight that
+        # is tiny compared with the highest.
         is_reported = host_count == len(routes) and is_lopsided(weight, max(weights))
         if len(weights) > 1 and weight != DEFAULT_WEIGHT and not is_reported:
             yield route
@@ -489,10 +498,13 @@ def _naming_remote(network: Network, flow: Flow, planned: PlannedPut, name: str)
 
     The result is empty if there is none. `name` is the queue, and `planned` is the put at this hop.
     """
-    others = (
+    on_whole_path = (
         definition for _, other in _deciding_hops(network, flow) for definition in other.definitions
     )
-    rows = (*planned.definitions, *(row for row in others if row[c.RQMNAME] == planned.named_qmgr))
+    rows = (
+        *planned.definitions,
+        *(row for row in on_whole_path if row[c.RQMNAME] == planned.named_qmgr),
+    )
     return next((row for row in rows if row[c.RNAME] == name and row[c.RQMNAME]), {})
 
 

@@ -104,9 +104,10 @@ def _read(lake: Lake, put: Put) -> HostShares:
 def stored_split(
     lake: Lake, shares: HostShares, flow: Flow, choosing: Sequence[Hop]
 ) -> StoredSplit | None:
-    """Select the stored shares of the time since all choosing hops have had their current routes.
+    """Return the stored shares that describe a put's current split, or None if there are none.
 
-    The result is None if the latest stored messages of one of these hops had other routes.
+    They are those from the time since which all `choosing` hops have had their current routes and
+    DEFBIND. The result is None if one of these hops has no such messages.
     """
     defbinds = _defbinds(lake, shares)
     starts = [_alike_since(shares, hop, defbinds) for hop in choosing]
@@ -149,9 +150,10 @@ def _is_at(row: HostShare, hop: Hop) -> bool:
 
 
 def _alike_since(shares: HostShares, hop: Hop, defbinds: dict[int | None, str]) -> datetime | None:
-    """Return since when a hop has had today's routes and DEFBIND; None if its last put had not.
+    """Return the time since which a hop's stored messages have had its current routes and DEFBIND.
 
-    Messages that had other routes say nothing about today's, and neither do those before them.
+    Earlier messages say nothing about the current split. The result is None if even the latest had
+    other routes or another DEFBIND. `defbinds` has each stored plan's DEFBIND, by plan ID.
     """
     stretches = [stretch for stretch in shares.stretches() if _is_at(stretch[0], hop)]
     since = None

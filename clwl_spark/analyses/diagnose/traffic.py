@@ -96,11 +96,11 @@ def _from_messages(lake: TableSource) -> DataFrame:
 
 
 def _from_counts(lake: TableSource, paths: Paths | None) -> DataFrame | None:
-    """Return weighted rows like those of `_from_messages`, but read from the stored counts.
+    """Return the lake's valid messages as weighted rows, read cheaply from its stored counts.
 
-    The result is None if the counts cannot stand for the messages. They merge unknown names into
-    classes, and such a class holds only in its own snapshot, because another may define some of the
-    names.
+    The result is None if the counts cannot be used, and the caller must then read `messages`. For
+    example, the counts merge the names that a snapshot does not define, such as dynamic queues,
+    into one class. That is wrong for another snapshot, which may define some of those names.
     """
     # A workload exit can treat each name differently, so classes of names cannot be used with one.
     puts = counted_puts(Lake.of(lake)) if paths and not paths.rule_set.exit_function else None
@@ -114,8 +114,8 @@ def _from_counts(lake: TableSource, paths: Paths | None) -> DataFrame | None:
     names = F.concat(c.OBJECT_NAME, c.OBJECT_QMGR)
     is_class = names.rlike(f"{OTHER_QUEUE}|{OTHER_QMGR}|{OTHER_LEVEL}")
     is_stored = isinstance(snapshot.source, Lake) and not snapshot.edits()
-    is_own = F.lit(is_stored) & (F.col(c.SNAPSHOT_ID) == snapshot.snapshot_id)
-    if routed.where(is_class & ~is_own).take(1):
+    is_from_this_snapshot = F.lit(is_stored) & (F.col(c.SNAPSHOT_ID) == snapshot.snapshot_id)
+    if routed.where(is_class & ~is_from_this_snapshot).take(1):
         return None
     rows = routed.select(F.lit(_ANY.snapshot_id).alias(c.SNAPSHOT_ID), *_COLUMNS)
 
@@ -217,11 +217,11 @@ def _with_earlier_steps(source: TableSource, snapshot_id: str) -> list[str]:
 
 
 def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Counter[Put], History]:
-    """Count a lake's messages, and find which were put and routed under the snapshot of `paths`.
+    """Count a lake's messages by put, and find what became of them under the snapshot of `paths`.
 
-    None were if the snapshot `is_edited` by the user's files.
-
-    The history has the counts of each part, and how the routed messages failed or went unread.
+    The history says which messages were put at other times, which were routed under this snapshot,
+    and how those failed or went unread. If the user's files have changed the snapshot
+    (`is_edited`), it was never in force, so all messages count as put at other times.
     """
     if is_edited or not lake.exists(MESSAGES.name):
         puts = count_puts(lake, paths)
@@ -233,6 +233,7 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
     # This selects the outcomes that were routed under these snapshots.
     is_routed = is_own & F.col(c.SNAPSHOT_ID).isin(snapshot_ids)
     if stored_counts:
+        # The stored counts are used only if no message remains to be routed.
         messages = stored_counts.withColumn(_PART, _part(is_own, F.lit(True)))
     else:
         messages = _messages_with_part(lake, is_own, is_routed)
@@ -251,9 +252,13 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
 
 
 def _current_counts(lake: Lake, paths: Paths) -> DataFrame | None:
-    """Return the result of `_from_counts`, or None if the lake's outcomes are stale."""
+    """Return the messages as weighted rows from the stored counts; None if those cannot be used.
+
+    They also cannot be used if the lake's routing results are out of date.
+    """
     counts = _from_counts(lake, paths)
-    # Stale outcomes can be counted together across the start of a snapshot that came later.
+    # If a snapshot was added after routing, one count can mix messages from before and after its
+    # start, and so cannot be assigned to either side.
     if counts and stale_causes(replace(lake, span=ALL_TIME)):
         return None
     return counts
@@ -262,8 +267,13 @@ def _current_counts(lake: Lake, paths: Paths) -> DataFrame | None:
 def _with_problems(
     history: History, routed: Counts, paths: Paths, snapshot_ids: Sequence[str], collect: Collect
 ) -> History:
-    """Add how the messages that were routed under some snapshots failed, and who put them."""
-    # `paths` describes only one snapshot, so it is not used for messages of several.
+    """Return `history` with how the `routed` messages failed, and which applications put them.
+
+    `snapshot_ids` are the snapshots under which they were routed. `collect` brings grouped rows to
+    the driver.
+    """
+    # `paths_of` returns a snapshot's paths. The open `paths` can be reused only if there is just
+    # one snapshot.
     paths_of = None if len(snapshot_ids) > 1 else lambda _: paths
     endings = _problems_by_ending(sum_dispositions(routed, paths.rule_set, paths_of, collect))
     applications = applications_by_cause(routed, *snapshot_ids) if endings else Applications()
@@ -289,9 +299,9 @@ def _messages_with_part(lake: Lake, is_own: Column, is_routed: Column) -> DataFr
 
 
 def _problems_by_ending(sums: DispositionCounts) -> dict[Ending, list[tuple[Put, float]]]:
-    """Group the puts whose messages failed or were not read, each with its messages.
+    """Return the (put, number of messages) pairs of each ending that is harmful or has no reader.
 
-    The key is the ending: how and where those messages end.
+    An ending says how and where messages end.
     """
     endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
     for count in sums.counts:
@@ -388,7 +398,10 @@ def _inactive_finding(event: Row) -> Finding:
 def recorded_puts(
     context: Context, paths: Paths | None = None, *, by_persistence: bool = False
 ) -> Counter[Put]:
-    """Return `count_puts` of a lake, cached. `paths` must be those of a stored snapshot."""
+    """Count a lake's messages by put, as `count_puts` does, and cache the result.
+
+    `paths` must be those of a stored, unedited snapshot, because the cache key has only its ID.
+    """
     count = partial(count_puts, context.source, paths, by_persistence=by_persistence)
     key = ("puts", by_persistence, paths and (paths.network.snapshot_id, context.settings.exit))
     return context.cached(key, TRAFFIC_TABLES, count)

@@ -295,9 +295,10 @@ def _check_host_repositories(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _hosts_to_check(put: PlannedPut) -> list[tuple[str, str]]:
-    """Return the (host, cluster) of a put's routes that are not known to have joined the cluster.
+    """Return the (host, cluster) pairs of a put's routes whose repository channels need a check.
 
-    The list is empty if checking them would take too long.
+    A host that is known to have joined its cluster is left out. The list is empty if checking would
+    take too long, so the put then gets no such warning.
     """
     hosts = {(route[c.DEST_QMGR], route[c.CHANNEL_CLUSTER]) for route in _remote_routes(put)}
     if not 0 < len(hosts) <= _MAX_HOSTS:
@@ -360,7 +361,8 @@ def _check_excluded_instances(put: PlannedPut) -> Iterator[Finding]:
     """Explain why some instances of the queue are not candidates for the put."""
     if put.is_publication or put.is_delivery or put.reason in UNKNOWN_NAME_REASONS:
         return
-    # A put that names a queue manager has said where it wants to go.
+    # `path` has the (name, queue manager) of each step of name resolution. A step that names a
+    # queue manager excludes the other instances on purpose.
     names = dict.fromkeys(name for name, qmgr in put.path if not qmgr)
     for name in names:
         for exclusion in _notable_exclusions(put, name):
@@ -372,18 +374,19 @@ def _check_excluded_instances(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _notable_exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
-    """Return the excluded instances of a queue that the put chooses among, or that are shared.
+    """Return why some instances of the queue `name` are not candidates, where that is worth a note.
 
-    Otherwise, a private queue that only has the same name is of no interest.
+    All are returned if the put balances over this queue. Otherwise only the cluster queues are,
+    because a private queue that merely has the same name is of no interest.
     """
-    is_chosen_among = put.plan[c.KIND] == PlanKind.QUEUE and put.candidates and name == put.name
+    is_balanced_queue = put.plan[c.KIND] == PlanKind.QUEUE and put.candidates and name == put.name
     sharing_hosts = {
         row[c.QMGR] for row in queues_named(put, name) if row[c.CLUSTER] and row[c.QUEUE] == name
     }
     return [
         exclusion
         for exclusion in excluded_instances(put, name)
-        if is_chosen_among or sharing_hosts.intersection(exclusion.hosts)
+        if is_balanced_queue or sharing_hosts.intersection(exclusion.hosts)
     ]
 
 
@@ -567,7 +570,8 @@ def _caveat_applies(put: PlannedPut, caveat: Caveat) -> bool:
     """Return whether an attribute that routing does not model, such as CLWLEXIT, affects a put."""
     if caveat.kind != "QMGR" or caveat.applies_to == ObjectType.TOPIC:
         return True
-    # The other attributes of a queue manager act on the choices that it makes itself.
+    # Any other attribute of a queue manager matters only for puts on that queue manager. An exit
+    # also needs the put to have cluster destinations.
     is_exit = caveat.attribute in ("CLWLEXIT", "CHADEXIT")
     return caveat.qmgr == put.qmgr and (bool(put.candidates) or not is_exit)
 

@@ -223,7 +223,8 @@ def explain_with_paths(
     """Explain where a put goes and why, reusing the snapshot and cached routes in `paths`."""
     snapshot = paths.network.snapshot
     put = planning_request(request, snapshot.snapshot_id)
-    # `paths` would plan such a publication as a later hop, which gives it another plan.
+    # `paths` always plans such a publication as a later hop, but here it is the first hop, which
+    # can have another plan. So it is planned separately.
     if _is_forwarded_publication(put):
         answer = plan_requests([put], snapshot.topology_for([put]), paths.rule_set)[put]
     else:
@@ -412,7 +413,7 @@ def check_put_options(options: Mapping[str, str]) -> None:
 
 def planning_request(request: ExplainRequest, snapshot_id: str) -> Request:
     """Convert the options of `clwl explain` to a `Request`, the key of a put's routes."""
-    is_kept = request.object_type == ObjectType.TOPIC and request.scope == Reach.QMGR
+    stays_local = request.object_type == ObjectType.TOPIC and request.scope == Reach.QMGR
     return Request(
         snapshot_id,
         request.qmgr,
@@ -420,7 +421,7 @@ def planning_request(request: ExplainRequest, snapshot_id: str) -> Request:
         request.object_name,
         request.object_qmgr,
         str(request.via),
-        Reach.QMGR.value if is_kept else None,
+        Reach.QMGR.value if stays_local else None,
     )
 
 
@@ -630,6 +631,6 @@ def _plan_ahead(paths: Paths, requests: Collection[Request]) -> Mapping[Request,
 
 
 def _estate_size(snapshot: Snapshot) -> int:
-    """Return the number of queue managers times the number of channel and queue rows."""
+    """Estimate the work of listing all possible puts: qmgrs times channel and queue rows."""
     rows: int = sum(snapshot.select(table).num_rows for table in ("cluster_channels", "queues"))
     return len(snapshot.qmgrs()) * rows

@@ -128,13 +128,13 @@ def _local_preferred_text(elimination: _Elimination) -> str:
 def _suspended_text(elimination: _Elimination) -> str:
     """Describe rule 7: the destination is suspended, and a rival is not."""
     row = elimination.row
-    resumed = [rival for rival in elimination.rivals if not rival[c.SUSPENDED]]
+    not_suspended = [rival for rival in elimination.rivals if not rival[c.SUSPENDED]]
     text = f"suspended in cluster {row[c.CHANNEL_CLUSTER]}"
-    others = [rival for rival in resumed if rival[c.DEST_QMGR] != row[c.DEST_QMGR]]
+    others = [rival for rival in not_suspended if rival[c.DEST_QMGR] != row[c.DEST_QMGR]]
     if others:
         return f"{text}, while {others[0][c.DEST_QMGR]} is not"
     # The only rivals that are not suspended lead to the same queue manager, in another cluster.
-    return f"{text}, but not in {resumed[0][c.CHANNEL_CLUSTER]}"
+    return f"{text}, but not in {not_suspended[0][c.CHANNEL_CLUSTER]}"
 
 
 def _channel_status_text(elimination: _Elimination) -> str:
@@ -161,6 +161,8 @@ def _duplicate_route_text(elimination: _Elimination) -> str:
     """Describe a candidate destination as a duplicate of the same route in another cluster."""
     row = elimination.row
     route_of = itemgetter(c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS)
+    # Find the cluster of the candidate that was kept for this route. One that only CLWLMRUC
+    # eliminated still counts as kept.
     clusters = (
         rival[c.CHANNEL_CLUSTER]
         for rival in elimination.rivals

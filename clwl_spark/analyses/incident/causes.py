@@ -15,7 +15,8 @@ def diagnose_incident(
     paths: Paths, traffic: Mapping[Put, float], waiting: Sequence[WaitingMessages]
 ) -> list[Finding]:
     """Return the `clwl diagnose` findings that affect an incident's puts, most important first."""
-    # Bound messages can wait for a channel that no new put would choose.
+    # Count the object's waiting messages by channel, under the key that findings use as a subject.
+    # They are needed because bound messages can wait for a channel that no new put would choose.
     stuck: dict[tuple[str, ...], int] = {
         ("status", backlog.qmgr, backlog.channel): backlog.of_object
         for backlog in waiting

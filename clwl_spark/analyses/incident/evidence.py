@@ -224,7 +224,8 @@ def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[Ro
     if puts.qmgr is not None:
         rows = rows.where(F.col(c.QMGR) == puts.qmgr)
     keys = [*REQUEST_KEY_COLUMNS, c.DEST_QMGR, c.CHANNEL, c.REASON, c.BOUND]
-    # Only a bound message can take a route that its plan does not have.
+    # The plan is needed only to see whether a bound message stayed on an eliminated route. It is
+    # null for the others, which keeps the groups few.
     plan = F.when(F.col(c.BOUND), F.col(c.PLAN_ID)).alias(c.PLAN_ID)
     grouped = rows.groupBy(*keys, plan, (put_at >= span.since).alias(_IS_AFTER)).count()
     return [
@@ -243,9 +244,10 @@ def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[Ro
 
 
 def bound_off_route(lake: Lake, counts: Sequence[RouteCount]) -> list[RouteCount]:
-    """Return the counts of the messages that a binding kept on an eliminated route.
+    """Return the counts of bound messages whose route a new put could no longer have chosen.
 
-    Only the messages during the incident count. Each is compared with the plan of its own time.
+    Only the messages during the incident count. Each is compared with the routes that its put had
+    at that time.
     """
     bound = [count for count in counts if count.bound and count.is_after]
     plan_ids = sorted({count.plan_id for count in bound if count.plan_id is not None})
@@ -264,9 +266,10 @@ def bound_off_route(lake: Lake, counts: Sequence[RouteCount]) -> list[RouteCount
 def _object_outcomes(lake: Lake, puts: PutFilter) -> DataFrame:
     """Read the routing results of all puts to a queue or topic or its aliases, failed ones too."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESOLVED_OBJECT, c.VIA)
-    is_leading = F.col(c.RESOLVED_OBJECT).isin(puts.object_name, *puts.aliases)
-    # Only these plans are joined, to keep the broadcast small. All others are of local puts.
-    relevant = plans.where(is_leading | (F.col(c.VIA) != Via.LOCAL.value)).distinct()
+    resolves_to_object = F.col(c.RESOLVED_OBJECT).isin(puts.object_name, *puts.aliases)
+    # A plan supplies `resolved_object` and `via`. To keep the broadcast small, it is joined only if
+    # it resolves to the object or `via` is not LOCAL, which is the value filled in below.
+    relevant = plans.where(resolves_to_object | (F.col(c.VIA) != Via.LOCAL.value)).distinct()
     return (
         lake.read_or_empty(OUTCOMES.name)
         .join(F.broadcast(relevant), c.PLAN_ID, "left")
@@ -348,7 +351,11 @@ def waiting_by_channel(
 def _known_waits(
     lake: Lake, down: Mapping[tuple[str, str], ChannelState], until: int, edition: Edition
 ) -> dict[tuple[str, str], WaitingFilter]:
-    """Return a filter for each channel's unsent messages, if its status shows that it has any."""
+    """Return a filter for the unsent messages of each channel in `down`, at the time `until`.
+
+    The keys are (queue manager, channel). A channel is left out if nothing shows which of its
+    messages are unsent.
+    """
     events = [ChannelEvent(*sender, state.status, until) for sender, state in down.items()]
     filters = zip(down, waiting_filters(lake, events, edition), strict=True)
     return {sender: waiting for sender, waiting in filters if waiting.is_known}
@@ -361,7 +368,11 @@ def _largest_backlog_first(backlog: WaitingMessages) -> tuple[int, str, str, str
 def _stored_backlogs(
     lake: Lake, down: Mapping[tuple[str, str], ChannelState], puts: PutFilter, until: int
 ) -> list[WaitingMessages]:
-    """Count the lake's waits, for the channels in `down` and those that hold the object's puts."""
+    """Count the messages that wait at `until` by channel, from the waits that the lake has stored.
+
+    A channel is included if it is in `down`, or if some of its messages are for the incident's
+    object (`puts`).
+    """
     backlogs = []
     for row in _count_stored_waits(lake, puts, until).collect():
         qmgr, channel, xmitq, stored_status, messages, of_object, clustered = row

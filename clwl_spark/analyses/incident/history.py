@@ -77,7 +77,7 @@ def change_history(
 def _without_unrelated_steps(
     lake: Lake, refs: Sequence[SnapshotRef], channels: Collection[str]
 ) -> list[SnapshotRef]:
-    """Drop the steps that change the status of none of these channels."""
+    """Return the snapshots, without the steps that change the status of none of these channels."""
     steps = [ref.snapshot_id for ref in refs if ref.continues]
     touching = _steps_touching(lake, steps, channels)
     return [ref for ref in refs if not ref.continues or ref.snapshot_id in touching]

@@ -141,7 +141,11 @@ def assess_incident(
 
 
 def _qmgrs_without_status(network: Network, flows: Sequence[Flow]) -> set[str]:
-    """Return the queue managers on these paths at which a stopped channel would go unnoticed."""
+    """Return the queue managers on these paths at which a stopped channel would go unnoticed.
+
+    They are those whose channels a flow assumes to be running, and the senders for which neither a
+    channel status nor a queue status was captured.
+    """
     assumed = {qmgr for flow in flows for qmgr in flow.assumed}
     senders = {flow.put.qmgr for flow in flows}
 
@@ -156,10 +160,11 @@ def _qmgrs_without_status(network: Network, flows: Sequence[Flow]) -> set[str]:
 def _other_harm(
     comparison: FlowComparison, past: Assessment, waiting: Sequence[WaitingMessages]
 ) -> Iterator[str]:
-    """Yield a sentence per older fault, failed delivery or channel backlog seen in an incident.
+    """Yield a sentence for each kind of harm that comparing the two snapshots does not reveal.
 
-    `past` is the verdict on the period's routed messages. A backlog counts only if some of its
-    messages are for the incident's object.
+    These are faults from before the incident, messages that failed during it, and the object's
+    messages that wait for a channel that is down. `past` is the verdict on the period's routed
+    messages.
     """
     for problem in comparison.old_problems:
         put = problem.changes[0].put
@@ -309,7 +314,11 @@ def missing_candidate_reason(
 def _missing_candidate_phrases(
     plan: Mapping[str, Any], other: Mapping[str, Any], qmgr: str
 ) -> tuple[str, str]:
-    """Say why `plan` lacks a route of `other`: as for a route that is gone, and for a new one."""
+    """Return two phrasings of why a put's `plan` lacks a route that its `other` plan has.
+
+    The first is for a route that has disappeared, as in "messages now stay on QM1". The second is
+    for a route that is new, as in "messages used to stay on QM1".
+    """
     if plan[c.REASON] != 0:
         return _NO_LONGER_VISIBLE, _NOT_YET_VISIBLE
     if plan[c.KIND] == PlanKind.LOCAL:
@@ -524,7 +533,7 @@ class _Investigation:
         self.topology = read_checked_topology(lake, sorted({self.before, self.after}))
 
     def traffic(self) -> dict[Put, float]:
-        """Count the period's messages by put. One without any counts 1, so that it is followed."""
+        """Count the period's messages by put. A put without any counts as 1, to be checked too."""
         messages = {
             request: sum(count.messages for count in counts if count.is_after) or 1
             for request, counts in self.by_request.items()
@@ -535,6 +544,7 @@ class _Investigation:
         """Compare the whole paths of the puts before the period with those at its end."""
         before = self.paths_before.flows(traffic)
         after = self.paths_after.flows(traffic)
+        # `all_matter` reports a path whose end is unknown even if it did not change.
         return compare_flows(before, after, traffic, all_matter=True)
 
     def compare_first_hops(self) -> list[IncidentPut]:
@@ -694,10 +704,10 @@ def _counts_by_request(
 def _without_unrelated_aliases(
     put_counts: list[RouteCount], puts: PutFilter, old: Paths, new: Paths
 ) -> list[RouteCount]:
-    """Drop counts of puts to an alias that leads to the incident's object in neither snapshot.
+    """Drop the counts of puts to an alias that did not lead to the object during this incident.
 
-    `puts.aliases` come from the definitions of all snapshots, so some may lead elsewhere in `old`
-    and `new`.
+    `puts.aliases` come from the definitions of all snapshots. An alias may lead elsewhere both
+    before the incident (`old`) and at its end (`new`).
     """
     requests_by_put = (
         {Put.of(Request("", *count.asked)): count.asked for count in put_counts}
@@ -740,17 +750,25 @@ class _RoutesAtTime(NamedTuple):
     why_no_candidate: str
 
     def why_unused(self, route: _RouteKey) -> str:
-        """Return why the put does not take a route; "" if it does, or the route is a failure."""
+        """Return why the put cannot take a route at this time; "" if it can.
+
+        It is also "" for the blank route, which stands for failed puts.
+        """
         if route in self.shares or not route.dest_qmgr:
             return ""
-        # Only a rule explains a missing route without a channel.
+        # A route without a cluster channel, such as a local one, gets a reason only if a rule
+        # eliminated it.
         return self.verdicts.get(route, self.why_no_candidate if route.channel else "")
 
 
 def _routes_at_time(
     side: PutPlan, other: PutPlan, qmgr: str, rules: RuleSet, *, is_now: bool
 ) -> _RoutesAtTime:
-    """Describe the routes of the plan `side`, which is later than `other` if `is_now`."""
+    """Return a put's route shares at one time, and the reasons why it has no other routes.
+
+    `side` is its plan at that time, and `other` its plan at the other end of the incident. `is_now`
+    is True if `side` is the later one.
+    """
     return _RoutesAtTime(
         _expected_shares(side, qmgr),
         _elimination_texts(side, qmgr, rules),
@@ -858,7 +876,8 @@ def _route_key(row: Mapping[str, Any]) -> _RouteKey:
 def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[_RouteKey, str]:
     """Return the reason why a put does not use each eliminated (dest_qmgr, channel).
 
-    Rule 15 (CLWLMRUC) is ignored. Of candidates with the same route, the last counts.
+    Rule 15 (CLWLMRUC) is ignored, because it skips a route only temporarily. If several candidates
+    have the same route, the last one's reason is used.
     """
     whys = elimination_reasons(side.candidates, qmgr, side.plan[c.VIA], rules.algorithm)
     return {

@@ -82,7 +82,11 @@ class SetAttributes:
         return self._deciding_by_rule(put) | {name for name, holds in own_tests.items() if holds}
 
     def _deciding_by_rule(self, put: PutPlan) -> set[str]:
-        """Return the attributes that a candidate has, and whose rules eliminated a candidate."""
+        """Return the attributes that appear to have eliminated one of a put's candidates.
+
+        An attribute counts if a rule that uses it eliminated a candidate, and it is not the default
+        on at least one candidate.
+        """
         applied = {candidate[c.ELIMINATED_BY] for candidate in put.candidates}
         return {
             name
@@ -110,7 +114,10 @@ class SetAttributes:
         return put.plan[c.KIND] == PlanKind.QUEUE and not competing <= self.objects[_QUEUE_USEQ]
 
     def _is_set_on(self, name: str, candidate: Row) -> bool:
-        """Return whether a candidate has an attribute. An alias is matched by its owner."""
+        """Return whether the attribute `name` differs from MQ's default on a candidate.
+
+        For an alias, it is enough that any queue of the same queue manager has it set.
+        """
         owner = candidate[c.DEST_QMGR]
         if _ATTRIBUTES[name].table == _CHANNELS:
             return (owner, candidate[c.CHANNEL]) in self.objects[name]
@@ -198,7 +205,11 @@ def _takes_other_defbind(hop: Hop) -> bool:
 
 
 def _next_hops(paths: Paths, hop: Hop) -> Iterator[_NextHop]:
-    """Yield the requests that a hop leads to, each with the one that binding on open would give."""
+    """Yield, for each route of a hop, the put that the next queue manager makes, in two variants.
+
+    One variant is for the put as it is, and the other for the same put with bind-on-open. If the
+    two are routed differently, DEFBIND has an effect.
+    """
     snapshot_id = paths.network.snapshot_id
     bound_put = replace(hop.place, bind=Bind.ON_OPEN.value)
     bound_hop = build_hop(bound_put, hop.plan, hop.routes, paths.network)

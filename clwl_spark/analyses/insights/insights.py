@@ -194,7 +194,10 @@ def _add_puts(
 
 
 def _messages_by_hop(paths: Paths, traffic: Mapping[Put, float]) -> dict[Put, float]:
-    """Count the messages of each first put, and of each later one that has something to decide."""
+    """Return the expected number of messages at each hop of the traffic, by the hop's put.
+
+    A later hop that only delivers to a local queue is left out, because no rule decides it.
+    """
     counts = defaultdict[Put, float](float)
     for put, flow in paths.flows(traffic).items():
         for step, visits in visited_steps(flow):
@@ -248,15 +251,16 @@ def _last_rule(put: PutPlan, algorithm: Algorithm) -> int:
 
 @lru_cache(maxsize=1024)
 def _interned(*routes: Route) -> tuple[Route, ...]:
-    """Return one copy of the routes that many senders have, to save memory."""
+    """Return the routes as a tuple that all callers with equal routes share, to save memory."""
     return routes
 
 
 def _false_availability(put: PutPlan) -> Row | None:
-    """Describe why a put to a queue with several hosts still depends on one, if it does.
+    """Return why a put's messages depend on one host although the queue has several; else None.
 
-    CLWLRANK and PUT(DISABLED) cause this because they ignore channel status, and DEFBIND(OPEN) does
-    for each open. A host that a later rule eliminates takes over when the chosen one is down.
+    The result has the number of `hosts`, the number of `destinations` in use, and `why`. CLWLRANK
+    and PUT(DISABLED) leave no standby, because they apply before channel status. DEFBIND(OPEN) ties
+    each open to one host. A host that only a later rule eliminates is a real standby.
     """
 
     def hosts_after(*rules: int) -> int:
@@ -289,7 +293,11 @@ def _false_availability(put: PutPlan) -> Row | None:
 def _moved_by_other_release(
     paths: Paths, plans: Mapping[Request, PutPlan]
 ) -> Iterator[tuple[Request, float]]:
-    """Yield the share of each put that MQ 7's and MQ 9's rule order route differently."""
+    """Yield each put with the share of its messages that the other release would route elsewhere.
+
+    MQ 7 and MQ 9 apply the elimination rules in a different order. Puts without candidates are
+    skipped.
+    """
     rules = paths.rule_set
     other = Algorithm.V7 if rules.algorithm is Algorithm.V9 else Algorithm.V9
     other_rules = replace(rules, semantics=replace(rules.semantics, algorithm=other))
@@ -340,7 +348,8 @@ def _attribute_effects(decisions: _Decisions, attributes: SetAttributes) -> list
 
 def _balancing_moves(decisions: _Decisions, paths: Paths) -> Iterator[Row]:
     """Yield the puts of the busiest queue managers that MQ 7 and MQ 9 balance differently."""
-    if paths.rule_set.semantics.edition < Edition.SECOND:  # It has only one way to balance.
+    # Edition 1 of clwl's semantics balances alike for both releases, so nothing can differ.
+    if paths.rule_set.semantics.edition < Edition.SECOND:
         return
     for qmgr, requests in _balanced_by_busiest_senders(decisions).items():
         streams = [_as_stream(decisions[request]) for request in requests]

@@ -100,6 +100,7 @@ def held_until() -> Column:
     """
     left_at = F.unix_micros(LEFT_AT)
     wait_end = F.col(WAIT_END)
+    # A wait that has not ended lasts until LAST, the end of time.
     still_waits = wait_end.isNull() & (F.col(DISPOSITION) == Disposition.WAITING.value)
     is_moved = wait_end == WaitEnd.MOVED.value
     until = F.when(still_waits, LAST).when(is_moved, left_at).otherwise(left_at - 1)

@@ -522,7 +522,10 @@ class _LakeBacklogs:
         if not stored_waits_decide:
             return waits
 
+        # Some of the reported backlog may have been reallocated since. It is not missing from the
+        # lake.
         moved = _count_moved(periods, waits.put_from or in_force.valid_from, event.at)
+        # The status shows no backlog, so report the start of the earliest stored wait instead.
         if not waits.is_known:
             waits = WaitingFilter(WaitingBy.TIER, put_from=min(starts))
         return replace(waits, is_stored=True, moved=moved)
@@ -536,7 +539,11 @@ def _starts_of_waits_at(periods: Sequence[Row], at: int) -> list[int]:
 
 
 def _count_moved(periods: Sequence[Row], since: int, before: int) -> int:
-    """Count the messages whose stored waits ended in a reallocation between two times."""
+    """Count the messages that MQ reallocated from a channel from `since` until just `before`.
+
+    `periods` are the channel's rows of `wait_periods`. Each has the last time at which its messages
+    waited (HELD_UNTIL), how the wait ended, and their number (WEIGHT).
+    """
     return sum(
         period[WEIGHT]
         for period in periods

@@ -311,7 +311,11 @@ def _read_legs(lake: Lake, message_id: bytes, qmgr: str | None) -> list[Row]:
 
 
 def _is_listed(leg: Row, reallocations: Sequence[Row]) -> bool:
-    """Return whether a route is a message's first, or one on which it waited or met a stop."""
+    """Return whether a leg is worth explaining: the message's first, or one where it was delayed.
+
+    A later leg counts if the lake has a wait for it, or if it has a row in `reallocations`, which
+    are the results of simulated channel stops.
+    """
     is_first_route = leg[HOP] == 1 and not leg[REACHED_AT]
     has_waited = bool(leg[HELD_UNTIL])
     met_a_stop = any(_belongs_to_outcome(row, leg) for row in reallocations)
@@ -424,9 +428,10 @@ def _belongs_to_outcome(row: Row, outcome: Row) -> bool:
 def _why_sent(
     lake: Lake, outcome: Row, channel: str, history: Sequence[Row], rules: RuleSet
 ) -> str | None:
-    """Say why the last snapshot implies that a message left its xmitq; None if it may wait.
+    """Return a text that says why a message must have been sent; None if it may still be waiting.
 
-    `channel` is its current channel, and `history` has its rows of `reallocations`, in order.
+    The latest snapshot decides. `channel` is the message's current channel, and `history` has its
+    rows of `reallocations`, in order.
 
     Source: SEMANTICS 8 ("Who waits"), P40.
     """
@@ -440,8 +445,8 @@ def _why_sent(
         return None
 
     # Ask which messages would be waiting if the channel stopped after everything that is known.
-    changes = [outcome[c.PUT_TIME], *(row[AT] for row in history)]
-    probe_at = max(latest.valid_from, *map(_micros, changes))
+    known_times = [outcome[c.PUT_TIME], *(row[AT] for row in history)]
+    probe_at = max(latest.valid_from, *map(_micros, known_times))
     probe = ChannelEvent(outcome[c.QMGR], channel, _PROBE_STATUS, probe_at)
     (waits,) = waiting_filters(lake, [probe], rules.semantics.edition)
     if not waits.is_known:  # The status shows neither a backlog nor a channel that is down.
@@ -457,6 +462,7 @@ def _micros(time: datetime) -> int:
 
 
 def _stayed_at_last_stop(history: Sequence[Row]) -> bool:
+    """Return whether the last simulated stop in a message's `history` left it on its channel."""
     return bool(history) and history[-1][OUTCOME] != Reallocation.MOVED.value
 
 

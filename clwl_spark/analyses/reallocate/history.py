@@ -165,7 +165,11 @@ def _histories_after_routing(
 def _applied_by_own_puts(
     lake: Lake, qmgrs: Sequence[str], order: Sequence[str]
 ) -> Iterator[tuple[str, set[str]]]:
-    """Yield queue managers with the snapshots whose resets their outcomes show to be applied."""
+    """Yield (queue manager, snapshot IDs) for the history resets that routing has applied.
+
+    Routing a message applies the resets of all snapshots up to its own, so the snapshots in
+    `outcomes` show which are done. A queue manager can be yielded several times.
+    """
     outcomes = _only_qmgrs(lake.read(OUTCOMES.name), qmgrs)
     used_by_qmgr: dict[str, set[str]] = defaultdict(set)
     for qmgr, snapshot_id in outcomes.select(c.QMGR, c.SNAPSHOT_ID).distinct().collect():
@@ -178,9 +182,10 @@ def _applied_by_own_puts(
 
 
 def _applied_by_forwarding(lake: Lake, qmgrs: Sequence[str]) -> Iterator[tuple[str, set[str]]]:
-    """Yield each queue manager that has forwarded puts, with the snapshots that it has applied.
+    """Yield (queue manager, snapshot IDs) for the resets applied where puts were forwarded.
 
-    Forwarded puts apply resets too, but have no outcomes, so the routing state is read instead.
+    Forwarded puts apply resets too, but have no rows in `outcomes`. The queue manager's routing
+    state lists the applied snapshots instead, in `brought`.
     """
     payloads = states_in(lake.in_memory(ROUTER_MEMORY.name, c.QMGR, qmgrs))
     for qmgr, payload in payloads.items():
@@ -192,12 +197,11 @@ def _applied_by_forwarding(lake: Lake, qmgrs: Sequence[str]) -> Iterator[tuple[s
 def _latest_per_run(
     used: set[str], order: Sequence[str], run_snapshots: Sequence[set[str]]
 ) -> set[str]:
-    """Return the ID of the newest `used` configuration snapshot in each run of `clwl route`.
+    """Return the newest snapshot that a queue manager `used` in each run of `clwl route`.
 
-    The newest that belongs to no run is included too. Older snapshots imply no further resets of
-    the workload-balancing counters.
-
-    `run_snapshots` has the sets of snapshots that the runs knew.
+    Only these need to be examined, because using a snapshot also applies the resets of the earlier
+    ones that its run knew. `run_snapshots` has the set of snapshots that each run knew. The used
+    snapshots that are in none of these sets are treated as one more run.
     """
     groups = [*(used & run for run in run_snapshots), used.difference(*run_snapshots)]
     latest = set()
@@ -210,18 +214,21 @@ def _latest_per_run(
 def _applied_by_routing(
     snapshot_id: str, order: Sequence[str], run_snapshots: Sequence[set[str]]
 ) -> set[str]:
-    """Return the snapshots whose configuration changes routing had seen when it used `snapshot_id`.
+    """Return the snapshots whose history resets were applied by routing under `snapshot_id`.
 
-    Their resets of the workload-balancing factors must not be applied again (SEMANTICS P21). They
-    are the snapshots up to this one that a routing run with this snapshot knew. If a snapshot was
-    inserted between two others, and the later one was used both before and after that, the tables
-    do not show whose messages came after. This queue manager's are assumed to.
+    These resets must not be applied again (SEMANTICS P21). The result is this snapshot and the
+    earlier ones, as far as a run of `clwl route` knew them together. `run_snapshots` has the set of
+    snapshots that each run knew.
+
+    A snapshot that was inserted later counts as applied if any run knew both. The tables do not
+    show which queue managers put messages in that run, so all are assumed to have done so.
     """
     if snapshot_id not in order:
         return set()
-    upto = set(order[: order.index(snapshot_id) + 1])
-    in_runs: set[str] = set().union(*(run for run in run_snapshots if snapshot_id in run))
-    return upto & (in_runs or upto)
+    up_to_snapshot = set(order[: order.index(snapshot_id) + 1])
+    known_to_its_runs: set[str] = set().union(*(run for run in run_snapshots if snapshot_id in run))
+    # If no run lists this snapshot, all earlier ones are assumed to have been known.
+    return up_to_snapshot & (known_to_its_runs or up_to_snapshot)
 
 
 def _choices_by_event(lake: Lake, event_ids: Sequence[str]) -> dict[str, list[Row]]:
@@ -259,7 +266,11 @@ def _pending_resets(
 def _unapplied_transitions(
     by_qmgr: dict[str, PriorHistory], steps: Sequence[_EventStep], order: Sequence[str]
 ) -> set[_Transition]:
-    """Return the changes of snapshot up to each event that its queue manager has not applied."""
+    """Return the snapshot changes that may still reset a queue manager's history for these events.
+
+    Each is (queue manager, snapshot, previous snapshot). They go up to each event's snapshot, and
+    leave out those that the history in `by_qmgr` has already applied.
+    """
     previous = dict(consecutive_pairs(order))
     transitions = set()
     for step in steps:

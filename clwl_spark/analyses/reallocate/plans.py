@@ -60,7 +60,8 @@ def ineligible_reasons(
     Each row of `puts` is a hop that also has the columns bind and logical_order.
     """
     plans = load_plans(source, {put[c.PLAN_ID] for put in puts})
-    # Plan again the hops whose plans are not stored. A put that still has none counts as eligible.
+    # Plan again the hops whose plans are not stored. If that fails because the snapshot is gone,
+    # the put counts as eligible.
     missing = [put for put in puts if put[c.PLAN_ID] not in plans]
     replanned = zip(missing, replan_hops(source, missing, rules), strict=True)
     plans |= {put[c.PLAN_ID]: plan for put, plan in replanned if plan}
@@ -138,7 +139,12 @@ def _plan_variants(
 def _bases_and_stops(
     plan_ids: Mapping[tuple[Request, Situation], int], spark: SparkSession
 ) -> tuple[DataFrame, DataFrame]:
-    """Return the distinct ordinary requests, and a row for each stop that varies one of them."""
+    """Return two DataFrames for planning puts during channel stops.
+
+    The first has each distinct put as it is planned without a stop, under a base ID. The second has
+    a row for each put and stop: the base ID, the plan ID for the result, the channel and its new
+    status.
+    """
     base_rows = set()
     stop_rows = []
     for (request, situation), plan_id in plan_ids.items():

@@ -134,7 +134,10 @@ def _place_of(event: LakeEvent) -> _Place:
 
 
 def _rerouting(routes: PlannedRoutes, stopped: str, rules: RuleSet) -> Rerouting:
-    """Return a put's rotation while the channel `stopped` is down, and each route's result."""
+    """Return the routes that a put chooses from while the channel `stopped` is down.
+
+    Each route comes with what choosing it means for a waiting message: it moves, stays or fails.
+    """
     # Only a DIRECT publication has several copies, and `plan_stops` leaves those out.
     rotation, outcomes = routes.copies[0]
     rule = favouring_rule(routes.plan, stopped, rules.algorithm)
@@ -272,7 +275,11 @@ def _iso_timestamp(microseconds: int | None) -> str | None:
 
 
 def _summary(event: LakeEvent, totals: Mapping[str, Row]) -> EventSummary:
-    """Describe an event. It has no totals if its queue manager has no messages."""
+    """Return an event's message counts, from the `totals` by event ID.
+
+    An event has no totals if it has no effect or its queue manager has no messages. Its counts are
+    then 0.
+    """
     event_totals = totals.get(
         event.event_id, {"counts": {}, "reasons": {}, "rules": {}, "choices": []}
     )

@@ -185,9 +185,9 @@ class Reallocator:
 
         # Only the choice of a route in a rotation advances the balancing counters.
         routes = _weighted_channels(rotations, starts.tolist())
-        counted = chosen[np.isin(chosen, list(routes))]
-        rows = _totals_by_channel(counted, routes)
-        history.add_choices(rows, len(counted))
+        balanced_choices = chosen[np.isin(chosen, list(routes))]
+        rows = _totals_by_channel(balanced_choices, routes)
+        history.add_choices(rows, len(balanced_choices))
         return chosen, rows
 
     def _move(
@@ -263,7 +263,10 @@ class _WeightedChannel(NamedTuple):
 def _weighted_channels(
     rotations: Sequence[Rotation], starts: Sequence[int]
 ) -> dict[int, _WeightedChannel]:
-    """Return the routes of all rotations by number. `starts` has each rotation's first number."""
+    """Return the channel and CLWLWGHT of every route, numbered across all puts.
+
+    `rotations` has each put's routes, and `starts` the number of each put's first route.
+    """
     routes = {}
     for rotation, start in zip(rotations, starts, strict=False):
         for number, (key, weight, _) in enumerate(rotation.routes, start):

@@ -69,9 +69,10 @@ XMITQ_ORDER: Final = (
     MESSAGE_KEY,
     DUPLICATE,
 )
-"""The order of a channel's messages. The columns after message_id (P27) keep
+"""The order of a channel's messages.
 
-ties in routing order, and sort the copies of a publication by destination.
+The columns after message_id (P27) keep ties in routing order, and sort the copies of a publication
+by destination.
 """
 REROUTED: Final = (Reallocation.MOVED.value, Reallocation.STILL_FAVOURED.value)
 """The results for which a message is put again, with the time of the event."""
@@ -148,15 +149,19 @@ def _apply_moves(outcomes: DataFrame, moves: DataFrame | None) -> DataFrame:
     """
     # REACHED_AT is set if the message took this route later than its put.
     put_at = F.coalesce(REACHED_AT, F.unix_micros(c.PUT_TIME))
-    first = {
+    original_put = {
         SENDER: F.coalesce(ORIGIN, c.QMGR),
         FIRST_PUT_AT: F.unix_micros(c.PUT_TIME),
         PUT_TO: F.col(c.DEST_QMGR),
         PUT_BY: F.col(c.CHANNEL),
     }
     if moves is None:
-        return outcomes.withColumns({**first, MOVED_AT: F.lit(None).cast("bigint"), PUT_AT: put_at})
-    joined = outcomes.withColumns(first).join(moves, [c.QMGR, MESSAGE_KEY, DUPLICATE], "left")
+        return outcomes.withColumns(
+            {**original_put, MOVED_AT: F.lit(None).cast("bigint"), PUT_AT: put_at}
+        )
+    joined = outcomes.withColumns(original_put).join(
+        moves, [c.QMGR, MESSAGE_KEY, DUPLICATE], "left"
+    )
     has_moved = F.col(MOVED_AT).isNotNull()
     after_move = {
         c.CHANNEL: F.col(TO_CHANNEL),
@@ -227,8 +232,9 @@ def messages_to_reallocate(lake: Lake, channels: DataFrame, rules: RuleSet) -> D
     # A message without a stored wait never waits (FIRST). One that a simulated stop has moved waits
     # without an end (LAST).
     held_until = F.when(F.isnull(MOVED_AT), F.coalesce(HELD_UNTIL, F.lit(FIRST))).otherwise(LAST)
-    # Add what eligibility depends on, and hash it into a kind. If a class of names routed the put,
-    # the plan of that class (CLASS_ID) is the one that is stored.
+    # Add what eligibility depends on: the bind option, logical order and the plan. Their hash,
+    # _KIND, lets eligibility be decided once for all messages that agree in these. If the put was
+    # routed as one of a class of like names, the stored plan is that of the class (CLASS_ID).
     rows = (
         outcomes_on_channels(lake, channels)
         .withColumn(_PUT_KEY, _put_key(ORIGIN))
@@ -273,9 +279,10 @@ def _ineligible_by_kind(lake: Lake, rows: DataFrame, rules: RuleSet) -> DataFram
 
 
 def _plan_kinds(lake: Lake) -> DataFrame:
-    """Give each plan a hash that is the same for plans that are equally eligible to be moved.
+    """Return (plan_id, kind), where plans of one kind are equally eligible for reallocation.
 
-    The hash leaves out the name that was put to, which can differ for every message.
+    The kind is a hash of what eligibility depends on. It leaves out the name that was put to, which
+    can differ for every message, so that there are few kinds to examine.
     """
     topic = F.when(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value, F.col(c.RESOLVED_OBJECT))
     put = (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_QMGR, c.VIA, F.col(c.OBJECT_NAME).startswith("SYSTEM."))
@@ -289,9 +296,9 @@ def _put_key(qmgr: str) -> Column:
 
 
 def _logical_puts(lake: Lake) -> DataFrame:
-    """Return the keys of the puts that an application made in logical order.
+    """Return the keys of the puts that an application made with MQPMO_LOGICAL_ORDER.
 
-    The later hops of such a message are joined to these keys to learn that it was.
+    A later hop does not record this option, so it is joined to these keys to find it.
     """
     puts = lake.read(MESSAGES.name).where(F.col(c.LOGICAL_ORDER)).select(_put_key(c.QMGR))
     return puts.distinct().withColumn(_WAS_LOGICAL, F.lit(True))
@@ -354,8 +361,10 @@ def with_message_keys(lake: Lake, outcomes: DataFrame) -> DataFrame:
         .withColumn(IDENTITY, _message_hash(ORIGIN))
         .withColumn(MESSAGE_KEY, F.xxhash64(IDENTITY, c.PLAN_ID, c.DEST_QMGR, c.CHANNEL))
     )
-    equal = Window.partitionBy(c.PUT_SEQ, IDENTITY, MESSAGE_KEY).orderBy(HOP, REACHED_AT)
-    return keyed.withColumn(DUPLICATE, F.row_number().over(equal) - 1)
+    identical_messages = Window.partitionBy(c.PUT_SEQ, IDENTITY, MESSAGE_KEY).orderBy(
+        HOP, REACHED_AT
+    )
+    return keyed.withColumn(DUPLICATE, F.row_number().over(identical_messages) - 1)
 
 
 def _bind_options(lake: Lake, channels: DataFrame) -> DataFrame:

@@ -184,8 +184,8 @@ def _key_columns(record: CacheRecord) -> Row:
 
 def _known_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
     """Describe an object in a cluster repository: why it is there, since when, and its expiry."""
-    own = record.key in node.own
-    if own:
+    is_own = record.key in node.own
+    if is_own:
         _, since = cluster.changed[record.key][0]  # When its first version was created.
     else:
         since = node.learned[record.key]
@@ -193,7 +193,7 @@ def _known_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
         "how": _known_reason(node, record).value,
         "learned": format_timestamp(since, "seconds"),
         "published": format_timestamp(record.published, "seconds"),
-        "expires": None if own else format_timestamp(record.expires(cluster.periods), "seconds"),
+        "expires": None if is_own else format_timestamp(record.expires(cluster.periods), "seconds"),
         "attributes": dict(record.attributes),
     }
 

@@ -346,20 +346,20 @@ _CONNECTION_EVENTS = (EventKind.DISCONNECT, EventKind.CONNECT)
 
 
 class Event(BaseModel):
-    """One thing that happens.
+    """An event of a scenario, such as a queue manager joining or a queue being defined.
 
     Attributes:
-        at: when: a moment, or the time since the start (`36h`, `30d`).
-        do: what.
-        qmgr: on which queue manager; WAIT needs none.
+        at: a timestamp, or the time since the scenario's start (`36h`, `30d`).
+        do: the action.
+        qmgr: the queue manager on which it happens; WAIT needs none.
         queue: name of a queue.
         topic: name of a topic.
         of: with OPEN: name of a queue manager that is opened; with DISCONNECT and CONNECT: the
             other one.
-        attributes: with DEFINE, ALTER and JOIN: what the object says.
-        full: with JOIN and RECREATE: a full repository.
+        attributes: with DEFINE, ALTER and JOIN: the object's attributes.
+        full: with JOIN and RECREATE: whether it is a full repository.
         prefers: with JOIN and RECREATE: full repositories with a manually defined CLUSSDR.
-        qmid: with JOIN and RECREATE: its identity; with RESET: whose objects go.
+        qmid: with JOIN and RECREATE: its QMID; with RESET: the QMID to remove.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -414,12 +414,12 @@ class Event(BaseModel):
 
 
 class Scenario(BaseModel):
-    """Events of one cluster.
+    """The events to simulate in one cluster.
 
     Attributes:
         cluster: its name.
-        start: what times without a date count from.
-        events: in any order; those of one moment happen in the order in which they stand.
+        start: the time from which offsets such as `36h` count.
+        events: in any order; those with the same time happen in the order listed.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")

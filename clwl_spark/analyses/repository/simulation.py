@@ -131,7 +131,8 @@ def _receive(cluster: Cluster, node: Node, message: RepositoryMessage) -> None:
 def _answer_subscription(cluster: Cluster, full: Node, sender: Node, interest: Interest) -> None:
     """Register a subscription on a full repository, and reply with the matching records.
 
-    Deletions are included: after its own REFRESH CLUSTER, it had no subscribers to report them to.
+    The reply includes deletions. The subscriber may have missed one, because REFRESH CLUSTER makes
+    a full repository forget its subscribers.
     """
     # The receiver may have been demoted since the subscription was sent.
     if not full.full:
@@ -170,9 +171,10 @@ def _receive_record(cluster: Cluster, node: Node, sender: Node, message: Reposit
 
 
 def _is_own_or_removed(node: Node, record: CacheRecord) -> bool:
-    """Return whether a repository must ignore an update: on its own object, or a removed qmgr's.
+    """Return whether a repository must ignore a record that it receives.
 
-    A queue manager is removed by RESET CLUSTER, until it refreshes or joins again.
+    It ignores records of its own objects. It also ignores those of a queue manager that RESET
+    CLUSTER has removed, until that one refreshes or joins again.
     """
     owner = record.key.owner
     # `removed` has the incarnation up to which RESET CLUSTER has removed each owner.
@@ -180,9 +182,10 @@ def _is_own_or_removed(node: Node, record: CacheRecord) -> bool:
 
 
 def _is_obsolete_answer(node: Node, sender: Node, message: RepositoryMessage) -> bool:
-    """Return whether a record answers a subscription that REFRESH CLUSTER has since cancelled.
+    """Return whether a partial repository must ignore a record that it no longer subscribes to.
 
-    A full repository that was stopped answers late. Such a record would never be updated.
+    This happens if a stopped full repository answers a subscription late, after REFRESH CLUSTER has
+    cancelled it. If the record were cached, it would never be updated.
     """
     record: CacheRecord = message.body
     if node.full or record.interest() in node.subscriptions or record.key in node.cache:
@@ -257,12 +260,13 @@ def _recipients(
 ) -> Iterator[Node]:
     """Return the queue managers that a full repository must tell about an object's update.
 
-    Topics and full repositories are broadcast. So are queue managers once there has been a topic:
-    members that received one must hear that it left, even after the topic is deleted.
+    These are the object's current subscribers. All members are told about topics and full
+    repositories, and about any record with `to_all`. Once the cluster has had a topic, every member
+    has cached all the others, so all are told about queue managers too.
     """
     oldest = cluster.now - cluster.periods.expiry
     subscribers = full.subscribers.get(record.interest(), {})
-    renewed = [qmid for qmid, at in subscribers.items() if at > oldest]
+    qmids = [qmid for qmid, at in subscribers.items() if at > oldest]
     is_qmgr = record.key.kind is RecordKind.QMGR
     if (
         to_all
@@ -270,8 +274,8 @@ def _recipients(
         or _is_full_repository(record)
         or (is_qmgr and full.had_topics)
     ):
-        renewed += _current_members(cluster, full)
-    return (cluster.nodes[qmid] for qmid in dict.fromkeys(renewed))
+        qmids += _current_members(cluster, full)
+    return (cluster.nodes[qmid] for qmid in dict.fromkeys(qmids))
 
 
 def _current_members(cluster: Cluster, full: Node) -> list[str]:
@@ -287,22 +291,21 @@ def _subscribe_to_owner(cluster: Cluster, node: Node, record: CacheRecord) -> No
     """
     if record.deleted:
         return
-    # The owner is covered if no new subscription is needed. For a queue manager's record, that is
-    # so if it is broadcast anyway, or if none of its objects is subscribed to. For a queue or
-    # topic, it is so if the owner is already known.
+    # A queue manager's record needs no subscription if it is broadcast anyway, or if this node
+    # subscribes to none of its objects. A queue or topic needs none if its owner is already known.
     if record.key.kind is RecordKind.QMGR:
-        is_covered = (
+        needs_no_subscription = (
             _is_full_repository(record)
             or node.knows_topics()
             or not _subscribes_to_objects_of(node, record)
         )
     else:
-        is_covered = any(
+        needs_no_subscription = any(
             key.kind is RecordKind.QMGR and key.owner == record.key.owner
             for key in (*node.cache, *node.own)
         )
     interest = Interest(RecordKind.QMGR, record.qmgr)
-    if not is_covered and interest not in node.subscriptions:
+    if not needs_no_subscription and interest not in node.subscriptions:
         _subscribe(cluster, node, interest)
 
 
@@ -785,6 +788,7 @@ def _restore_qmgr(cluster: Cluster, event: Event) -> None:
             "--events file"
         )
     node = deepcopy(saved)
+    # The count of its refreshes and its waiting messages are not set back.
     node.incarnation = current.incarnation
     node.inbox = current.inbox
     node.restored = cluster.now

@@ -146,15 +146,16 @@ def _differing_attributes(displayed: Column, defined: Column) -> Column:
 
     A missing value is not compared, unless it is in the definition and MQ has a default for it.
     """
-    by_name = {
+    default_by_name = {
         column: column_default(table, column)
         for table, kind, *_ in OBJECT_TABLES
         for column in _DISPLAYED_ATTRIBUTES[kind]
     }
+    # For these attributes, a missing value is unknown and does not mean the default.
     for name in (c.SUSPENDED, c.QMTYPE, c.QTYPE, c.CONNAME, c.TOPICSTR):
-        del by_name[name]  # In these, null is unknown.
+        del default_by_name[name]
     defaults = F.create_map(
-        *(F.lit(cell).cast("string") for pair in by_name.items() for cell in pair)
+        *(F.lit(cell).cast("string") for pair in default_by_name.items() for cell in pair)
     )
 
     def differs(name: Column, value: Column) -> Column:
@@ -195,11 +196,11 @@ def _complete_kinds(lake: TableSource, snapshot_id: str, qmgr: str) -> frozenset
 def _with_repository_paths(
     lake: TableSource, snapshot: str, observer: str, missing: Sequence[Row], joined: Collection[str]
 ) -> list[Row]:
-    """Add to each cluster object missing from a qmgr's cache which full repositories have it.
+    """Return the `missing` objects, each with how far its definition got towards the observer.
 
-    `path` lists (qmgr, knows), where `knows` is null without that repository's DISPLAY output.
-    `stopped` says in words how far the definition propagated. It is null if the object's cluster
-    has no full repository, or is not among the observer's `joined` clusters.
+    The new key `path` says for each full repository whether it `knows` the object, or None without
+    that repository's DISPLAY output. `stopped` says the same in words. It is None if the object's
+    cluster has no full repository, or is not one of the observer's clusters (`joined`).
     """
     clusters = {row[c.CLUSTER] for row in missing}
     full = _full_repositories(_read_objects(lake, [snapshot], observer), clusters)
@@ -509,9 +510,10 @@ def _with_missing_reason(
 def _stale_objects(current: DataFrame, past: DataFrame, visible: DataFrame, qmgr: str) -> DataFrame:
     """Return the objects that a queue manager has cached differently from the owner's definition.
 
-    An object is compared only if the snapshot defines any object of that kind and owner. `since`
-    is the first snapshot after the last one that agreed with the view. If none agreed, it is the
-    earliest snapshot, and `at_least` is true.
+    `since` is when they began to differ: the first snapshot after the last whose definition matched
+    the cached values. If none matched, it is the earliest snapshot, and `at_least` is true. An
+    object is skipped if the snapshot has no definitions of that kind from its owner, because they
+    may simply not have been ingested.
     """
     displayed = visible.where(F.col(c.OBSERVER) == qmgr)
     displayed = displayed.select(*_OBJECT_KEY, F.col(ATTRIBUTES).alias("shown"))

@@ -27,7 +27,7 @@ class SharingGroupError(InputError):
 
 
 class _FrozenModel(BaseModel):
-    """Frozen; a name that is not known is refused."""
+    """An immutable model that rejects unknown keys."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -66,7 +66,7 @@ class Putter(_FrozenModel):
     Attributes:
         queue_manager: where it is connected: the local queue manager of its puts.
         rate: messages a second.
-        arrivals: puts at random moments (poisson), or `1 / rate` apart (even).
+        arrivals: puts at random times (poisson), or `1 / rate` apart (even).
         persistent: share of its messages that are persistent.
         syncpoint: share of its messages put in syncpoint, whether persistent or not. Their time
             is that of the commit, since nobody can get them earlier.
@@ -88,15 +88,15 @@ class Putter(_FrozenModel):
 
 
 class SharingGroup(_FrozenModel):
-    """A queue-sharing group, a shared queue and those who use it.
+    """A queue-sharing group, a shared queue and the applications that use it.
 
     Attributes:
         name: the queue-sharing group.
         queue: the shared queue.
         queue_managers: its members, each name once.
-        putters: who puts.
+        putters: the applications that put to the queue.
         notification_ms: time from a list transition to a notified queue manager.
-        messages: messages of one run; a run ends when all are got.
+        messages: the number of messages in one run, which ends when all are consumed.
         runs: repetitions, each with its own random numbers.
         seed: chooses the random numbers.
         confidence: level of the intervals, 0.5 to 0.999.

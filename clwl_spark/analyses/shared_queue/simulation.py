@@ -160,20 +160,21 @@ def _initial_state(
 @compiled
 def _run_events(group: GroupArrays, messages: int, state: RunState) -> None:
     """Simulate a shared queue's puts, wake-ups and gets in time order, until all are consumed."""
-    put = 0
-    got = 0
-    while got < messages:
-        done = int(np.argmin(state.done_at))
-        answer = int(np.argmin(state.answer_at))
+    messages_put = 0
+    messages_got = 0
+    while messages_got < messages:
+        # Find the earliest event of each kind, and then run the first of the three.
+        next_getter = int(np.argmin(state.done_at))
+        next_qmgr = int(np.argmin(state.answer_at))
         putter = int(np.argmin(state.next_put))
-        put_at = state.next_put[putter] if put < messages else _NEVER
-        if state.done_at[done] <= min(state.answer_at[answer], put_at):
-            got += _finish_message(group, state, done)
-        elif state.answer_at[answer] <= put_at:
-            got += _answer(group, state, answer)
+        put_at = state.next_put[putter] if messages_put < messages else _NEVER
+        if state.done_at[next_getter] <= min(state.answer_at[next_qmgr], put_at):
+            messages_got += _finish_message(group, state, next_getter)
+        elif state.answer_at[next_qmgr] <= put_at:
+            messages_got += _answer(group, state, next_qmgr)
         else:
-            put += 1
-            got += _put(group, state, putter)
+            messages_put += 1
+            messages_got += _put(group, state, putter)
             state.next_put[putter] = put_at + _next_put_interval(group, putter, state.random)
 
 

@@ -230,7 +230,8 @@ def _count_replayed(
     received = Counter[str]()
     rivals = set()
     for route in routes:
-        # A channel can name the gateway itself, whose remote queue then makes the same choice.
+        # A message that arrives over a channel can be addressed to this queue manager by name. If
+        # it then leaves over the put's channels, it made the same choice, and counts as the put's.
         names_gateway = route[c.OBJECT_QMGR] == put.qmgr and route[c.CHANNEL] in channels
         is_same_qmgr = route[c.OBJECT_QMGR] == put.object_qmgr or names_gateway
         if route[c.OBJECT_NAME] == put.object_name and is_same_qmgr:
@@ -360,7 +361,8 @@ def _channels_by_host(
 def _ratio_error(ratio: Mapping[str, int], weights: Mapping[Channel, int]) -> Fraction:
     """Return how far the message split from some CLWLWGHTs is from a wanted ratio; 0 if exact.
 
-    It is the relative lead of the best-served queue manager over the worst-served.
+    Each host's share is divided by its wanted part, and the result is by how much the highest
+    exceeds the lowest. For example, a split of 11:10 has an error of 0.1 if 1:1 is wanted.
     """
     received = dict.fromkeys(ratio, Fraction(0))
     for (host, _), weight in weights.items():

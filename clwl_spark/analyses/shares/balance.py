@@ -55,11 +55,11 @@ def compute_balance(
     """
     to_plan = [put.request(snapshot_id) for put in puts]
     plans = plan_requests(to_plan, topology, rules)
-    together = [(put, plans[request]) for put, request in zip(puts, to_plan, strict=True)]
-    choosing = [(put, plan) for put, plan in together if _makes_one_choice(plan)]
+    puts_with_plans = [(put, plans[request]) for put, request in zip(puts, to_plan, strict=True)]
+    choosing = [(put, plan) for put, plan in puts_with_plans if _makes_one_choice(plan)]
     shares, is_exact = _simulate_mix(choosing, by_factor=rules.semantics.by_factor)
-    requests = [_request_json(put, plan, shares.get(id(plan))) for put, plan in together]
-    qmgrs, channels = _destination_shares(requests, _messages_without_choice(together))
+    requests = [_request_json(put, plan, shares.get(id(plan))) for put, plan in puts_with_plans]
+    qmgrs, channels = _destination_shares(requests, _messages_without_choice(puts_with_plans))
     return Balance(requests, qmgrs, channels, is_exact)
 
 
@@ -95,10 +95,10 @@ def _makes_one_choice(plan: PutPlan) -> bool:
 def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> Row:
     """Return a put and its routes as JSON; `shares` overrides each route's share of messages."""
     alone = [row[EXPECTED_SHARE] for row in plan.routes]
-    within = alone if shares is None else shares
+    in_mix = alone if shares is None else shares
     routes = [
         {**row, "step": LARGEST_STEP // row[c.CLWLWGHT], SHARE: share}
-        for row, share in zip(plan.routes, within, strict=True)
+        for row, share in zip(plan.routes, in_mix, strict=True)
     ]
     return {
         c.OBJECT_NAME: put.object_name,
@@ -152,7 +152,10 @@ def _messages_by_route(requests: Sequence[Row]) -> Iterator[tuple[Row, float]]:
 
 
 def equivalent_weights(weights: Mapping[str, int]) -> list[list[str]]:
-    """Group the names whose CLWLWGHT values differ but have the same 1000 div CLWLWGHT."""
+    """Return groups of channel names whose different CLWLWGHT values have the same effect.
+
+    MQ balances by 1000 div CLWLWGHT, so 51 and 52, for example, both count as 19.
+    """
     if all(weight == DEFAULT_WEIGHT for weight in weights.values()):
         return []
     groups: dict[int, list[str]] = {}

@@ -245,17 +245,17 @@ def compare_splits(splits: Iterable[Split]) -> None:
             split.doubt = (
                 split.doubt or f"{split.unplaced:,} records do not show which host got the message"
             )
-    small = []
+    all_small_rotations = []
     for sender_splits in senders.values():
         small_rotations = _compare_sender(sender_splits)
-        unsure = _explained_by_binding(sender_splits)
-        if unsure:
-            for split in unsure:
+        possibly_bound = _explained_by_binding(sender_splits)
+        if possibly_bound:
+            for split in possibly_bound:
                 split.doubt = "the records fit bound handles, and do not have the bind option"
                 split.may_hide_fault = True
             small_rotations = _compare_sender(sender_splits)
-        small += small_rotations
-    _mark_suspects(small)
+        all_small_rotations += small_rotations
+    _mark_suspects(all_small_rotations)
 
 
 class _SmallRotation(NamedTuple):
@@ -273,20 +273,21 @@ class _ChannelGroup(NamedTuple):
 
 
 def _explained_by_binding(splits: Sequence[Split]) -> list[Split]:
-    """Return the splits that differ from routing only if their messages were not bound.
+    """Return the splits whose difference from routing may be due only to bound handles.
 
-    The records of a handle may not show its bind option. The test is therefore repeated on copies
-    in which each such handle counts as a single choice.
+    A bound handle sends all its messages to one host, but MQ's records may not show the bind
+    option. So the test is repeated on copies in which each such handle counts as a single choice. A
+    split is returned if it then no longer differs, and notably many of its choices were removed.
     """
     if not any(split.may_be_bound.total() for split in splits):
         return []
-    certain = [
+    without_bound = [
         replace(split, recorded=split.recorded - split.may_be_bound, switches=0) for split in splits
     ]
-    _compare_sender(certain)
+    _compare_sender(without_bound)
     return [
         split
-        for split, reduced in zip(splits, certain, strict=True)
+        for split, reduced in zip(splits, without_bound, strict=True)
         if split.verdict == ShareVerdict.DIFFERS
         and reduced.verdict != ShareVerdict.DIFFERS
         and split.may_be_bound.total() > _NOTABLE * split.recorded.total()
@@ -331,7 +332,11 @@ def _group_into_rotations(splits: Sequence[Split]) -> list[list[Split]]:
 
 
 def _host_roles(rotations: Sequence[Sequence[Split]]) -> dict[str, list[tuple[int, float]]]:
-    """Return each host's (rotation number, share) pairs. Hosts with equal ones can swap places."""
+    """Return each host's role: a (rotation number, weighted share) pair for each of its rotations.
+
+    Hosts with equal roles are interchangeable: which of them gets more messages depends on MQ's
+    counters before the trace, which are unknown.
+    """
     roles = defaultdict(list)
     for number, members in enumerate(rotations):
         for host, share in members[0].weights.items():
@@ -340,7 +345,11 @@ def _host_roles(rotations: Sequence[Sequence[Split]]) -> dict[str, list[tuple[in
 
 
 def _count_tests(roles: Mapping[str, list[tuple[int, float]]]) -> int:
-    """Count one test for each host of each rotation that has a choice."""
+    """Return how many shares will be tested, so that the threshold can allow for false alarms.
+
+    There is one test for each host of each rotation. A host with the share 1 is the only one, and
+    needs no test.
+    """
     return sum(share < 1 for role in roles.values() for _, share in role)
 
 
@@ -450,8 +459,8 @@ def _deviating_hosts(
     remote = totals.weighted.keys() - {members[0].put.qmgr}
     deviating = []
     for host in totals.weighted:
-        centres = _possible_totals(host, totals, roles, skews)
-        lowest, highest = _range_around(centres, (host in remote) / len(remote))
+        possible_shares = _possible_totals(host, totals, roles, skews)
+        lowest, highest = _range_around(possible_shares, (host in remote) / len(remote))
         highest += _SPARE_TURNS / totals.choices
         share = totals.recorded.get(host, 0.0)
         nearest_plausible = min(max(share, lowest), highest)
@@ -463,7 +472,11 @@ def _deviating_hosts(
 def _possible_totals(
     host: str, totals: _HostTotals, roles: Mapping[str, object], skews: Sequence[int]
 ) -> Iterator[float]:
-    """Yield the shares that a host could have: those of any host with its role, at each skew."""
+    """Yield the shares of all choices that a host could get if MQ behaves as predicted.
+
+    Each is a weighted share plus a multiple (one of `skews`) of the amount by which routing departs
+    from it. Hosts with the same role can swap places, so their shares are possible too.
+    """
     for other, weighted in totals.weighted.items():
         if roles.get(other) == roles.get(host):
             yield from (weighted + skew * (totals.routed[other] - weighted) for skew in skews)
@@ -477,25 +490,30 @@ def _largest_gap(split: Split, hosts: Sequence[str]) -> float:
 
 
 def _plausible_skews(members: Sequence[Split]) -> tuple[int, ...]:
-    """Return the factors by which MQ's totals may exaggerate or weaken routing's skew.
+    """Return the multiples of routing's skew that MQ's totals may show without any fault.
 
-    A factor of 0 gives the weighted shares, 1 the routed shares, and 2 twice the skew.
+    A factor of 0 gives the weighted shares, 1 the routed shares, and 2 twice the skew. The skew is
+    uncertain only if it depends on an order of puts that the trace may have lost.
     """
     # With default weights, MQ takes the least recently used channel, and a sample loses that order.
-    by_order = any(
+    depends_on_order = any(
         {route.clwlwght for route in split.channels} == {DEFAULT_WEIGHT}
         for split in members
         if len(split.weights) > 1
     )
     # Regular records show that the order was kept, so the routed shares apply as they are.
-    return (0, 1, 2) if by_order and not any(split.is_regular for split in members) else (1,)
+    return (
+        (0, 1, 2) if depends_on_order and not any(split.is_regular for split in members) else (1,)
+    )
 
 
 def _allow_for_order(members: Sequence[Split], threshold: float) -> None:
-    """Withdraw the verdicts of puts that are far from routing although their channels' totals fit.
+    """Change to UNKNOWN the verdicts that the order of puts on shared channels could explain.
 
-    Puts in a fixed order can divide the same totals in several ways. A difference remains only if
-    a single instance got no message, as when it is put-disabled.
+    It is called when the hosts' totals over all `members` fit routing. Puts in a fixed order can
+    divide the same totals in several ways, so one put that is far from routing proves neither
+    agreement nor a difference. A difference remains only if exactly one queue instance got no
+    message, as when it is put-disabled.
     """
     # Count the instances that got no message although routing gives them more than a few.
     unused_instances = sum(
@@ -540,10 +558,11 @@ def _mark_suspects(small: Sequence[_SmallRotation]) -> None:
 
 
 def _rotation_score(split: Split, roles: Mapping[str, object], turns: Counter[str]) -> float:
-    """Return by how many standard deviations the counts miss a rotation's, beyond one turn.
+    """Return how far a rotation's recorded counts are from the prediction, in standard deviations.
 
-    A rotation is not random. Its counts vary only as far as other messages take turns in it:
-    unseen ones, and the rest of the sender's `turns` on the same hosts.
+    The worst host counts, and a difference of one turn is allowed. A rotation is not random, so its
+    counts vary only as far as other messages take turns in it. Those are the unseen messages and
+    the sender's other puts. `turns` has all of the sender's recorded choices by host.
     """
     total = split.recorded.total()
     all_turns = sum(turns[host] for host in split.hosts)
@@ -569,23 +588,23 @@ def _compare_rotation(
     Only their sum is balanced. Two queues that alternate can each keep to one host, and which one
     depends on the counters before the trace.
     """
-    whole = _sum_of(members)
-    verdict = _verdict(whole, roles, threshold)
-    whole.verdict = verdict
-    whole_differs = verdict == ShareVerdict.DIFFERS
+    combined = _sum_of(members)
+    verdict = _verdict(combined, roles, threshold)
+    combined.verdict = verdict
+    combined_differs = verdict == ShareVerdict.DIFFERS
     differing = [_verdict(split, roles, threshold) == ShareVerdict.DIFFERS for split in members]
     for split, differs in zip(members, differing, strict=True):
         split.verdict = verdict
-        # A put gets no verdict if its own test contradicts that of the sum, unless no put differs
-        # by itself.
-        if any(differing) and differs != whole_differs:
+        # If some put differs by itself, a put whose own result contradicts that of the sum gets no
+        # verdict. If none does, all take the verdict of the sum.
+        if any(differing) and differs != combined_differs:
             others = join_names({other.put.target for other in members if other is not split})
             split.verdict = ShareVerdict.UNKNOWN
             split.doubt = f"it takes turns with other puts to {others}"
             split.may_hide_fault = differs
         elif verdict == ShareVerdict.UNKNOWN:
             split.doubt = _BY_ORDER
-    return whole
+    return combined
 
 
 def _sum_of(members: Sequence[Split]) -> Split:
@@ -622,10 +641,11 @@ def _verdict(split: Split, roles: Mapping[str, object], threshold: float) -> Sha
 
 
 def _plausible_ranges(split: Split, roles: Mapping[str, object]) -> _Ranges:
-    """Return the lowest and highest share that unseen messages can leave each host.
+    """Return the lowest and highest recorded share of each host that would not indicate a fault.
 
-    They can take a part of any host's turns. They can also go to every remote host alike, as MQ's
-    own do, which favours the local instance and the heavier weights.
+    The range allows for unseen messages, which can take a part of any host's turns. They can also
+    go to every remote host alike, as MQ's own do, which favours the local instance and the heavier
+    weights.
     """
     routed = as_shares(split.routed) if split.is_skewed else {}
     remote = [host for host in split.weights if host != split.put.qmgr]
@@ -634,14 +654,16 @@ def _plausible_ranges(split: Split, roles: Mapping[str, object]) -> _Ranges:
         weighted = split.weights.get(host, 0.0)
         # Hosts with the same queues and weights can swap places. Gaps in the trace weaken the
         # skew that routing finds, so the real one may be up to twice as large.
-        alike = (other for other in split.hosts if routed and roles.get(other) == roles.get(host))
-        centres = [weighted, *(2 * routed.get(other, 0) - weighted for other in alike)]
+        interchangeable = (
+            other for other in split.hosts if routed and roles.get(other) == roles.get(host)
+        )
+        centres = [weighted, *(2 * routed.get(other, 0) - weighted for other in interchangeable)]
         ranges[host] = _range_around(centres, 1 / len(remote) if host in remote else 0)
     return ranges
 
 
 def _range_around(centres: Iterable[float], taken: float) -> tuple[float, float]:
-    """Return the lowest and highest share that unseen messages can make of a host's shares.
+    """Return the lowest and highest share that a trace may show for a host, given unseen messages.
 
     `centres` are the shares that the host could have if every message were traced. `taken` is the
     fraction of MQ's own, untraced messages that goes to this host.
@@ -649,8 +671,10 @@ def _range_around(centres: Iterable[float], taken: float) -> tuple[float, float]
     shares = []
     for centre in centres:
         share = min(max(centre, 0), 1)
+        # Unseen messages take some of this host's turns, or some of the other hosts' turns.
         shares.append(_scaled(share, 1 - UNSEEN_SHARE))
         shares.append(_scaled(share, 1 / (1 - UNSEEN_SHARE)))
+        # Or they are MQ's own, and the traced messages get the turns that those leave.
         shares.append(share + _UNSEEN_PER_CHOICE * (share - taken))
     return min(shares), max(shares)
 

@@ -166,10 +166,12 @@ def clwlmruc_of_senders(plans: DataFrame, topology: TopologyFrames) -> DataFrame
 
 
 def _choice_shape() -> Column:
-    """Encode a put's route weights and CLWLMRUC as a string column, a cache key for its shares.
+    """Return a string column that encodes all that the shares of a put's routes depend on.
 
-    `R50,R50,L20|2|1,1,2` has each route's locality and CLWLWGHT, the number of remote routes that
-    CLWLMRUC keeps, and the routes that share a channel (blank if none do).
+    Puts with the same string share one cached calculation. In `R50,R50,L20|2|1,1,3`, the first part
+    has each route's CLWLWGHT, with R for remote or L for local. The second is CLWLMRUC, limited to
+    the number of routes. The third has the position of the first route with the same channel, and
+    is blank if all channels differ.
     """
     routes = F.col("routes")
     keys = F.transform(routes, lambda route: F.struct(route[c.DEST_QMGR], route[c.CHANNEL]))
@@ -231,21 +233,21 @@ def _route_columns(route: Column, share: Column) -> tuple[Column, ...]:
 
 def _no_route_columns() -> tuple[Column, ...]:
     """Return the destination columns of a put that stays local, uses a named XMITQ or fails."""
-    ends_here = F.col(c.KIND).isin(PlanKind.LOCAL.value, PlanKind.XMITQ.value)
-    ends_well = ends_here & (F.col("plan_reason") == 0)
+    needs_no_choice = F.col(c.KIND).isin(PlanKind.LOCAL.value, PlanKind.XMITQ.value)
+    succeeds = needs_no_choice & (F.col("plan_reason") == 0)
     # A put with one choice keeps its plan's reason code. A copy of a publication that has no route
     # fails with a reason of its own.
     reason = (
         F.when((F.col("plan_reason") != 0) & (F.col("choices") == 1), F.col("plan_reason"))
-        .when(ends_here, F.lit(Reason.NONE.value))
+        .when(needs_no_choice, F.lit(Reason.NONE.value))
         .otherwise(F.lit(Reason.NO_DESTINATIONS_AVAILABLE.value))
     )
-    is_local = ends_well & (F.col(c.KIND) == PlanKind.LOCAL.value)
-    qmgr = F.when(is_local, F.col(c.QMGR)).when(ends_well, F.col(c.RESOLVED_QMGR))
+    is_local = succeeds & (F.col(c.KIND) == PlanKind.LOCAL.value)
+    qmgr = F.when(is_local, F.col(c.QMGR)).when(succeeds, F.col(c.RESOLVED_QMGR))
     return (
         reason.alias(c.REASON),
         qmgr.alias(c.DEST_QMGR),
-        F.when(ends_well, F.col(c.RESOLVED_OBJECT)).alias(c.DEST_OBJECT),
+        F.when(succeeds, F.col(c.RESOLVED_OBJECT)).alias(c.DEST_OBJECT),
         F.lit(None).cast("string").alias(c.CHANNEL),
         F.lit(None).cast("boolean").alias(c.IS_ALIAS),
         F.lit(None).cast("string").alias(c.CLUSTER),

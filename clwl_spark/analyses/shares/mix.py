@@ -107,16 +107,24 @@ class _Phase(NamedTuple):
 
 
 def _phases(period_length: int, choices: int) -> list[_Phase]:
-    """Plan a search for short cycles in single periods, and for longer ones in larger rounds."""
+    """Return the two phases of the search for a repeating state, each of at most about `choices`.
+
+    The first checks the state after every period, which finds short cycles quickly. The second
+    checks it only after many periods, which makes a long search cheaper.
+    """
     periods = max(choices // period_length, 1)
-    together = min(max(_CHOICES_PER_ROUND // period_length, 1), periods)
-    return [_Phase(1, min(_MAX_SINGLE_PERIODS, periods)), _Phase(together, periods // together)]
+    periods_per_round = min(max(_CHOICES_PER_ROUND // period_length, 1), periods)
+    return [
+        _Phase(1, min(_MAX_SINGLE_PERIODS, periods)),
+        _Phase(periods_per_round, periods // periods_per_round),
+    ]
 
 
 def _count_until_repeat(kernel: "_Simulation", phases: Sequence[_Phase]) -> tuple[Longs, bool]:
-    """Return the choices of each route in one cycle, and True, as soon as a state repeats.
+    """Run the simulation until its state repeats; return each route's count, and whether it did.
 
-    If none does, return those of the last phase, and False. The earlier phases are its warm-up.
+    If it repeats, the counts are those of one cycle, and give exact shares. Otherwise they are
+    those of the last phase, and the earlier phases only serve as a warm-up.
     """
     seen: dict[tuple[int, ...], _Visit] = {}
     counts = np.zeros(kernel.routes, dtype=np.int64)
@@ -126,7 +134,8 @@ def _count_until_repeat(kernel: "_Simulation", phases: Sequence[_Phase]) -> tupl
         for _ in range(rounds):
             state, gaps = kernel.state()
             visit = seen.get(state)
-            # From an equivalent state, the choices since that visit repeat forever.
+            # The key caps the large gaps between factors. If none of those has shrunk, they will
+            # never close, and the choices since that visit repeat forever.
             if visit is not None and (gaps >= visit.gaps).all():
                 return counts - visit.counts, True
             seen[state] = _Visit(counts.copy(), gaps)
@@ -224,12 +233,11 @@ class _Simulation:
         return np.bincount(chosen, minlength=self.routes).astype(np.int64)
 
     def state(self) -> tuple[tuple[int, ...], Longs]:
-        """Return a hashable key of the workload-balancing counters, to detect when they repeat.
+        """Return a key that detects when the balancing counters repeat, and the gaps that it caps.
 
-        Only the order of sequence numbers matters, and the gaps between competing channels'
-        factors. Gaps too large to close in one round of puts are capped in the key and returned in
-        full as the second result. States with the same key are equivalent if none of those has
-        shrunk.
+        The counters only grow, so the key has just what decides the next choices: the order of the
+        sequence numbers, and the gaps between competing channels' factors. A gap that is too large
+        to close in one period is capped in the key, and is returned in full in the second result.
         """
         number, factor = self._history.balance.T
         key: list[int] = []
@@ -239,10 +247,10 @@ class _Simulation:
             key += ranks.tolist()
         for group in self._factor_groups:
             order = np.argsort(factor[group], kind="stable")
-            steps = np.diff(factor[group][order])
-            far = np.minimum(steps, self._farthest)
-            key += order.tolist() + far.tolist()
-            gaps.append(np.where(steps > self._farthest, steps, 0))
+            factor_gaps = np.diff(factor[group][order])
+            capped_gaps = np.minimum(factor_gaps, self._farthest)
+            key += order.tolist() + capped_gaps.tolist()
+            gaps.append(np.where(factor_gaps > self._farthest, factor_gaps, 0))
         return tuple(key), np.concatenate(gaps) if gaps else np.zeros(0, dtype=np.int64)
 
 

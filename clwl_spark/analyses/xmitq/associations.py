@@ -114,7 +114,8 @@ def switch_cause(
     clchnames = dict(matches)
     if queue not in clchnames or next_queue not in clchnames:
         return SwitchCause.PRESENT_FITS_LESS
-    # Both queues still match. A lower precedence value wins.
+    # Both queues still match, so either the current queue's CLCHNAME became less specific, or the
+    # other one is new or better. A lower precedence value wins.
     before = current.clchname_before or current.clchname
     previous_precedence = transmit.clchname_precedence((queue, before))
     next_precedence = transmit.clchname_precedence((next_queue, clchnames[next_queue]))
@@ -221,14 +222,17 @@ def _current_xmitqs(
 def _deleted_xmitqs(
     view_key: DataFrame, topology: TopologyFrames, used: set[str], *, had_clchnames: bool
 ) -> set[str]:
-    """Return the `used` transmission queues that a queue manager's definitions, if known, lack.
+    """Return the transmission queues that channels still use (`used`), but that were deleted.
 
-    `had_clchnames` means that it had queues with a CLCHNAME in the previous snapshot.
+    A queue counts as deleted only if the snapshot has the queue manager's definitions and they lack
+    it. The default queues of DEFCLXQ need no definition. `had_clchnames` means that the queue
+    manager had queues with a CLCHNAME in the previous snapshot.
     """
     local_queues = local_rows(view_key, topology.queues, (c.QUEUE, c.CLUSTER))
     defined = local_queues.where(F.col(c.QUEUE).isin(sorted(used))).select(c.QUEUE)
     undefined = used - {row[c.QUEUE] for row in defined.collect()}
-    # If its last queue was deleted, its channels still show that its definitions were ingested.
+    # Having no queues usually means that the definitions were not ingested. But if it had some
+    # before and still has a CLUSRCVR definition, its last queue was deleted.
     has_definitions = not local_queues.isEmpty() or (
         had_clchnames and _defines_cluster_receiver(view_key, topology)
     )

@@ -131,7 +131,7 @@ class SwitchRequest:
 
     @property
     def looked_at(self) -> int:
-        """When to read the backlog for an xmitq switch: at the channel's stop, else its start."""
+        """The time at which the backlog is read: the channel's earlier stop, or else the switch."""
         return self.pace.start if self.stopped_at is None else self.stopped_at
 
 
@@ -200,8 +200,8 @@ def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
     """Return an xmitq switch's message counts, when it finished, and the old queue's depth."""
     was_on_old = placement.how != PUT_ON_NEW
     arrived = placement.arrived[was_on_old]
-    left = np.where(placement.how == LEFT, NEVER, placement.placed)[was_on_old]
-    depth, deepest, deepest_at = greatest_depth(arrived, left, start)
+    left_old_at = np.where(placement.how == LEFT, NEVER, placement.placed)[was_on_old]
+    depth, deepest, deepest_at = greatest_depth(arrived, left_old_at, start)
     return {
         WAITING: int((placement.arrived <= start).sum()),
         **{name: int((placement.how == code).sum()) for name, code in COUNTS.items()},
@@ -240,14 +240,22 @@ def _placement_rows(
 
 
 def _metrics_without_messages(request: SwitchRequest) -> dict[str, Any]:
-    """Return zero counts for an xmitq switch with nothing to move, done once the channel runs."""
-    end = request.pace.start
+    """Return the figures of a switch that has no messages to move.
+
+    All counts are 0. Step 2 begins as soon as the channel runs, which an interruption can delay.
+    """
+    step_2_at = request.pace.start
     for stop, start in request.interruptions:
-        if stop <= end:
-            end = NEVER if start is None else max(end, start)
+        if stop <= step_2_at:
+            step_2_at = NEVER if start is None else max(step_2_at, start)
     counts = dict.fromkeys((WAITING, *COUNTS, "rolled_back", "arrived_in_step_1"), 0)
-    depths = {"depth_at_start": 0, "deepest": 0, "deepest_at": end, "last_arrival_in_step_1": end}
-    return {**counts, **depths, "step_2_at": None if end == NEVER else end}
+    depths = {
+        "depth_at_start": 0,
+        "deepest": 0,
+        "deepest_at": step_2_at,
+        "last_arrival_in_step_1": step_2_at,
+    }
+    return {**counts, **depths, "step_2_at": None if step_2_at == NEVER else step_2_at}
 
 
 SWITCH_TABLES: Final = (SWITCHES, SWITCHED_MESSAGES)
