@@ -207,7 +207,8 @@ def _find_sources(
 
 
 def _finish_load(lake: Lake, checked: _CheckedInput, options: FileOptions) -> None:
-    """Do the steps that must wait until the load's rows are stored."""
+    """Tidy up after a load's rows are stored: finish killed loads, and delete settled problems."""
+    # An earlier load may have been killed after it wrote its rows, but before it linked them.
     if checked.loaded.has_unfinished:
         finish_killed_loads(lake)
     # Delete the earlier problems that these files correct.
@@ -220,10 +221,11 @@ def _finish_load(lake: Lake, checked: _CheckedInput, options: FileOptions) -> No
 
 
 def _unload_doubted_files(lake: Lake, checked: _CheckedInput) -> bool:
-    """Undo the loads of files that may repeat an earlier file of the same name.
+    """Prepare --replace for files that are already loaded; return whether any was unloaded.
 
-    Such a file was loaded next to the earlier one, with a doubt. With --replace it is loaded again,
-    so that it can replace that version. Return whether anything was unloaded.
+    A file may have been loaded in addition to an earlier file of its name, with a doubt that it
+    repeats that one. Unloading it makes it new again, so that the caller can load it in place of
+    the earlier file.
     """
     has_unloaded = False
     for file in checked.inputs.unchanged:
@@ -245,8 +247,8 @@ def _unload_earlier_versions(lake: Lake, checked: _CheckedInput) -> dict[str, in
     """Unload the loads that the files replace, and return the number of removed puts by file."""
     removed = {}
     for file in checked.inputs.files:
-        # A killed attempt may have unloaded only some of them. `note_replacing` records them for
-        # that case.
+        # If an earlier attempt was killed while it unloaded, add the loads that it left. It
+        # recorded them with `note_replacing`, as this attempt does below.
         file.replaces = sorted({*file.replaces, *checked.problems.unfinished_replacements(file)})
         if file.replaces:
             checked.problems.note_replacing(file)
@@ -322,10 +324,11 @@ def _require_usable_files(
 
 
 def _skip_unusable_or_raise(inputs: Inputs, problems: Problems, options: FileOptions) -> None:
-    """Handle a load in which no new file is usable: raise, or skip those files.
+    """Fail a load in which no new file is usable, unless those files are only left over.
 
-    They are skipped if an earlier load succeeded in spite of them, because this load is then only a
-    retry of that one.
+    For example, a folder has a good file and a damaged one, and its load succeeds. If the folder is
+    loaded again, only the damaged file is new. The retry must succeed too, so that file is moved
+    from `inputs.files` to `inputs.known`.
     """
     is_retry = bool(inputs.known) and all(map(problems.is_left_from_success, inputs.files))
     if options.strict or not is_retry:
@@ -333,7 +336,6 @@ def _skip_unusable_or_raise(inputs: Inputs, problems: Problems, options: FileOpt
         if options.is_daily:
             problems.add(inputs.files, has_known_files=bool(inputs.known))
         raise _nothing_usable(inputs)
-    # A retry must end as its first attempt did.
     inputs.known += [PlainFile(file.name, Path()) for file in inputs.files]
     inputs.files = []
 
@@ -354,7 +356,7 @@ def check_kept_columns(
 
 def _require_kept_fields(tables: Sequence[LoadFile], options: FileOptions) -> None:
     """Raise if a column that the user asks to keep is in none of these tables of puts."""
-    # JSON has only the fields of its rows, so a table without puts shows no missing field.
+    # A JSON file has no header, so without any rows it would seem to lack every field.
     if not any(file.counts for file in tables):
         return
     kept_types: dict[str, str] = {}
@@ -368,12 +370,15 @@ def _require_kept_fields(tables: Sequence[LoadFile], options: FileOptions) -> No
 def _warn_of_columns_not_kept(
     checked: _CheckedInput, options: FileOptions
 ) -> Iterator[LoadWarning]:
-    """Yield a warning if the user asks to keep a column, but no new table supplies it."""
-    names = [file.name for file in checked.inputs.known]
-    names += [file.name for file in checked.inputs.files]
+    """Yield a warning if the user asks to keep a column, but no new table supplies it.
+
+    A warning needs a file name, so it gets that of the first input.
+    """
+    file_names = [file.name for file in checked.inputs.known]
+    file_names += [file.name for file in checked.inputs.files]
     why = why_not_kept([column for column in options.kept if column.name not in checked.kept_types])
-    if why and names:
-        yield LoadWarning(names[0], 0, why)
+    if why and file_names:
+        yield LoadWarning(file_names[0], 0, why)
 
 
 def _store(
@@ -425,7 +430,11 @@ def _note_changed_values_of(
 
 
 def _groups_on_executors(inputs: Inputs) -> list[Sequence[LoadFile]]:
-    """Group the inputs that Spark writes: the executors' files together, and each table alone."""
+    """Return the inputs that Spark holds, in groups that are each written as one DataFrame.
+
+    The files that the executors read share a DataFrame, and so form one group. Each large catalog
+    table is a group by itself.
+    """
     tables = [[table] for table in inputs.large if table.has_valid_content]
     return list(filter(None, [inputs.remote, *tables]))
 
@@ -523,8 +532,13 @@ def _prepare_large(lake: Lake, files: Sequence[LoadFile], options: FileOptions) 
 
 
 def _check_given_put_seq(file: LoadFile, new: NewPuts) -> list[LoadWarning]:
-    """Note whether a catalog table supplies put_seq, and warn of the numbers that it has twice."""
-    # The executors leave a file with duplicate numbers to the driver, so theirs need no check.
+    """Return warnings about the put_seq values that occur twice in a large catalog table.
+
+    If the table has its own put_seq, this also sets `file.has_put_seq`, so that `loads` records
+    that clwl did not number it.
+    """
+    # A `remote` file needs no check: if it had duplicate numbers, the driver would have read it
+    # instead. `sender.numbered` counts the puts that came with a put_seq.
     if file.remote or not any(sender.numbered for sender in new.senders):
         return []
     file.has_put_seq = True
@@ -563,16 +577,17 @@ def _with_large_counts(
 
 
 def _count_by_file(files: Sequence[LoadFile], new: NewPuts) -> None:
-    """Set each file's `frames` and `repeated` from the result of `prepare_new_puts`.
+    """Give each file its numbers of new and of repeated puts, and the DataFrames to write.
 
-    The files share the same DataFrames, but each needs its own row counts for the table `loads`.
+    The files share the DataFrames in `new`, but the table `loads` needs row counts for each file.
+    The results are stored in `file.frames` and `file.repeated`.
     """
-    repeats = {files[0].load_id: new.count(REPEATED_PUTS.name)}
+    repeats_by_load = {files[0].load_id: new.count(REPEATED_PUTS.name)}
     if len(files) > 1 and REPEATED_PUTS.name in new.tables:
         by_load = new.tables[REPEATED_PUTS.name].frame.groupBy(loading.LOAD_ID).count()
-        repeats = {row[loading.LOAD_ID]: row["count"] for row in by_load.collect()}
+        repeats_by_load = {row[loading.LOAD_ID]: row["count"] for row in by_load.collect()}
     for file in files:
-        file.repeated = repeats.get(file.load_id, 0)
+        file.repeated = repeats_by_load.get(file.load_id, 0)
         counts = {
             REPEATED_PUTS.name: file.repeated,
             MESSAGES.name: file.counts[MESSAGES.name] - file.repeated,
@@ -587,7 +602,10 @@ def _count_by_file(files: Sequence[LoadFile], new: NewPuts) -> None:
 def read_traffic_files(
     lake: Lake, files: Sequence[PlainFile], options: FileOptions
 ) -> list[LoadFile]:
-    """Parse files and Delta folders of puts, traces, events or statistics, and write nothing."""
+    """Parse files and Delta folders of puts, traces, events or statistics, and write nothing.
+
+    This is for analyses of files that are not loaded into a lake. Each file is read whole.
+    """
     inputs = Inputs()
     nothing_loaded = LoadedContents()
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
@@ -598,8 +616,8 @@ def read_traffic_files(
                 continue
             for member in unpacker.files_in(source.name, source.path):
                 inputs.add(member, read_file(member, len(inputs.files), nothing_loaded, options))
-        # Here `known` has only copies of other input files, which must not be read again for their
-        # MQOPENs.
+        # `_parse_records` searches the `known` files for the MQOPENs of earlier loads. Here those
+        # files are only copies of other inputs, so they are left out.
         notes, opens = _parse_records(lake, replace(inputs, known=[]), options, ignore_progress)
         _deduplicate(lake, inputs.files, options, notes, opens)
     # A file that could not be unpacked is returned without rows.
@@ -773,15 +791,19 @@ def _deduplicate(
 
 
 def _files_without_rows(files: Sequence[LoadFile]) -> Iterator[PassedOver]:
-    """Yield a note for each file whose valid records change nothing in the lake."""
+    """Yield a note for each file that is valid, but has only records that clwl does not store.
+
+    An example is a trace without any put. The note tells the user why the file added nothing.
+    """
     for file in files:
-        # The rows about units of work matter only if one was backed out.
-        has_effect = (
+        # The tables OF_UNITS have commits, backouts and uncommitted puts. Rows there count only if
+        # they show a backout.
+        has_rows_that_matter = (
             name not in OF_UNITS or pa.compute.any(rows[loading.IS_BACKED_OUT]).as_py()
             for name, rows in file.rows.items()
         )
         # `needless` counts the valid records that give no row, by kind.
-        if file.needless and not any(has_effect):
+        if file.needless and not any(has_rows_that_matter):
             yield PassedOver(file.name, _explain_no_rows(file))
 
 
@@ -800,7 +822,9 @@ def redact(file: LoadFile) -> None:
 def _count_earlier_rejects(lake: Lake, files: Sequence[str]) -> int:
     """Count the records that were rejected when these files were loaded before.
 
-    Incomplete last records do not count: they were loaded since, or will be when the file grows.
+    The summary reports them, because skipping a loaded file would otherwise hide its errors. A last
+    record that was only incomplete does not count: it was loaded since, or will be when the file
+    grows.
     """
     if not files or not lake.exists(LOAD_REJECTS.name):
         return 0

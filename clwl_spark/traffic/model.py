@@ -239,9 +239,10 @@ class LoadFile:
 
     @property
     def related_loads(self) -> set[str]:
-        """The IDs of the loads whose relation to this file is already known.
+        """The IDs of the loads that need not be searched again for puts equal to this file's.
 
-        The file continues them, is a new version of them, or has a doubt about them.
+        Equal puts are already accounted for if the file continues a load, is a new version of it,
+        or has a doubt about it.
         """
         doubted = (load_id for overlap in self.overlaps for load_id in overlap.load_ids)
         return {*self.part.earlier_loads, *self.versions, *self.replaces, *doubted}
@@ -290,7 +291,11 @@ class LoadFile:
 
     @property
     def is_usable(self) -> bool:
-        """Whether it has valid content, which a killed load may have written already."""
+        """Whether the file can be loaded, because it has or had valid content.
+
+        A retry drops the rows that a killed attempt has stored, and may then have none left. So a
+        file also counts if that attempt has written to any table.
+        """
         return self.has_valid_content or bool(self.part.written)
 
     @property
@@ -314,7 +319,7 @@ class LoadFile:
 
     @property
     def is_numbered(self) -> bool:
-        """Whether the input file supplies no put_seq, so that clwl numbers all of its puts."""
+        """Whether clwl generates the put_seq of all its puts, because the file gives none."""
         # There are no `keys` if no field is mapped to put_seq, or if the rows are on the executors.
         if self.keys is None:
             return not self.has_put_seq
@@ -323,14 +328,20 @@ class LoadFile:
 
     @property
     def has_valid_content(self) -> bool:
-        """Whether the file had valid content, even if all its rows were skipped.
+        """Whether anything in the file was valid, even if it leaves no row to write.
 
-        A file that grew only by blank lines counts, because its earlier content was valid.
+        Such a file is recorded as loaded. Its records may all have been skipped, or be of kinds
+        that clwl does not store. A loaded file that has grown only by blank lines counts too.
         """
         has_rows = any(self.counts.values())
-        is_needless = bool(self.needless) and not self.rejects
-        has_grown = self.part.start > 0 and not self.rejects
-        return has_rows or is_needless or has_grown or self._has_skipped_rows
+        has_only_unstored_kinds = bool(self.needless) and not self.rejects
+        has_grown_without_errors = self.part.start > 0 and not self.rejects
+        return (
+            has_rows
+            or has_only_unstored_kinds
+            or has_grown_without_errors
+            or self._has_skipped_rows
+        )
 
     @property
     def _has_skipped_rows(self) -> bool:
@@ -339,12 +350,16 @@ class LoadFile:
 
     @property
     def has_nothing_new(self) -> bool:
-        """Whether all of the file is loaded, apart from an incomplete last record."""
+        """Whether earlier loads have read all complete records of the file.
+
+        An empty file never counts as loaded.
+        """
+        # `size` leaves out an incomplete last record.
         return self.part.start == self.size > 0
 
     @property
     def is_loaded(self) -> bool:
-        """Whether all of the file is loaded."""
+        """Whether earlier loads have read the whole file, and its last record is complete."""
         return self.has_nothing_new and not self.is_cut
 
     def add_rejects(self, records: Iterable[RejectedRecord]) -> None:
@@ -375,7 +390,11 @@ class LoadFile:
         return count
 
     def keep_messages(self, is_kept: Mask) -> None:
-        """Update `keys` and `message_of` after the file's messages were filtered by `is_kept`."""
+        """Adjust the references to the file's messages, after the caller has removed some.
+
+        `is_kept` marks the former messages that remain. The others lose their row in `keys`. In
+        `message_of`, each route gets the new index of its message, or -1 if that was removed.
+        """
         if self.keys is not None:
             self.keys = rows_where(self.keys, is_kept)
         # A kept message's new index is the number of kept messages before it.
@@ -401,20 +420,21 @@ class LoadFile:
 
         If any row is outside the bounds, the file is recorded as only partly loaded.
         """
+        # `bounds.name` is empty if the user has set no bounds.
         if not (bounds.name or self.part.earlier):
             return
         kept_indices: dict[str, NDArray[np.int64]] = {}
         for name, rows in self.rows.items():
-            within = _numbered_rows_within(bounds, name, rows)
+            in_bounds = _numbered_rows_within(bounds, name, rows)
             if name not in OF_UNITS:
-                self.outside += rows.num_rows - within.num_rows
-            new = self._drop_loaded_before(name, within)
-            kept_indices[name] = new[_ROW].to_numpy()
-            self.rows[name] = new.drop_columns([_ROW])
+                self.outside += rows.num_rows - in_bounds.num_rows
+            remaining = self._drop_loaded_before(name, in_bounds)
+            kept_indices[name] = remaining[_ROW].to_numpy()
+            self.rows[name] = remaining.drop_columns([_ROW])
         self._follow_remaining_rows(kept_indices)
         if self.outside:
-            # `part.within` is a hash of the content and the bounds, so a later load can take the
-            # rest.
+            # Record the load under `part.within`, a hash of the file and the bounds. The file's own
+            # hash then stays unloaded, so a later load can take the remaining rows.
             self.part = replace(self.part, content=self.part.within)
             self.between = bounds
 
@@ -438,14 +458,16 @@ class LoadFile:
         self.message_of = np.where(old_index >= 0, new_index[old_index], -1)
 
     def _drop_loaded_before(self, name: str, rows: pa.Table) -> pa.Table:
-        """Return `rows` without those in a time range that was already loaded from this file.
+        """Return the `rows` of the lake table `name` that no earlier load of this file has stored.
 
-        The dropped rows are counted in `loaded_before`.
+        For example, if the file was loaded with --until 12:00, its rows before 12:00 are dropped.
+        They are counted in `loaded_before`.
         """
         remaining = rows
         for loaded_table, bounds in self.part.earlier:
-            # A put can be stored in any of three tables, so those count as one. Tables that are
-            # merged by key are in no group, because loading their rows again is harmless.
+            # _APPENDED groups the tables that hold the same kind of row, such as the three in which
+            # a put can be stored. Tables that are merged by key are in no group, because loading
+            # their rows again is harmless.
             holds_same_kind = any({loaded_table, name} <= same_kind for same_kind in _APPENDED)
             if holds_same_kind:
                 remaining = bounds.without(name, remaining)
@@ -472,10 +494,10 @@ class LoadFile:
 
 
 def interrupted_loads(files: Iterable[LoadFile]) -> list[str]:
-    """Return the load IDs of killed attempts at these files that wrote no messages.
+    """Return the IDs of the earlier attempts at these files that were killed before `messages`.
 
-    Such an attempt wrote other tables. Its rows there must not be mistaken for earlier copies of
-    the files' puts.
+    Such an attempt has written other tables, such as `sightings`. Callers ignore its rows, because
+    the files' puts would otherwise seem to be loaded already.
     """
     load_ids = []
     for file in files:

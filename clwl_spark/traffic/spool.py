@@ -123,6 +123,7 @@ def spool_tables(schema: pa.Schema, parts: Iterable[pa.Table]) -> pa.Table:
 
 def rows_where(rows: pa.Table, mask: Mask) -> pa.Table:
     """Filter an Arrow table by a mask into a memory-mapped temporary file, to save memory."""
+    # Nothing is filtered out, so no copy is needed.
     if mask.all():
         return rows
     parts = (
@@ -277,9 +278,10 @@ def _is_ascending(keys: pa.Table) -> bool:
 
 
 def _numbers_by_qmgr(keys: pa.Table) -> tuple[list[str], np.ndarray, Longs]:
-    """Sort the complete keys by queue manager only, so that each one's numbers keep their order.
+    """Group the put_seq values by queue manager, keeping their order within each group.
 
-    Return the distinct queue managers, and then each key's index among them and its put_seq.
+    Return the distinct queue managers and two parallel arrays: each row's index in that list, and
+    its put_seq. Rows with a null are left out.
     """
     numbered = keys.drop_null()
     qmgrs = numbered[c.QMGR].combine_chunks().dictionary_encode()

@@ -123,7 +123,7 @@ def _longest_in_order(times: Sequence[datetime]) -> list[int]:
 
 
 def _explain_events_out_of_order(events: Sequence[Mapping[str, Any]]) -> dict[int, str]:
-    """Return a reason, by index, for each event whose time is out of order."""
+    """Return a reason, by index, for each event whose time contradicts its place in the file."""
     # Each queue manager has its own clock, so the order is checked for each by itself.
     by_qmgr: dict[str, list[int]] = defaultdict(list)
     for index, event in enumerate(events):
@@ -163,7 +163,12 @@ def clock_differences(
 def _steady_skew(
     local_starts: Sequence[datetime], remote_starts: Sequence[datetime]
 ) -> float | None:
-    """Return by how many seconds each remote start follows the local one; None if they differ."""
+    """Return how many seconds the remote clock is ahead, judging by a channel's start times.
+
+    Both ends report each start, so the nth local and the nth remote time are the same event. The
+    result is None if there are too few starts, if they cannot be paired, or if the difference
+    varies.
+    """
     if len(local_starts) != len(remote_starts) or len(local_starts) < _MIN_STARTS:
         return None
     pairs = zip(local_starts, remote_starts, strict=True)

@@ -141,9 +141,9 @@ def _find_targets(
 
 
 def _files_of_problems(dismissed: Sequence[Row], targets: Sequence[str]) -> dict[str, str]:
-    """Return the file of each dismissed problem that the summary lists, by problem ID."""
-    # A doubt has a row for each earlier load that it is about (REPEATS), but only the one that the
-    # user named is listed.
+    """Return the dismissed problems that the unload's summary lists, as problem ID -> file."""
+    # A doubt that a file repeats several loads has a row for each, with that load in REPEATS. They
+    # are all dismissed together, but only the row that the user named is listed.
     return {
         problem[loading.PROBLEM_ID]: problem[loading.FILE]
         for problem in dismissed
@@ -188,9 +188,10 @@ def _distinct_loads(loads: Sequence[Row]) -> list[Row]:
 
 
 def _has_made_others_stale(lake: Lake, unloaded: Sequence[Row]) -> bool:
-    """Return whether the results for other loads' puts are stale after an unload.
+    """Return whether an unload has made the routing results of other loads' puts stale.
 
-    Those puts can change when the unloaded channels' puts, commits and backouts are gone.
+    That can happen if it removed puts of receiving channels (SIGHTINGS), or commits and backouts
+    (OF_UNITS). Those records decide which puts of other loads count as messages.
     """
     affects_others = any(load[c.TABLE] in (SIGHTINGS.name, *OF_UNITS) for load in unloaded)
     return affects_others and bool(stale_causes(lake))
@@ -233,10 +234,14 @@ def _plan_removal(lake: Lake, load_ids: Sequence[str], heirs: Mapping[str, str])
     without_heir = [load_id for load_id in load_ids if load_id not in heirs]
     # An heir takes all messages of its load. Any other message stays only if another load supplied
     # it.
-    orphans = (
+    messages_without_heir = (
         lake.read_or_empty(MESSAGES.name, loading.LOAD_ID, without_heir) if heirs else messages
     )
-    staying = _supplied_by_others(lake, orphans, without_heir) if count and without_heir else None
+    staying = (
+        _supplied_by_others(lake, messages_without_heir, without_heir)
+        if count and without_heir
+        else None
+    )
     staying_count = 0 if staying is None else staying.count()
     inherited = messages.where(F.col(loading.LOAD_ID).isin(*heirs)).count() if heirs else 0
     kept = staying_count + inherited
@@ -270,7 +275,12 @@ def _apply_removal(
 def _marking_stale(
     lake: Lake, removal: _Removal, files: Mapping[str, str]
 ) -> AbstractContextManager[object]:
-    """Return a block that marks routing's results stale from the loads' first message, if any."""
+    """Return a context manager for deleting the loads' messages.
+
+    It locks out routing, and marks the results from their first put time on as stale. It does
+    nothing if the loads have no messages. `files` has the file of each load ID, for the recorded
+    reason.
+    """
     if removal.first_time is None:
         return nullcontext()
     names = sorted({file or load_id for load_id, file in files.items()})
@@ -322,7 +332,10 @@ def _no_single_load(problem: str, of_same_name: Sequence[Row]) -> UsageError:
 
 
 def _are_of_one_file(loads: Sequence[Row]) -> bool:
-    """Return whether these are one load, or loads of a growing file that continue each other."""
+    """Return whether these rows of `loads` all belong to one file, which may have grown.
+
+    Each load of a growing file continues the one before, so exactly one load is not continued.
+    """
     continued = {load[loading.CONTINUES] for load in loads}
     last_loads = {load[loading.LOAD_ID] for load in loads} - continued
     return len(last_loads) == 1
@@ -346,7 +359,11 @@ def _find_loads_by_content(path: Path, loads: Sequence[Row]) -> Iterator[Row]:
 
 
 def _file_hashes(path: Path, sizes: set[int]) -> Iterator[tuple[str, int, set[str]]]:
-    """Yield each file's name and size, and the hashes of its first bytes at the given sizes."""
+    """Yield the name, size and possible load hashes of each file or Delta table under a path.
+
+    A file may have been loaded when it was shorter. So its first bytes are hashed at each of the
+    `sizes` that past loads had.
+    """
     files, tables = separate_delta_tables(find_sources([path]).files)
     # For a Delta table, the versions take the place of the sizes.
     for folder in tables:
@@ -455,11 +472,12 @@ def _predecessors(loads: Sequence[Row]) -> dict[str, str | None]:
 
 
 def _predecessor_chain(load: Row, leaving: Mapping[str, str | None]) -> list[Any]:
-    """Follow a load back through the leaving loads that it continues.
+    """Return the IDs of the loads that `load` continues, back to the first one that stays.
 
-    `leaving` maps each leaving load to its own predecessor. Return their IDs, newest first, and
-    then the first load that stays, or None. For example, if C continues B and A, and only B is
-    leaving, the result for C is [B, A].
+    For example, a file was loaded as A, B and C while it grew, and only B is leaving. The result
+    for C is then [B, A]. The last element is None if no earlier load stays.
+
+    `leaving` maps the ID of each leaving load to that of the load which it continues.
     """
     chain = [load[loading.CONTINUES]]
     # The limit on the length guards against a cycle.
@@ -548,10 +566,13 @@ def _as_replacements(missing: DataFrame, leaving: DataFrame, put_key: list[str])
 def _with_own_values(
     parts: Sequence[DataFrame], put_key: Sequence[str], kept: Sequence[Column]
 ) -> list[DataFrame]:
-    """Add the column _OWN_VALUES to each DataFrame, to tell apart puts without an ID.
+    """Add to each DataFrame the column _OWN_VALUES: the user's own columns, joined as text.
 
-    It joins the kept values that all the DataFrames have. Two such puts with different kept values
-    are different puts, so one must not replace the other.
+    Two puts without a message ID are different puts if these values differ, so one must not replace
+    the other. A column is used only if every DataFrame with that `put_key` has a value in it. The
+    text is the same for all puts that have an ID.
+
+    `kept` has an expression for each of the user's columns (--keep-columns).
     """
     marked = [part.withColumn("part", F.lit(index)) for index, part in enumerate(parts)]
     rows = reduce(lambda rows, more: rows.unionByName(more, allowMissingColumns=True), marked)
@@ -611,9 +632,10 @@ def _pass_on_to_heirs(lake: Lake, tables: Sequence[Table], heirs: Mapping[str, s
 
 
 def hand_over(lake: Lake, leaving: DataFrame, ids: Sequence[str], times: TimeRanges) -> None:
-    """Give the `leaving` messages of the loads `ids` to other loads that supplied them too.
+    """Reassign the `leaving` messages that another load has supplied too to that load.
 
-    Only the put times within `times` are read and changed. Nothing is deleted.
+    They then survive when the caller deletes the rows of the loads `ids`. Only the put times within
+    `times` are read and changed.
     """
     staying = _supplied_by_others(lake.during(times.hull), leaving, ids)
     if staying is not None:
@@ -636,15 +658,16 @@ def _reassign(lake: Lake, staying: DataFrame, times: TimeRanges) -> None:
 
 
 def _announce_failures(lake: Lake, load_ids: Sequence[str]) -> None:
-    """Record a change from the day of some loads' first failed or dead-lettered put.
+    """Make the next daily job reassess the days from these loads' first failed put on.
 
-    The next job then looks at that time again, and ends the doubts about those puts.
+    Its verdict may rest on failed or dead-lettered puts that are about to be unloaded. Nothing is
+    recorded if the loads have no such put.
     """
     routes = lake.read_or_empty(OBSERVED_ROUTES.name, loading.LOAD_ID, load_ids)
     failures = routes.where((F.col(c.REASON) != 0) | is_on_dead_letter_queue(lake))
-    ((first,),) = failures.agg(F.min(F.unix_micros(c.PUT_TIME))).collect()
-    if first is not None:
-        record_changed(lake, TimeRanges.of([(first, END)]).rounded(DAY))
+    ((first_failure,),) = failures.agg(F.min(F.unix_micros(c.PUT_TIME))).collect()
+    if first_failure is not None:
+        record_changed(lake, TimeRanges.of([(first_failure, END)]).rounded(DAY))
 
 
 def _pass_on_failures(lake: Lake, load_ids: Sequence[str]) -> None:
@@ -670,7 +693,11 @@ def _pass_on_failures(lake: Lake, load_ids: Sequence[str]) -> None:
 
 
 def _pass_on_sightings(lake: Lake, load_ids: Sequence[str]) -> None:
-    """Reassign the channels' puts of some loads to another load that also recorded them."""
+    """Keep the leaving loads' puts of receiving channels that another load has recorded too.
+
+    Their rows in `sightings` and `observed_routes` get that load's ID, so the unload does not
+    delete them.
+    """
     old_load_id = _OLD[loading.LOAD_ID]
     repeats = lake.read(REPEATED_PUTS.name).dropna(subset=[c.INBOUND_CHANNEL])
     others = repeats.where(~F.col(loading.LOAD_ID).isin(*load_ids))

@@ -76,11 +76,14 @@ def note_equal_puts(
 
 
 def _is_compared(file: LoadFile) -> bool:
-    """Return whether an input has puts that are compared here."""
+    """Return whether an input takes part in the search for equal puts.
+
+    It must have new puts. A file of MQ's records is left out if any of its puts lacks a message ID,
+    because such calls were already checked for duplicates when they were read.
+    """
     if not (file.times and file.counts.get(MESSAGES.name)):
         return False
     has_mq_records = not (file.fields or file.frames)
-    # MQ's records without IDs are compared as calls, when they are read.
     return not (has_mq_records and _may_lack_ids(file))
 
 
@@ -118,15 +121,16 @@ def _find_suspects(
 def _add_overlaps(
     new_files: Mapping[str, LoadFile], earlier_loads: Sequence[Row], equal_puts: DataFrame
 ) -> None:
-    """Record a doubt on each new file for each earlier input that has some of its puts.
+    """Add a doubt to each new file, for each earlier input that has some of its puts.
 
-    `equal_puts` is the result of `count_equal_puts`.
+    `new_files` is by load ID, and `equal_puts` is the result of `count_equal_puts`.
     """
     # A file that grew has several loads, whose doubts are merged into one.
     by_file_and_source: dict[tuple[str, str], list[Overlap]] = {}
     for file, overlap in _overlaps_by_load(new_files, earlier_loads, equal_puts):
         (other_id,) = overlap.load_ids
-        # DataFrames share one name, so only the loads of a file are one earlier input.
+        # An earlier input is identified by its file name. All DataFrames have the same name, so for
+        # a new DataFrame, which has no `fields`, the other load's ID is used.
         source = overlap.file if file.fields else other_id
         by_file_and_source.setdefault((file.load_id, source), []).append(overlap)
     for (load_id, _), overlaps in by_file_and_source.items():
@@ -173,7 +177,8 @@ def count_equal_puts(rows: DataFrame, kept_types: Mapping[str, str]) -> DataFram
         *equal_key,
         *(F.col(name).alias(f"other_{name}") for name in (LOAD_ID, "puts", "without_id")),
     )
-    # `skip_repeats` settles the puts that have an ID on both sides.
+    # Count only the pairs in which at least one put lacks a message ID. `skip_repeats` has dealt
+    # with those that have an ID on both sides.
     without_id = F.col("without_id") + F.col("other_without_id")
     shared_puts = F.least("puts", "other_puts", without_id)
     return (
@@ -195,15 +200,16 @@ def _with_distinctions(rows: DataFrame, kept_types: Mapping[str, str]) -> DataFr
         F.hex(name) if name == c.GROUP_ID else F.col(name).cast("string") for name in DETAILS
     ]
     rows = _with_lasting_numbers(rows)
-    # Each becomes a text column, which leaves out the values that some load lacks at that place and
-    # tick. So `number` is '' unless all those loads have one.
+    # Add three text columns. Each leaves out a value unless all loads with a put of that object and
+    # tick have it. So `number` is '' unless they all have a usable put_seq.
     for name, cells in (
         ("details", details),
         ("kept", kept_cells(kept_types)),
         ("number", [F.col("lasting_number").cast("string")]),
     ):
         rows = with_shared_values(rows, name, cells, place=_PLACE, source=LOAD_ID)
-    # Rows with one number and time are suspect, even if a kept value has changed.
+    # The number takes precedence: two rows with the same number and time may be one put, even if a
+    # kept value has changed.
     user_key = F.when(F.col("number") == "", F.col("kept")).otherwise(F.col("number"))
     return rows.withColumn(_DISTINCTION, F.concat("details", F.lit("/"), user_key))
 
@@ -228,14 +234,14 @@ def _with_ticks(rows: DataFrame) -> DataFrame:
 
 
 def _with_lasting_numbers(rows: DataFrame) -> DataFrame:
-    """Add the column `lasting_number`: the user's put_seq, if it identifies the put.
+    """Add the column `lasting_number`: the user's put_seq, if it is the same in every export.
 
-    It is null for all puts of a queue manager that uses one number at two times.
+    Some exports number their lines instead, which says nothing about a put. That shows when a queue
+    manager has one number at two times, and the column is then null for all its puts.
     """
     # This is the put_seq without the prefix that clwl adds to numbers that restart.
     rows = rows.withColumn("given", given_put_seq())
     same_number = Window.partitionBy(c.QMGR, "given")
-    # A number that occurs at two times is a line number, and does not identify a put.
     has_two_times = F.min(_TICK).over(same_number) != F.max(_TICK).over(same_number)
     rows = rows.withColumn("is_reused", F.isnotnull("given") & has_two_times)
     reuses_numbers = F.max("is_reused").over(Window.partitionBy(c.QMGR))
@@ -272,7 +278,10 @@ def _loads_of_period(file: LoadFile, loads: Sequence[Row]) -> Iterator[Row]:
 
 
 def _overlapping_each_other(files: Sequence[LoadFile]) -> Iterator[LoadFile]:
-    """Yield the files that share a sender and a period with another one."""
+    """Yield the files whose period overlaps that of another file with the same queue manager.
+
+    Only those can have equal puts. A file may be yielded several times.
+    """
     if len(files) <= 1:
         return
     # A large table's senders are unknown. All files are then compared as if they had the same one.

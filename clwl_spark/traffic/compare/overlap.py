@@ -92,8 +92,13 @@ def _read_stored_keys(lake: Lake, first: datetime, last: datetime) -> pa.Table:
 
 
 def _skip_repeats_in_tables(known: pa.Table, files: Sequence["_WholeFile"]) -> int:
-    """Skip the tables' new puts that are `known` or in an earlier file, and return their number."""
+    """Skip the repeated puts in the users' tables among `files`, and return their number.
+
+    A put is repeated if the lake has it, or an earlier one of the `files`. `known` has the IDENTITY
+    of the lake's puts.
+    """
     _align_times(known, files)
+    # Each array has 0 for a new put. The first one is for `known`, and is not needed.
     _of_known, *copies_by_file = _copies_of_repeats([known, *(whole.keys for whole in files)])
     skipped = 0
     for whole, copies in zip(files, copies_by_file, strict=True):
@@ -182,7 +187,7 @@ def _find_counterparts(sources: Sequence[pa.Table]) -> Iterator[pd.DataFrame]:
     """Yield the puts that an earlier source has too, with a time less than a second away.
 
     Puts are matched by queue manager, object and message ID. An ID that occurs twice in one source
-    is reused by its application, and is left out.
+    is left out, because it does not show which puts belong together.
 
     The result comes in several pandas DataFrames. `source` is the position of the put's source,
     `time` is its own time, and `first` is the time in the earliest source. The index is the put's
@@ -239,7 +244,8 @@ def is_listed(lake: Lake, keys: pa.Table, without: Sequence[str]) -> Mask:
     listed = spool_tables(keys.schema, (batch.cast(keys.schema) for batch in with_ids))
     if not listed.num_rows:
         return is_found
-    # The index counts through both sources, and only the second can have counterparts.
+    # This yields only puts from `keys`, the later source. Their index counts the rows of `listed`
+    # first.
     for puts in _find_counterparts([listed, keys]):
         is_found[puts.index - listed.num_rows] = True
     return is_found
@@ -297,7 +303,7 @@ def _read_backed_out(lake: Lake, files: Sequence[LoadFile], since: int) -> Itera
 
 def has_message_id() -> Column:
     """Return the condition that a put's message ID is not only zero bytes and blanks."""
-    # The comparison settles most IDs, which saves the regular expression.
+    # An ID whose first byte is above a blank passes the first test, which is much faster.
     return (F.col(c.MESSAGE_ID) >= F.lit(b"!")) | ~F.hex(c.MESSAGE_ID).rlike("^(00|20)*$")
 
 
@@ -467,8 +473,8 @@ def _id_tails(keys: pa.Table) -> Longs:
 
 
 def _hash_ids(keys: pa.Table) -> Longs:
-    """Return a hash of each put's message ID, or of its time if it has no ID."""
-    # Rows without an ID would otherwise all fall into one bucket.
+    """Return a hash that is equal for puts with the same message ID, whatever their times are."""
+    # Puts without an ID are hashed with their time. With one hash, they would all be suspects.
     numbers = np.where(lacks_message_id(keys), _hash_puts(keys), _id_tails(keys))
     hashes: Longs = pd.util.hash_array(numbers).view(np.int64)
     return hashes

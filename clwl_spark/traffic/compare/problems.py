@@ -93,15 +93,18 @@ class Problems:
         return cls(lake, lake.in_memory(LOAD_PROBLEMS.name).to_pylist())
 
     def is_left_from_success(self, file: LoadFile) -> bool:
-        """Return whether an unusable file is only left over from an earlier, successful load.
+        """Return whether an unusable file was already present when an earlier load succeeded.
 
-        Such a file must not fail a load by itself.
+        A load whose only new files are such leftovers must not fail, or a retry would fail where
+        its first attempt did not.
         """
         return self._was_tolerated(file) and self._is_left_over(file, has_known_files=True)
 
     def _was_tolerated(self, file: LoadFile) -> bool:
         """Return whether an earlier load succeeded despite this unusable file."""
         earlier = self._problems_of(file)
+        # A file is recorded as UNUSABLE, and not as FAILED, only if other files of its load were
+        # usable.
         if any(row[c.KIND] == LoadProblem.UNUSABLE for row in earlier):
             return True
         # The file may have failed its own night's load. If newer puts were routed since, a later
@@ -111,9 +114,10 @@ class Problems:
         return bool(newest and failed_at and newest > failed_at)
 
     def loaded_versions(self, files: Sequence[LoadFile]) -> list[FileVersion]:
-        """Return a `FileVersion` for each already loaded file whose name has a stored problem.
+        """Describe the already loaded `files` that may correct a stored problem of their name.
 
-        `settle` then checks whether the file corrects that problem.
+        A corrected file is normally settled by the load that stores it. If that load was killed
+        first, its retry skips the file, but must still pass it to `settle`.
         """
         # A harmless problem needs no correction.
         problem_files = {row[FILE] for row in self.stored if row[ROWS]}
@@ -210,12 +214,14 @@ class Problems:
             self.lake.append(LOAD_PROBLEMS.name, pa.Table.from_pylist(rows, schema))
 
     def settle(self, versions: Sequence[FileVersion]) -> None:
-        """Delete the problems that these files correct."""
+        """Delete the stored problems that these files correct, such as a damaged earlier export."""
         corrected = [
             (row, version) for row in self.stored for version in versions if _corrects(version, row)
         ]
         loads = current_loads(self.lake) if corrected else []
         loads_of_puts = {load[LOAD_ID] for load in loads if load[c.TABLE] == MESSAGES.name}
+        # A file can have the right name and period, and still be another export than the damaged
+        # one.
         self.delete(
             [row for row, version in corrected if not _is_other_export(version, row, loads_of_puts)]
         )
@@ -259,10 +265,11 @@ class Problems:
         return [row for row in same_content if is_same_file(row[FILE], file.name)]
 
     def _is_left_over(self, file: LoadFile, *, has_known_files: bool) -> bool:
-        """Return whether an unusable file remains from an earlier night, and is no new failure.
+        """Return whether an unusable file is an old failure that has merely stayed in its folder.
 
-        It must have been reported before with the same name and content. `has_known_files` says
-        that the folder also has files that were loaded earlier.
+        Such a file is not reported again. It must have been reported before with the same name and
+        content. `has_known_files` says that the load also found files that were loaded earlier,
+        which suggests that the folder is not emptied between loads.
         """
         # An empty file or a README is left over as soon as a load has succeeded in spite of it.
         if has_lost_nothing(file):
@@ -271,12 +278,12 @@ class Problems:
             return False
         # An exporter that reuses a name can fail twice with the same text. So the failure is new if
         # a good file of that name was loaded after the first one.
-        failed_at = _latest_end(self._problems_of(file))
-        if not failed_at:
+        end_of_failed_period = _latest_end(self._problems_of(file))
+        if not end_of_failed_period:
             return True
         has_succeeded_since = any(
             load[LAST_RECORD]
-            and load[LAST_RECORD] > failed_at
+            and load[LAST_RECORD] > end_of_failed_period
             and is_same_file(load[FILE], file.name)
             for load in current_loads(self.lake)
         )
@@ -288,9 +295,10 @@ class Problems:
         `load_times` is the period of all valid records in this load; None if there are none.
         """
         if load_times is None:
-            # They belong after the newest put. An open end would make all later nights doubtful.
-            after = TimeSpan.including(None, self._newest_put()).until
-            return TimeSpan.including(after, after)
+            # No record has a time, so use the instant just after the newest routed put. A period
+            # with an open end would put all later nights in doubt.
+            after_newest_put = TimeSpan.including(None, self._newest_put()).until
+            return TimeSpan.including(after_newest_put, after_newest_put)
         # They are taken to be from the days of the file's valid records, or else of the load's.
         first, last = file.times or load_times
         start_of_day = datetime.combine(first, datetime.min.time(), first.tzinfo)
@@ -309,7 +317,12 @@ def _latest_end(problems: Iterable[Row]) -> datetime | None:
 
 
 def _passed_on(overlap: Row, successors: Mapping[str, Sequence[str]]) -> Iterator[Row]:
-    """Yield a copy of an overlap for each new pair of loads that its two loads' successors form."""
+    """Yield copies of an overlap that name the loads which take over its puts.
+
+    For example, the overlap says that load B repeats load A. If B is unloaded and C keeps its puts,
+    the copy says that C repeats A. `successors` maps each unloaded load to those that keep its
+    puts.
+    """
     load_ids = successors.get(overlap[LOAD_ID], [overlap[LOAD_ID]])
     repeated_ids = successors.get(overlap[REPEATS], [overlap[REPEATS]])
     for load_id, repeats in product(load_ids, repeated_ids):
@@ -403,7 +416,9 @@ def _corrects(version: FileVersion, problem: Row) -> bool:
     if problem[REPEATS] or not is_same_file(problem[FILE], version.name):
         return False
     if kind == LoadProblem.FAILED or not problem[UNTIL]:
-        return True  # Its day is unknown. If that stays missing, the volumes show it.
+        # The damaged file's day is unknown, so any good file of its name is accepted. If that day
+        # stays missing, its low number of puts shows it.
+        return True
     return version.times is not None and _is_same_period(version.times, problem)
 
 
@@ -426,6 +441,7 @@ def _is_same_period(times: RecordTimes, problem: Row) -> bool:
     valid_records = RecordTimes.of(problem)
     if valid_records:
         return times.covers(valid_records)
-    # The damaged file had no valid record, so its period is only an estimate.
+    # The damaged file had no valid record, so SINCE and UNTIL are only an estimate. The new file
+    # fits if it starts before that period ends, or if its middle is on the day of SINCE.
     middle = times.first + (times.last - times.first) / 2
     return bool(times.first < problem[UNTIL] or middle.date() == problem[SINCE].date())

@@ -98,14 +98,18 @@ def _feasible_decision(
     *,
     may_replace: bool,
 ) -> Decision:
-    """Decide how a file's puts relate to the `earlier` loads, replacing only what can be undone."""
+    """Decide whether a file repeats or replaces the `earlier` loads of its name.
+
+    A load is replaced only if `may_replace` is set, and no other load in `all_loads` depends on it.
+    Otherwise the file is treated as if it could not replace any of them.
+    """
     # With --replace, the user says that a similar file of the same name is an earlier version.
     decision = decide(puts, earlier, trusts_name=options.replace)
     if not decision.replaces:
         return decision
     if may_replace and _is_separable(decision.replaces, all_loads):
         return decision
-    # The loads have to stay, so decide again as if the file did not cover them.
+    # `decide` replaces only loads with `is_covered`, which means that the file spans their period.
     uncovered = [replace(load, is_covered=False) for load in earlier]
     return decide(puts, uncovered, trusts_name=options.replace)
 
@@ -162,9 +166,11 @@ def _hash_both_sides(
 def _hash_new_puts(
     rows: pa.Table, kept_keys: Sequence[str], from_old_release: Sequence[pd.DataFrame]
 ) -> pd.DataFrame:
-    """Hash a file's puts, without the message ID of those that an old release stored without it.
+    """Hash a file's puts, so that they can be compared with the stored ones.
 
-    Releases up to 1.5.0 dropped a message ID that is not hexadecimal.
+    Releases up to 1.5.0 dropped a message ID that is not hexadecimal. `from_old_release` has the
+    hashed puts of their loads. A put that is stored there without its ID is hashed without it here
+    too, so that the two match. `kept_keys` names the kept columns that take part.
     """
     puts = _hash(rows, kept_keys)
     if not from_old_release:
@@ -263,11 +269,12 @@ def _has_same_name(file: LoadFile, load: Row) -> bool:
 
 
 def _covers(file: LoadFile, load: Row) -> bool:
-    """Return whether a file's period includes all records of an earlier load."""
+    """Return whether a file's period includes all records of a load, so that it may replace it."""
     times = RecordTimes.of(load)
     if not (times and file.times):
         return False
-    # Batches that all carry one timestamp look alike, although their puts differ.
+    # A file whose puts all have one time never covers a load. Two different batches with the same
+    # timestamp would otherwise pass as versions of each other.
     return file.times.first < file.times.last and file.times.covers(times)
 
 

@@ -133,10 +133,11 @@ def hash_puts(puts: pa.Table, kept_keys: Sequence[str] = ()) -> pd.DataFrame:
 def with_dropped_ids(
     puts: pd.DataFrame, without_ids: pd.DataFrame, stored: pd.DataFrame
 ) -> pd.DataFrame:
-    """Hash a file's puts without their message ID, where the lake stored them without it.
+    """Return a file's hashed `puts`, but without the IDs that their `stored` copies lack.
 
-    Earlier releases dropped an ID that is not hexadecimal. `without_ids` has the same puts as
-    `puts`, hashed as if they had no ID.
+    Earlier releases dropped a message ID that is not hexadecimal, so such a put would not match its
+    stored copy. Its row is taken from `without_ids`, which has the same puts, hashed as if they had
+    no ID.
     """
     is_stored_with_id = puts[_CALL_KEY].isin(stored[_CALL_KEY])
     is_stored_without_id = without_ids[_CALL_KEY].isin(stored[_CALL_KEY])
@@ -169,7 +170,8 @@ def decide(
     """
     decision = Decision(np.zeros(len(puts), dtype=np.int64))
     loads = _related_loads(puts, loads)
-    # The loads of the pool are compared together and first. Each other load is compared alone.
+    # The "pool" is the loads that may together be the file's earlier version. They are compared as
+    # one, and first. Each other load is compared by itself.
     pool = _find_pool(puts, loads)
     groups = [[load] for load in loads if load not in pool]
     if pool:
@@ -177,6 +179,8 @@ def decide(
     for group in groups:
         not_skipped = puts[decision.copies == 0]
         match = _Match(not_skipped, group)
+        # With a trusted name, any similar load counts as an earlier version. Otherwise only the
+        # pool can, and a mere resemblance gives a doubt.
         if trusts_name:
             _take_as_version(decision, puts, match)
         elif group is pool and match.is_version:
@@ -187,7 +191,10 @@ def decide(
 
 
 def _related_loads(puts: pd.DataFrame, loads: Sequence[EarlierLoad]) -> list[EarlierLoad]:
-    """Return the loads that have some put's sender, time and message ID, the largest first."""
+    """Return the loads that may share a put with the file, the largest first.
+
+    A load qualifies if one of its puts has the queue manager, time and message ID of one of `puts`.
+    """
     related = [load for load in loads if load.puts[_TIME_KEY].isin(puts[_TIME_KEY]).any()]
     return sorted(related, key=lambda load: (-len(load.puts), load.load_id))
 
@@ -244,18 +251,29 @@ class _Match:
 
     @property
     def relabelled(self) -> pd.DataFrame:
-        """The added puts that may be dropped ones with another kept value."""
+        """The added puts that have the queue manager, time and message ID of a dropped put.
+
+        Their kept values differ, so they count as other puts, but they may be corrections.
+        """
         return self.added[_has_copy(self.added, self.dropped, _TIME_KEY)]
 
     @cached_property
     def _missing(self) -> pd.DataFrame:
-        """The dropped puts, except those of streams that the file leaves out altogether."""
+        """The dropped puts that count against the file being a new version.
+
+        If the file has no put of a stream during the stored period, it may just not export that
+        stream. So the dropped puts of such a stream are left out.
+        """
         streams = during(self.puts, self.stored)[_STREAM]
         return self.dropped[self.dropped[_STREAM].isin(streams)]
 
     @cached_property
     def _late(self) -> pd.DataFrame:
-        """The added puts without an ID that are not after their stream's last stored put."""
+        """The new puts without an ID that the earlier export should already have had.
+
+        Their time is not after the last stored put of their stream. Many of them suggest that the
+        file is from another application, and is no new version.
+        """
         added = self.added[self.added[_LACKS_ID]]
         return added[added[_TIME] <= self._last_stored(added)]
 
@@ -282,9 +300,11 @@ class _Match:
 
         shared_times = self.shared[_TIME].nunique()
         rejected = sum(load.rejected for load in self.loads)
-        # A few times can agree by chance, as where one export ends and the next begins.
-        is_whole = self.is_covered and (shared_times > 1 or rejected > 0)
-        if not (is_whole or shared_times >= _MANY_TIMES):
+        # A few times can agree by chance, as where one export ends and the next begins. There is
+        # enough evidence if many times are shared. If the file spans the loads' whole period, two
+        # are enough, or one if the loads had invalid rows that the file may repair.
+        spans_loads_with_evidence = self.is_covered and (shared_times > 1 or rejected > 0)
+        if not (spans_loads_with_evidence or shared_times >= _MANY_TIMES):
             # With so little evidence, the two must agree exactly.
             return shared_times >= _SEVERAL_TIMES and self.is_exact and self._late.empty
 
@@ -319,10 +339,11 @@ class _Match:
 
 
 def _accept_version(decision: Decision, puts: pd.DataFrame, match: _Match) -> None:
-    """Add to `decision` what follows when a file is a new version of the matched loads.
+    """Record in `decision` that a file is a new version of the matched loads.
 
-    The puts that it repeats are skipped. A load is replaced if the file has all its puts, and
-    either corrects some or has not grown. A load that stays although it is outdated gets a doubt.
+    The puts that it repeats are skipped. A load is replaced if the file covers it and lacks none of
+    its puts, unless the file only extends it with later puts. A load that stays although the file
+    has changed or dropped some of its puts may get a doubt.
     """
     _skip(decision, puts, match.shared)
     decision.versions += [load.load_id for load in match.loads]
@@ -342,22 +363,28 @@ def _accept_version(decision: Decision, puts: pd.DataFrame, match: _Match) -> No
 
 
 def _note_outdated(decision: Decision, outdated_loads: list[EarlierLoad], match: _Match) -> None:
-    """Add the doubts about the loads that stay, although the file corrects or lacks their puts."""
-    # These puts were not skipped, so a load that stays has them in their old form too. A relabelled
-    # put has only another kept value.
+    """Add doubts about the loads that stay, although the new version differs from them.
+
+    A put that the file has corrected is now stored twice (REPEATED). A put that the file lacks may
+    have been withdrawn, but is still stored (DROPPED).
+    """
+    # A `changed` put has another object or other details, and a `relabelled` one another kept
+    # value.
     stored_twice = pd.concat([match.changed, match.relabelled])
     _note_overlap(decision, LoadProblem.REPEATED, outdated_loads, stored_twice)
-    # If many puts are missing, the file is a partial export. A few may have been removed as wrong.
+    # Each relabelled put also counts as dropped, so only further ones are really missing. If many
+    # are, the file is taken for a partial export, which is no reason for doubt.
     lacks_few = len(match.relabelled) < len(match.dropped) <= _SOME * len(match.stored)
     if match.is_covered and lacks_few:
         _note_overlap(decision, LoadProblem.DROPPED, outdated_loads, match.dropped)
 
 
 def _take_as_version(decision: Decision, puts: pd.DataFrame, match: _Match) -> None:
-    """Add to `decision` what follows under --replace, where the file's name is trusted.
+    """Record in `decision` how a file relates to the matched loads under --replace.
 
-    A similar load is replaced if the file covers it. Otherwise the load stays, and the file's
-    copies of its puts are skipped.
+    The user says that a similar file of the same name is an earlier version. Such a load is
+    replaced if the file covers it. Otherwise it stays, and the file's copies of its puts are
+    skipped.
     """
     # The file is similar if it is a new version, or would otherwise get a doubt about repeats.
     is_similar = match.is_version or not _suspected_repeats(match).empty
@@ -373,7 +400,8 @@ def _take_as_version(decision: Decision, puts: pd.DataFrame, match: _Match) -> N
             decision.replaces.append(load.load_id)
         else:
             staying_loads.append(load)
-    # A put with another object or kept value was not skipped, so a load that stays has it too.
+    # A put whose object or kept value has changed was not skipped. If its load stays, the put is
+    # stored twice, which needs a doubt.
     if match.is_version:
         renamed = match.changed[~match.changed[_PUT_KEY].isin(puts[_PUT_KEY])]
         _note_overlap(
@@ -392,17 +420,22 @@ def _suspected_repeats(match: _Match) -> pd.DataFrame:
     is_alike = _is_alike_as_a_whole(match, shared) or _has_similar_stream(shared, puts, stored)
     if is_alike and not shared.empty:
         return shared
+    # The two are versions of one file, so each changed put would be stored in both forms.
     if match.is_version:
         return match.changed
 
-    # The same times with other objects or kept values are a correction, or a second timer.
+    # If nearly all puts have the same times but other objects or kept values, the file may be a
+    # correction. It may also be another application on the same timer, so this is only a doubt.
     renamed: pd.DataFrame = puts[_has_copy(puts, stored, _TIME_KEY)]
     is_one_to_one = len(renamed) >= _NEARLY_ALL * max(len(stored), len(during(puts, stored)))
     return renamed if match.is_covered and is_one_to_one else shared.head(0)
 
 
 def _unsettled_puts(match: _Match) -> tuple[pd.DataFrame, pd.DataFrame]:
-    """Return the file's and the stored puts, without those that `skip_repeats` settles by ID."""
+    """Return the file's puts and the stored ones, except those that match by message ID.
+
+    `skip_repeats` skips those later, so they cannot count twice.
+    """
     is_settled = _has_copy(match.puts, match.stored, _PUT_KEY) & ~match.puts[_LACKS_ID].to_numpy()
     settled_keys = match.puts[_PUT_KEY][is_settled]
     return match.puts[~is_settled], match.stored[~match.stored[_PUT_KEY].isin(settled_keys)]
@@ -422,22 +455,26 @@ def _is_alike_as_a_whole(match: _Match, shared: pd.DataFrame) -> bool:
 
 
 def _has_similar_stream(shared: pd.DataFrame, puts: pd.DataFrame, stored: pd.DataFrame) -> bool:
-    """Return whether the file and the lake share much of some streams.
+    """Return whether the file and the lake look alike in some streams, if not as a whole.
 
-    A stream counts if the `shared` puts are at least half of its puts on the smaller side.
-    Together, such streams must share puts at three or more times.
+    A stream looks alike if the `shared` puts are at least half of its puts in the file, or in the
+    lake. To rule out chance, the shared puts of such streams must have three or more times in
+    total.
     """
     # For each stream, `size` is its number of shared puts, and `nunique` that of their distinct
     # times.
-    streams = shared.groupby(_STREAM)[_TIME].agg(["size", "nunique"])
-    in_file = during(puts, stored)[_STREAM].value_counts().reindex(streams.index)
-    in_lake = stored[_STREAM].value_counts().reindex(streams.index)
-    is_similar = streams["size"] >= _HALF * np.minimum(in_file, in_lake)
-    return bool(streams["nunique"][is_similar].sum() >= _SEVERAL_TIMES)
+    shared_by_stream = shared.groupby(_STREAM)[_TIME].agg(["size", "nunique"])
+    in_file = during(puts, stored)[_STREAM].value_counts().reindex(shared_by_stream.index)
+    in_lake = stored[_STREAM].value_counts().reindex(shared_by_stream.index)
+    is_similar = shared_by_stream["size"] >= _HALF * np.minimum(in_file, in_lake)
+    return bool(shared_by_stream["nunique"][is_similar].sum() >= _SEVERAL_TIMES)
 
 
 def _skip(decision: Decision, puts: pd.DataFrame, repeats: pd.DataFrame) -> None:
-    """Mark some of a file's puts to be skipped, with how often the file has each."""
+    """Mark the `repeats`, which are some of the file's `puts`, to be skipped.
+
+    The mark in `decision.copies` is how often the file has that put, which `repeated_puts` stores.
+    """
     repeats = repeats[repeats[_LACKS_ID]]  # `skip_repeats` finds those with a message ID.
     copies = puts.groupby([_TIME_KEY, _STREAM], sort=False)[_TIME].transform("size")
     decision.copies[repeats.index] = copies[repeats.index].to_numpy()

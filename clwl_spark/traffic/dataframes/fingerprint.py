@@ -75,35 +75,39 @@ def fingerprint(lake: Lake, messages: DataFrame, count: int, sums: Sequence[int]
 
 
 def kept_hash() -> Column:
-    """Return a hash of a row's kept values together with its put, to be summed like HASHES."""
+    """Return a hash of a row's kept values, to be summed over all rows like HASHES.
+
+    It includes the put's own hash, so that the sum changes if two puts exchange their values.
+    """
     return F.xxhash64(HASHES[0], KEPT_VALUES).bitwiseAND(2**_BITS - 1)
 
 
 def with_kept_values(content: str, keys: Iterable[str], total: int, loaded: Iterable[str]) -> str:
-    """Extend the fingerprint `content` of some puts to cover their kept columns.
+    """Return the fingerprint of some puts including their kept columns.
 
-    `keys` names the kept columns, `total` is the sum of `kept_hash`, and `loaded` has the
-    fingerprints of the earlier loads.
+    Two batches that differ only in their kept values, such as two orders in the same second, get
+    different fingerprints. But if the same puts were loaded before with other --keep-columns, they
+    are the same batch, and that load's fingerprint is returned.
 
-    Two batches can differ only in their kept values, such as two orders in the same second, and
-    must then get different fingerprints. But a batch that is loaded again with other --keep-columns
-    is the same batch, and gets the fingerprint of its earlier load. To tell these cases apart, a
-    fingerprint has three parts: a hash of the kept values, a hash of the columns' names, and the
-    end of `content`.
+    `content` is the fingerprint without kept columns, `keys` names these columns, and `total` is
+    the sum of `kept_hash`. `loaded` has the fingerprints of the earlier loads.
     """
-    # The two hashes replace the start of `content`. Its ending stays, and identifies the puts.
-    ending = content[_VALUE_DIGITS + _NAME_DIGITS :]
+    # The result has three parts: a hash of the kept values, a hash of the columns' names, and the
+    # end of `content`, which identifies the puts.
+    puts_hash = content[_VALUE_DIGITS + _NAME_DIGITS :]
     names = " ".join(sorted(keys))
     if names:
         values_hash = _digest(int(content, 16), total)[:_VALUE_DIGITS]
         names_hash = hashlib.sha256(names.encode()).hexdigest()[:_NAME_DIGITS]
-        content = values_hash + names_hash + ending
-    same_puts = sorted(other for other in loaded if other.endswith(ending))
-    if content in same_puts:
+        content = values_hash + names_hash + puts_hash
+    with_same_puts = sorted(other for other in loaded if other.endswith(puts_hash))
+    if content in with_same_puts:
         return content
     # If the same puts were loaded with other kept columns, this is the same batch.
-    names_and_ending = content[_VALUE_DIGITS:]
-    with_other_names = (other for other in same_puts if other[_VALUE_DIGITS:] != names_and_ending)
+    names_and_puts = content[_VALUE_DIGITS:]
+    with_other_names = (
+        other for other in with_same_puts if other[_VALUE_DIGITS:] != names_and_puts
+    )
     return next(with_other_names, content)
 
 

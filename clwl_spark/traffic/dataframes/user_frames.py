@@ -340,7 +340,8 @@ def read_frame(
     unused = tuple(name for name in data.columns if name.lower() not in used)
     # Raise for a kept column that neither the DataFrame nor the lake has.
     require_fields(kept, kept_types, unused)
-    # The requested names identify the batch, so that one without some of them is not a repeat.
+    # These names become part of the fingerprint. All requested ones are used, even those that this
+    # DataFrame lacks. With fewer, it could pass for an earlier batch with other --keep-columns.
     kept_keys = [column.key for column in kept] if kept_types else []
     batch = _read_batch(lake, data, kept_keys)
     if unused:
@@ -389,6 +390,7 @@ def _content_of(
     if closes is not None and not put_count:  # It has only MQCLOSEs.
         return fingerprint_closes(closes)
     content = fingerprint(lake, puts, put_count, survey.hash_sums)
+    # An empty DataFrame has no kept values.
     if not put_count:
         return content
     # The kept values extend the fingerprint. The earlier loads are needed to recognize the same
@@ -508,7 +510,8 @@ def _split_calls(
     closes = None
     is_close = is_other_call() & F.upper(OPERATION).contains("CLOSE")
     if c.OPEN_ID in supplied_columns and not calls.where(is_close).isEmpty():
-        # Without numbers, a close comes after the puts of its time.
+        # This orders the calls that have the same time. Without the user's put_seq, the puts come
+        # first, because false sorts before true.
         order = is_close if is_numbered else c.PUT_SEQ
         calls = checkpoint(mark_closes(calls, is_close, order))
         closes = last_marked_closes(calls.where(is_close))

@@ -46,7 +46,10 @@ def store_problems(
 
 
 def _write_difference(problems: Problems, earlier: Sequence[Row], rows: Sequence[Row]) -> None:
-    """Append the `rows` that are not among the `earlier` problems, and then delete the others."""
+    """Replace the `earlier` problems by `rows`, writing only those that differ.
+
+    The new ones are appended before the old ones are deleted, so a kill cannot hide a problem.
+    """
     lake = problems.lake
     wanted = {row[loading.PROBLEM_ID]: row for row in rows}
     known = {row[loading.PROBLEM_ID] for row in earlier}
@@ -103,7 +106,11 @@ def _problem(period: FeedPeriod, kind: LoadProblem, details: Row) -> Row:
 
 
 def interruption(period: FeedPeriod) -> Row:
-    """Return the problem that is left if a delivery is killed before it has added its puts."""
+    """Return the problem which says that a period's puts are being replaced.
+
+    It is stored before the old puts are deleted, and removed when the new ones are written. So it
+    remains only if the delivery is killed in between.
+    """
     details = {loading.ROWS: 1, c.REASON: period.label, loading.REPEATS: period.load_id}
     return _problem(period, LoadProblem.REPLACING, details)
 

@@ -351,7 +351,8 @@ def _store_problems(
     kinds = [LoadProblem.INVALID]
     warnings = []
     has_changed = change.added or change.removed
-    # The same rows must not bring back a doubt that the user has dismissed.
+    # Doubts about repeats are renewed only if the puts have changed. Delivering the same rows again
+    # must not bring back a doubt that the user has dismissed.
     if has_changed or keep_repeated:
         kinds.append(LoadProblem.REPEATED)
     if has_changed and times and not keep_repeated:
@@ -408,7 +409,11 @@ def remove_puts(stored: StoredPeriod, difference: Difference, delivered: DataFra
 
 
 def _has_repeats_of_others(stored: StoredPeriod, times: TimeRanges) -> bool:
-    """Return whether a load outside the feed has repeated puts at some times."""
+    """Return whether another source may have supplied some of the feed's puts too.
+
+    That is so if `repeated_puts` has a row within `times` from any other load than the `stored`
+    ones.
+    """
     if not stored.lake.exists(REPEATED_PUTS.name):
         return False
     repeats = stored.lake.read_times(REPEATED_PUTS.name, times)
@@ -427,11 +432,13 @@ def _add_puts(
     lake = stored.lake
     puts = delivery.puts
     senders = survey.senders
+    # The lake already has exactly these puts.
     if difference and not difference.times:
         return NewPuts()
     if difference:
         puts = checkpoint(difference.select(puts), on_disk=True)
         senders = survey_senders(puts)
+    # There is nothing to append: the delivery is empty, or only removes puts.
     if not senders:
         return NewPuts()
     # Separate the puts that another source has supplied, and give the others their put_seq.

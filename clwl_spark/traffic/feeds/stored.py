@@ -124,7 +124,8 @@ def compare(stored: StoredPeriod, puts: DataFrame, ignored: set[str]) -> Differe
     """
     sources = {_DELIVERED: puts, **{table: stored.rows(table) for table in PUT_TABLES}}
     equal_puts = _count_copies(sources, ignored)
-    # A repeat becomes a message when the other source is unloaded, and is then in both tables.
+    # A put is normally stored in one of the two tables. A repeat that became a message, when the
+    # other source was unloaded, is in both. So take the greater count, and not the sum.
     surplus = F.col(_DELIVERED) - F.greatest(*PUT_TABLES)
     differing = equal_puts.select(c.QMGR, c.PUT_TIME, surplus.alias(_SURPLUS))
     differing = checkpoint(differing.where(F.col(_SURPLUS) != 0), on_disk=True)

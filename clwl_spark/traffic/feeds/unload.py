@@ -80,9 +80,10 @@ def _remove(lake: Lake, period: FeedPeriod) -> int:
 
 
 def _mark_unloaded(stored: StoredPeriod) -> None:
-    """Mark the feed's loads that lie within the period as unloaded, and delete their closes.
+    """Mark as unloaded the feed's loads that lie wholly within the unloaded period.
 
-    The other loads still have puts outside the period.
+    Their stored MQCLOSEs are deleted too. A load that reaches beyond the period stays, because it
+    can still have puts there.
     """
     lake = stored.lake
     period = stored.period

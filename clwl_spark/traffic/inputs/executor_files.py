@@ -84,7 +84,11 @@ def read_on_executors(
 def _run_tasks(
     spark: SparkSession, reader: "_Reader", sources: Sequence[SourceFile], task_count: int
 ) -> dict[SourceFile, LoadFile]:
-    """Return the files that the executors have read; none if they cannot reach all of them."""
+    """Have the executors read the `sources`, and return each one's `LoadFile`.
+
+    The result is empty if an executor cannot reach a file, or a task fails. That is no error,
+    because the driver reads every source that the result lacks.
+    """
     positions = spark.range(0, len(sources), 1, task_count)
     try:
         # Without this check, files that only the driver has would fill the log with failed tasks.

@@ -52,7 +52,8 @@ class FetchedFiles:
 
     def note(self, source: StoreFile, files: Sequence[LoadFile]) -> None:
         """Remember the hashes of the files in a downloaded object, for `write` to store."""
-        # The hash of a file that is cut off covers only its complete records.
+        # Skip an object whose hashes are stored already. Also skip one whose last record is
+        # incomplete: its hash leaves that record out, so the object would seem to be fully loaded.
         if (source.uri, source.version) in self._members or any(file.is_cut for file in files):
             return
         object_key = {URI: source.uri, OBJECT_VERSION: source.version}

@@ -107,7 +107,10 @@ class Inputs:
             self._add_new(source, file)
 
     def _is_copy(self, file: LoadFile) -> bool:
-        """Return whether an earlier file of this load has the same bytes. Empty files do not."""
+        """Return whether an earlier file of this load has the same bytes.
+
+        Empty files all have the same bytes, but do not count as copies of each other.
+        """
         return file.size > 0 and file.part.content in self._contents
 
     def _add_new(self, source: PlainFile, file: LoadFile) -> None:
@@ -246,8 +249,9 @@ class InputReader:
     def _add_members(self, unpacker: Unpacker, outer: PlainFile) -> list[LoadFile]:
         """Read a file, or each file in an archive, and add it to `inputs`.
 
-        Return the files, so that their hashes can be remembered. If the archive had a member that
-        was rejected or skipped, the list is empty.
+        Return the files whose hashes the caller may remember, to avoid downloading the archive
+        again. That is none if a member was rejected or skipped, because the remembered list would
+        lack it.
         """
         left_out_before = len(unpacker.rejects) + len(unpacker.passed)
         files = []

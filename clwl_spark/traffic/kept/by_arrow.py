@@ -94,7 +94,8 @@ class KeptFields:
         for column, field in self.fields.items():
             texts = _as_text(decode_cells(rows[field].combine_chunks()))
             if self._is_untyped:
-                # Padding and a spreadsheet's marks are removed, but quotes can be meant.
+                # Remove padding and a spreadsheet's marks. `is_topic` keeps quotes, which can be
+                # part of the user's value.
                 texts = clean_cells(texts, is_topic=True)
                 self._note_type(column, texts.filter(is_put).drop_null())
             member = _joined(f'"{column.key}":"', _escaped(texts), '"')
@@ -127,7 +128,8 @@ def _type_of_texts(texts: pa.Array, stored_type: str) -> str:
 
 def _type_of_cells(cells: pa.ChunkedArray) -> str:
     """Return the type under which a typed column is kept."""
-    # The longest number is either the least or the greatest.
+    # Check for integers that a double would round. The one with the most digits is either the least
+    # or the greatest.
     if cells.type == pa.int64():
         extremes = pc.min_max(cells).as_py().values()
         if any(re.match(LONG_NUMBER, str(number)) for number in extremes):

@@ -221,7 +221,12 @@ def _widened(
 def _warn_if_kind_changes(
     column: KeptColumn, type_: str, stored_type: str, type_by_input: Mapping[str, str]
 ) -> None:
-    """Log a warning if a column's new type differs from its earlier ones by more than width."""
+    """Log a warning if a kept column gets another kind of type, such as string for bigint.
+
+    The user's queries may then behave differently. `type_` is the new type, `stored_type` the
+    lake's so far, and `type_by_input` has the type in each input file.
+    """
+    # A column that is new to the lake is compared with the inputs, which can disagree.
     earlier_types = [stored_type] if stored_type else list(type_by_input.values())
     if not any(earlier and _kind(earlier) != _kind(type_) for earlier in earlier_types):
         return
@@ -316,6 +321,8 @@ def store_types(lake: Lake, columns: Sequence[KeptColumn], changes: KeptTypes) -
     `columns` are all that the user asked to keep, and `changes` has the type of each new or widened
     one.
     """
+    # The load keeps no column that the lake has or gains. Otherwise the tables are prepared even
+    # without `changes`, because the load writes `kept_values`.
     if not (changes or any(column.stored_type for column in columns)):
         return
     # The view reads `kept_values` as soon as a column is recorded.

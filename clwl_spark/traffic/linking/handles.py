@@ -83,6 +83,8 @@ def store_opens(lake: Lake, opens: pa.Table) -> None:
     new = opens.filter(pc.invert(is_stored))
     if not new.num_rows:
         return
+    # The puts are updated before the MQOPENs are stored, so that a retry after a kill still finds
+    # these MQOPENs new.
     for table in (OBSERVED_ROUTES, SIGHTINGS, MESSAGES):
         if lake.exists(table.name):
             _apply_opens(lake, table, new, stored)

@@ -132,9 +132,11 @@ def _has_sightings(puts: pa.Table) -> bool:
 
 
 def _ids_to_link(lake: Lake, new_puts: pa.Table, since: int) -> DataFrame | None:
-    """Return the new puts' message IDs that have a new or a stored sighting.
+    """Return the message IDs whose stored puts must be read to link the new puts.
 
-    The result is None if no stored put can be linked to them.
+    Only a message with a sighting needs linking. So these are the IDs of the new sightings, and of
+    the new puts that share an ID with a stored sighting. The result is None if nothing needs
+    reading.
     """
     stored_ids = _sighted_ids(lake, since)
     if stored_ids is None and not (_has_sightings(new_puts) and lake.exists(MESSAGES.name)):
@@ -152,6 +154,7 @@ def link_loads(lake: Lake, load_ids: Sequence[str], *, are_leaving: bool = False
 
     With `are_leaving`, the stored puts are linked as if those loads were gone already.
     """
+    # Every link belongs to a sighting, so without any there is nothing to correct.
     if not lake.exists(SIGHTINGS.name):
         return
 
@@ -183,7 +186,10 @@ def link_period(lake: Lake, times: TimeRanges) -> None:
 
 
 def _link_again(lake: Lake, ids: DataFrame, since: int, without: Sequence[str]) -> None:
-    """Link the stored puts with some IDs, except those of some loads, and write what changes."""
+    """Link the stored puts with these message `ids` again, and write the links that change.
+
+    The puts of the loads in `without` are treated as if they were gone.
+    """
     stored = read_stored(lake, ids, since, without)
     results = _link([stored.sightings, stored.origins], since)
     Corrections.of(lake, stored, *results).write(lake)

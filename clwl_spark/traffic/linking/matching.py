@@ -270,10 +270,13 @@ class _Matcher:
     def _rules_by_id_only(self) -> Iterator[_Rule]:
         """Yield the weakest rules, which link puts that share nothing but their message ID.
 
-        There is one rule for the sightings with each kind of context: a trace's, a span's or none.
+        A put's "context" is its MQMD put time in a trace, or the counterpart in a span, and stays
+        the same from hop to hop. Earlier rules have linked the equal contexts, so two of the same
+        kind now rule a link out. Each rule therefore pairs the sightings that have one kind of
+        context (a trace's, a span's or none) with the puts whose context cannot be compared with
+        theirs.
         """
-        # Two different contexts rule a link out, unless they are of different kinds and so cannot
-        # be compared. A trace's context has only digits.
+        # A trace's context has only digits, and a span's does not. No context gives _NONE.
         (kind_of_put,) = _codes(pc.utf8_is_digit(self._puts[c.RECORDED_CONTEXT]))
         for kind in np.unique(kind_of_put):
             may_precede = ((kind_of_put != kind) | (kind == _NONE)) & ~self._is_topic
@@ -311,17 +314,19 @@ class _Matcher:
 
         previous = self.previous[sightings]
         had_choice = counts[has_candidate] > 1
-        # A weak link is suspect if MQ recorded where the previous put went, as no rule agreed.
+        # If MQ recorded where the previous put went, a stronger rule should have matched it. A link
+        # by ID only is then ambiguous, and so is a sighting that had candidates but got none.
         is_unexplained = rule.is_weak & (self._dest[previous] != _NONE)
         self.is_ambiguous[sightings] |= had_choice | (previous == _NONE) | is_unexplained
 
     def _count_on_other_qmgrs(
         self, keys: Sequence[Longs], sightings: Longs, free: Longs, bounds: Longs
     ) -> Longs:
-        """Count each sighting's candidates that are not on its own queue manager.
+        """Count the puts that each sighting could follow, to detect no choice or an ambiguous one.
 
-        The recent candidates are counted. Only if there are none are the old ones counted instead.
-        `bounds` is the result of `_candidates` for the same `keys`.
+        A put on the sighting's own queue manager cannot be its previous put, and is not counted.
+        The recent candidates are counted, or the old ones if there is no recent one. `bounds` is
+        the result of `_candidates` for the same `keys`.
         """
         qmgr = self._qmgr[np.append(sightings, free)]
         _, bounds_on_same_qmgr = self._candidates([*keys, qmgr], sightings, free)
@@ -361,7 +366,7 @@ class _Matcher:
         """Give each sighting the first unused put among its candidates, and set `previous`.
 
         A channel delivers messages in order, so the pairs are made in time order. Recent candidates
-        are tried before old ones. `candidates` and `bounds` come from `_candidates`.
+        are tried before old ones.
 
         `candidates` has rows of puts, and `bounds` has three positions in it for each sighting: of
         its first old candidate, its first recent one, and the end. With `may_return`, the previous

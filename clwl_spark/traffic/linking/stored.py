@@ -189,6 +189,7 @@ class Corrections:
         count = self.removed.num_rows
         if not count:
             return
+        # `_set_put_seq` copies these nulls to the routes, which then refer to no message.
         unnumbered = with_columns(self.removed, {c.PUT_SEQ: pa.nulls(count, pa.int64())})
         _set_put_seq(lake, unnumbered)
 

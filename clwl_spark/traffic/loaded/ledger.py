@@ -129,9 +129,9 @@ class TimeBounds:
         return rows.filter(self._contains(table, rows))
 
     def without(self, table: str, rows: pa.Table) -> pa.Table:
-        """Return the rows that `within` leaves out: those outside the bounds, or without a time."""
-        # `name` is empty if there are no bounds. Bounds apply only to the tables in
-        # _PERIOD_COLUMNS.
+        """Return the opposite of `within`: the rows outside the bounds, or without a time."""
+        # Without bounds (`name` is empty), or for a table without time columns, `within` takes
+        # every row, so none is left.
         if not self.name or table not in _PERIOD_COLUMNS:
             return rows.slice(0, 0)
         return rows.filter(pc.invert(self._contains(table, rows)))
@@ -247,31 +247,35 @@ class LoadedContents:
         return self.new_part(prefix_hashes(data, sizes), bounds)
 
     def new_part(self, hashes: Mapping[int, str], bounds: str) -> NewPart:
-        """Find the longest start of an input that is already loaded, and describe the rest.
+        """Return which part of an input is not loaded yet, given the hashes of its prefixes.
+
+        For example, if the first 100 bytes of a file were loaded before it grew, the result has
+        `start=100`.
 
         `hashes` maps a size to the hash of the input's first bytes up to that size. The greatest
-        size is the whole input. For a Delta table, a size is a number of versions.
-
-        `bounds` is --since and --until as text, or '' without them.
+        size is the whole input. For a Delta table, a size is a number of versions. `bounds` is
+        --since and --until as text, or '' without them.
         """
         loaded_size = 0
         earlier_loads = []
         for size, prefix_hash in sorted(hashes.items()):
             if self.has(prefix_hash, size, bounds):
                 loaded_size = size
+                # A load is recorded under the plain hash, or under the bounded one if its time
+                # bounds left rows out.
                 recorded_as = (prefix_hash, _bounded_hash(prefix_hash, bounds))
                 earlier_loads += [self.ids[digest] for digest in recorded_as if digest in self.ids]
 
         whole_hash = hashes[max(hashes)]
         bounded_hash = _bounded_hash(whole_hash, bounds)
         # A killed attempt may have recorded the input under either hash.
-        written = self.written.get(whole_hash, frozenset()) | self.written.get(
+        written_tables = self.written.get(whole_hash, frozenset()) | self.written.get(
             bounded_hash, frozenset()
         )
         return NewPart(
             start=loaded_size,
             content=whole_hash,
-            written=written,
+            written=written_tables,
             within=bounded_hash,
             whole=whole_hash,
             earlier=self.bounded.get(whole_hash, ()),
@@ -363,12 +367,13 @@ def _write_of(load: Mapping[str, Any]) -> _Write:
 def _missing_writes(lake: Lake, loads: Sequence[Mapping[str, Any]]) -> set[_Write]:
     """Return the writes that `loads` records, but whose rows are not in their table.
 
-    Checking a write reads the table's log, or takes a write on Spark. So only the doubtful ones are
-    checked: those of unfinished loads, of recreated tables, and of earlier releases.
+    A load is recorded before its rows are written, so a kill can leave such a write. So can
+    deleting a table. A check is slow, so the other finished writes are trusted.
     """
-    # A load without a time has not finished. The other checks are made only if the log can be read
-    # without a write (`shows_transactions`).
+    # A load without LOADED_AT has not finished.
     doubted = [load for load in loads if load[c.LOADED_AT] is None]
+    # Finished loads are checked only if the Delta log can be read. Otherwise each check would take
+    # a write on Spark.
     if lake.backend.shows_transactions:
         finished = [load for load in loads if load[c.LOADED_AT]]
         finished.sort(key=itemgetter(c.LOADED_AT))
@@ -400,7 +405,8 @@ def _recreated_tables(lake: Lake, oldest_first: Sequence[Mapping[str, Any]]) -> 
 def _is_written(lake: Lake, table: str, transaction_id: str) -> bool:
     """Return whether a load's write reached a table, judging by its Delta transaction ID.
 
-    A MERGE on Spark records no transaction, so it is repeated.
+    A MERGE on Spark records no transaction, so it counts as not written and is repeated. That is
+    harmless, because it merges by key.
     """
     return lake.exists(table) and lake.backend.probe_transaction(
         table, load_transaction(transaction_id)

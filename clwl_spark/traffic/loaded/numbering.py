@@ -109,12 +109,15 @@ class NumberedPuts:
 def read_last_puts(lake: Lake, qmgrs: list[str], lowest: int | None = None) -> dict[str, LastPut]:
     """Return the lake's greatest put_seq and put_time (microseconds) by queue manager.
 
-    With `lowest`, the files that have only lower numbers may be left out.
+    New puts are numbered after these. If they all have a put_seq already, pass the least as
+    `lowest`. The Parquet files with only lower numbers may then be skipped, and the result can lack
+    the queue managers whose numbers are all lower.
     """
     if not lake.exists(MESSAGES.name):
         return {}
     last = _last_stored_puts(lake, qmgrs, lowest)
-    # With `lowest`, a sender can be missing only because its files were left out.
+    # With `lowest`, no number has to be generated, so a missing queue manager does no harm.
+    # Otherwise look for the missing ones among those whose messages have expired.
     if lowest is not None or len(last) == len(qmgrs):
         return last
     return last | _last_expired_puts(lake, set(qmgrs) - last.keys())
@@ -132,9 +135,10 @@ def _last_stored_puts(lake: Lake, qmgrs: list[str], lowest: int | None) -> dict[
 
 
 def _last_expired_puts(lake: Lake, qmgrs: Collection[str]) -> dict[str, LastPut]:
-    """Return the last put_seq that routing has seen, for senders that have no stored message.
+    """Return the last put_seq of the senders whose messages retention has all removed.
 
-    Retention may have removed all of a sender's messages, but the routing state keeps its number.
+    The routing state still has that number, and new puts must be numbered after it. `qmgrs` are the
+    senders that have no stored message.
     """
     if not lake.exists(ROUTER_MEMORY.name):
         return {}
@@ -143,7 +147,7 @@ def _last_expired_puts(lake: Lake, qmgrs: Collection[str]) -> dict[str, LastPut]
         for state in list_states(lake)
         if state.qmgr in qmgrs
     }
-    # The lake has a horizon only if retention has removed messages.
+    # `horizon` is None unless old messages have been deleted from the lake.
     return routed if routed and horizon(lake) else {}
 
 
@@ -285,7 +289,11 @@ class _Numberer:
         return numbers
 
     def _count_ties(self, codes: NDArray[np.int32], times: Longs, needs_number: Mask) -> None:
-        """Count the numbered messages that have the sender and time of the one before."""
+        """Add to `guessed` the messages whose generated put_seq depends only on their file order.
+
+        Those have the same sender and time as the message before, which can be in the previous
+        slice.
+        """
         has_same_sender = codes == _shift_right(self._previous_code, codes)
         has_same_time = times == _shift_right(self._previous_time, times)
         self.guessed += int(np.count_nonzero(needs_number & has_same_sender & has_same_time))
@@ -377,6 +385,7 @@ def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[p
     managers that this affects.
     """
     keys = rows.select(_KEYS)
+    # Only numbers that the user gave can restart.
     if keys[c.PUT_SEQ].null_count == keys.num_rows:
         return rows, Restarts()
     # Numbers cannot restart if all are new and distinct, which saves the queries below.
@@ -484,7 +493,7 @@ class _Start(NamedTuple):
 
 
 def _plain_keys(keys: DataFrame) -> DataFrame:
-    """Keep the complete keys whose put_seq has no prefix."""
+    """Return the rows that have no null, and whose put_seq has no prefix."""
     return keys.where(F.col(c.PUT_SEQ) < _PER_MINUTE).dropna()
 
 
@@ -537,8 +546,10 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
     """
     late_times = _recorded_late_times(lake)
     loads = current_loads(lake) if late_times else []
+    # Either no put was loaded late, or everything has been unloaded since.
     if not loads:
         return
+    # Only puts that will be routed again may change their numbers.
     since = max(min(late_times), _start_of_restatement(lake, restated_from))
     # `messages` goes last, so that a retry after a kill finds the same moves.
     tables = [table for table in (OBSERVED_ROUTES, MESSAGES) if lake.exists(table.name)]
@@ -571,22 +582,24 @@ def _start_of_restatement(lake: Lake, restated_from: datetime | None) -> int:
 def _find_moves(
     lake: Lake, loads: Sequence[Mapping[str, Any]], since: int, until: int
 ) -> Iterator[DataFrame]:
-    """Yield the puts between two times that need new numbers, one kind of number at a time.
+    """Yield DataFrames of the puts whose put_seq must change to follow put time.
 
-    Numbers that clwl generated are exchanged. Numbers that the user gave get a prefix.
+    Each has the new put_seq, and the former one as _OLD_PUT_SEQ. The first covers the loads that
+    clwl numbered, whose puts exchange their numbers. The second covers the loads with the user's
+    own numbers, which get a prefix. `since` and `until` limit the put times, in microseconds.
     """
-    generated = {load[loading.LOAD_ID] for load in loads if load[loading.NUMBERED]}
-    given = {load[loading.LOAD_ID] for load in loads if not load[loading.NUMBERED]}
+    numbered_by_clwl = {load[loading.LOAD_ID] for load in loads if load[loading.NUMBERED]}
+    numbered_by_user = {load[loading.LOAD_ID] for load in loads if not load[loading.NUMBERED]}
 
     def puts_of(load_ids: Collection[str]) -> DataFrame:
         messages = lake.read_period(MESSAGES.name, Period(since))
         messages = where_in(messages, loading.LOAD_ID, sorted(load_ids))
         return messages.where(F.unix_micros(c.PUT_TIME) <= until)
 
-    if generated:
-        yield checkpoint(_exchanged_numbers(puts_of(generated)))
-    if given:
-        yield checkpoint(_prefixed_numbers(puts_of(given)))
+    if numbered_by_clwl:
+        yield checkpoint(_exchanged_numbers(puts_of(numbered_by_clwl)))
+    if numbered_by_user:
+        yield checkpoint(_prefixed_numbers(puts_of(numbered_by_user)))
 
 
 def _store_new_numbers(lake: Lake, tables: Sequence[Table], moved: DataFrame, since: int) -> None:
@@ -620,9 +633,11 @@ def _exchanged_numbers(puts: DataFrame) -> DataFrame:
 
 
 def _prefixed_numbers(puts: DataFrame) -> DataFrame:
-    """Prefix the plain numbers that come after a sender's first prefixed put.
+    """Return the plain puts that must get a prefix too, with their new put_seq.
 
-    Return only those puts, with the former number in _OLD_PUT_SEQ.
+    If an earlier day is loaded late, it gets prefixed numbers, which are above the plain ones of
+    later days. So each plain put after its sender's first prefixed put is prefixed as well. Its
+    former number is in _OLD_PUT_SEQ.
     """
     time = F.unix_micros(c.PUT_TIME)
     number = F.col(c.PUT_SEQ)

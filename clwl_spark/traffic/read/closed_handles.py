@@ -41,9 +41,10 @@ def close_mask(calls: pa.Table) -> Mask:
 
 
 def separate_opens(calls: pa.Table) -> pa.Table:
-    """Mix the close stamp into the open_id of each call whose handle has been closed.
+    """Return the calls with a different open_id after each MQCLOSE of their handle.
 
-    Calls with the same time are taken in the order of their rows.
+    Calls before the first close keep their open_id. Calls with the same time are taken in the order
+    of their rows.
     """
     is_close = close_mask(calls)
     if not is_close.any():
@@ -93,6 +94,7 @@ def last_marked_closes(closes: DataFrame) -> DataFrame:
     handles = closes.withColumns(
         {c.QMGR: F.trim(c.QMGR), c.OBJECT_NAME: F.when(object_name != "", object_name)}
     )
+    # A handle's stamps only grow, so the greatest is that of its last close.
     last = handles.groupBy(*_SCOPE).agg(
         F.max(c.PUT_TIME).alias(CLOSED_AT), F.max(_CLOSED).alias(_CLOSED)
     )
@@ -121,7 +123,11 @@ def mark_closes(calls: DataFrame, is_close: Column, order: Column | str) -> Data
 
 
 def with_separate_opens(puts: DataFrame) -> DataFrame:
-    """Mix the close stamp from `mark_closes` into each put's open_id, if there is one."""
+    """Return the puts with a different open_id after each MQCLOSE of their handle.
+
+    This uses the column _CLOSED that `mark_closes` adds. Without that column the input had no
+    closes, and the puts are unchanged.
+    """
     if _CLOSED not in puts.columns:
         return puts
     return puts.withColumn(c.OPEN_ID, _separate_open_id()).drop(_CLOSED)

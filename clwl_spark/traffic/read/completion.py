@@ -171,8 +171,8 @@ class Completion:
         passes = np.zeros(len(puts), np.bool_)
         for snapshot_id, rows in self._distinct_puts(puts, selection, extra_columns).items():
             paths = self._paths_of(snapshot_id)
-            # A put cannot be planned without its queue manager's own definitions, so it does not
-            # pass.
+            # A put cannot be planned without the definitions of its own queue manager. It stays
+            # false in the mask.
             plannable = [row for row in rows if paths.network.is_ingested(row[c.QMGR])]
             planned = [Put(**{column: row[column] for column in _PUT}) for row in plannable]
             paths.flows(planned, most_hops=1)  # This fills `paths.plans`.
@@ -279,8 +279,9 @@ def _cannot_leave(_put: Row, put_plan: PutPlan) -> bool:
 def _is_refused(put: Row, put_plan: PutPlan) -> bool:
     """Return whether the snapshot explains why a recorded put failed.
 
-    It does if the put's plan fails, or if every route fails with the recorded reason. It also does
-    if the put was inhibited and bound on open, and the local instance of its queue is put-disabled.
+    There are three explanations. The put's plan fails as a whole. Or every possible route fails
+    with the recorded reason code. Or the reason is MQRC_PUT_INHIBITED, the put binds on open, and
+    the local instance of its queue is put-disabled.
     """
     plan = put_plan.plan
     # A plan has a reason code only if it fails. PUT_REASON is the code with which a put fails if it

@@ -183,12 +183,18 @@ def _defer_incomplete_record(
 
 
 def _is_wholly_rejected(file: LoadFile, line: int, start: int) -> bool:
-    """Return whether the last record, at this line and byte, is rejected with no part loaded."""
+    """Return whether a file's last record was rejected, and no put was taken from it.
+
+    Only then can a later load read it again without duplicating a put. The record begins at the
+    line `line`, which is the byte offset `start`.
+    """
     rejected_lines = {reject.line for reject in file.rejects}
-    # Line 0 rejects all new content, which can be just that record.
+    # A reject with line 0 covers all new content. That is this record, if the new content starts
+    # with it.
     is_rejected_alone = start == file.part.start and 0 in rejected_lines
     is_rejected = line in rejected_lines or is_rejected_alone
-    # A line of JSON may hold puts that are loaded as well as the reject.
+    # An earlier load may have taken the record's start. And one line of JSON can hold both valid
+    # puts and the reject; `last_line` is the last line that gave a put.
     is_partly_loaded = start < file.part.start or file.last_line >= line
     return is_rejected and not is_partly_loaded
 

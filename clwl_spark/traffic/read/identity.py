@@ -7,15 +7,15 @@ from clwl_spark.traffic.tabular.formats import is_text
 
 
 def identifying_bytes(data: Bytes) -> tuple[Bytes, bool]:
-    """Return a file's bytes as they are hashed, and whether it has MQ traces, events or counts.
+    """Return the bytes to hash for recognizing a file, and whether it has MQ's own records.
 
-    MQ's records are converted to UTF-8 first. Other text is converted only if its first bytes look
-    like UTF-16 or EBCDIC, which `encoding_from_content` detects.
+    MQ's records are traces, events and statistics, and are always converted to UTF-8 first. Other
+    text is converted only if its first bytes look like UTF-16 or EBCDIC.
     """
     head = data[:HEAD_BYTES]
     has_records = is_text(head) and has_mq_records(_head_as_utf8(data))
-    # Lakes store these hashes, so this condition must not change. Its last test is also true for
-    # most UTF-16 that has a byte order mark.
+    # Lakes store these hashes, so this condition must not change, or loaded files would seem new.
+    # `encoding_from_content` also detects most UTF-16 that has a byte order mark.
     is_converted = has_records or (is_text(head) and encoding_from_content(head))
     return (convert_to_utf8(data) if is_converted else data), has_records
 

@@ -150,8 +150,9 @@ class FieldContents:
     def fits(self, column: str, field: str) -> bool:
         """Return whether a field's values look like values of a column of `messages`.
 
-        The column put_date is special: `field` is then the time field, and the result is whether it
-        has only a time of day, and so needs a separate date.
+        This decides between fields whose names suggest the same column, and confirms vague names.
+        If `column` is PUT_DATE, the question is another: `field` is the time field, and the result
+        is whether it has only a time of day, and so needs a separate date.
         """
         texts = self._sample_values(field)
         if column == c.PUT_SEQ:
@@ -161,11 +162,11 @@ class FieldContents:
         if column == OPERATION:
             return are_calls(texts.unique().to_pylist())
         if column in (c.SCOPE, c.VIA):
-            # One valid value is enough, and so is having no invalid one.
+            # The field fits if it has a valid value, or no invalid one because it is empty.
             values, is_invalid = convert_column(column, texts)
             return bool(values.null_count < len(values) or not is_invalid.true_count)
-        # With --observer, the content is no reason to take a field for the queue manager. Only a
-        # clear name is.
+        # With --observer, the user has named the queue manager, so no field is taken for it on the
+        # evidence of its values.
         if column == c.QMGR and self.has_observer:
             return False
         is_valid = self._valid_values(column, field, texts)
@@ -184,7 +185,8 @@ class FieldContents:
             return texts.is_valid()
         if column == c.OBJECT_TYPE:
             _, is_invalid = convert_column(column, texts)
-            # MQMD's message types are numbers too: 1 and 8 are request and datagram there.
+            # Numbers do not count as evidence. A field named "type" may be MQMD's MsgType, whose
+            # values 1 and 8 are also the codes of a queue and a topic.
             return pc.and_not(cells_matching(texts, r"\D"), is_invalid)
         _, is_invalid = convert_column(column, self._sample_values(field, as_written=True))
         return pc.invert(is_invalid)
@@ -237,7 +239,12 @@ class FieldContents:
         return rows if has_fields else self.table.rows
 
     def _may_be_msg_seq_number(self, field: str, numbers: pa.Array) -> bool:
-        """Return whether the numbers fit MsgSeqNumber: 1 outside a group, and from 1 within one."""
+        """Return whether a field may be MQMD's MsgSeqNumber, and so must not become put_seq.
+
+        MsgSeqNumber is 1 outside a message group, and counts from 1 within one. So a field is
+        suspect if it is empty or never exceeds 1. It also is if it starts at 1, has "number" in its
+        name, and the table has group IDs.
+        """
         extremes = pc.min_max(numbers).as_py()
         if extremes["max"] in (None, 1):
             return True
@@ -297,7 +304,11 @@ def duplicate_warning(file: str, line: int, qmgr: str, put_seq: int, rows: int) 
 
 
 def _reject_sizes_with_ids(series_columns: dict[str, pa.Array], cells: ConvertedRows) -> None:
-    """Reject the series that ask for generated opens or groups, but also give their own ID."""
+    """Reject the rows that have both per_open and open_id, or both per_group and group_id.
+
+    per_open and per_group ask clwl to generate those IDs for a series, which contradicts a given
+    ID.
+    """
     for size_column, id_column in ((PER_OPEN, c.OPEN_ID), (PER_GROUP, c.GROUP_ID)):
         if size_column in series_columns:
             has_size = series_columns[size_column].is_valid()
@@ -318,13 +329,17 @@ def _as_reject_texts(rows: pa.Table) -> list[pa.Array]:
 def _keys_to_check(
     files: Sequence[LoadFile], restarted: Sequence[str]
 ) -> list[tuple[str, pa.Table]]:
-    """Return the name and `keys` of each file with put_seq, without the `restarted` senders."""
+    """Return each file's name and `keys`, for the search for duplicate put_seq values.
+
+    `keys` has the queue manager, put_seq and line of each put, and is None if the file gives no
+    put_seq. The queue managers in `restarted` are left out: they start their numbers again, such as
+    each day, and clwl has made those distinct.
+    """
     keys_by_file = [(file.name, file.keys) for file in files if file.keys is not None]
     if not restarted:
         return keys_by_file
-    # Their numbers got a prefix, which has made them distinct.
-    is_plain = ~pc.field(c.QMGR).isin(restarted)
-    return [(name, keys.filter(is_plain)) for name, keys in keys_by_file]
+    is_checked = ~pc.field(c.QMGR).isin(restarted)
+    return [(name, keys.filter(is_checked)) for name, keys in keys_by_file]
 
 
 def warn_of_duplicate_put_seq(
@@ -466,8 +481,12 @@ class _PutTable:
         ]
 
     def _earlier_closes(self) -> Iterator[pa.Table]:
-        """Yield the closes in the part of a growing file that is already loaded."""
+        """Yield the closes in the part of a growing file that is already loaded.
+
+        They also apply to the appended puts, which may use the same handles.
+        """
         earlier = self._table.earlier() if self._table.earlier else None
+        # Earlier rows of JSON can lack a mapped field, and then cannot be converted.
         if earlier is None or not set(self._fields.values()) <= set(earlier.column_names):
             return
         for part in index_slices(earlier.num_rows):
@@ -546,7 +565,7 @@ class _PutTable:
         invalid = sorted(cells.reasons)
         columns = _as_reject_texts(rows.take(np.array(invalid)))
         joined = pc.binary_join_element_wise(*columns, ",")
-        # A row with a time is data, which saves the slow check of each cell.
+        # A row with something like a time cannot be a header, which saves the slow `_is_data`.
         has_time = cells_matching(joined, r"\d[:.]\d\d|\d{6}").to_pylist()
 
         for position, text in enumerate(joined.to_pylist()):
@@ -620,8 +639,9 @@ class _PutTable:
     def _expand_series(self) -> Iterator[tuple[pa.Table, Longs]]:
         """Expand rows with a count and an interval into single puts, with their line numbers."""
         if self._table.earlier:
-            # Identifiers must differ from those of the part that is loaded. Released versions
-            # numbered series by their line.
+            # Generated IDs derive from a series' number, so continue above the numbers that the
+            # loaded part can have used. Series are numbered by row, and earlier releases numbered
+            # them by line.
             self._series_number = max(self._table.earlier().num_rows, self._table.first_line - 2)
         parts = [
             (_usable_rows(part.cells, part.lines), part.series) for part in self._convert_slices()

@@ -127,7 +127,10 @@ def _messages_of_spans(file: LoadFile) -> Longs:
 
 
 def has_microsecond_times(file: LoadFile) -> bool:
-    """Return whether any of a file's put times is finer than a millisecond."""
+    """Return whether any of a file's put times is finer than a millisecond.
+
+    Only such times tell two puts with the same message ID apart reliably enough to skip one.
+    """
     micros = file.rows[MESSAGES.name][c.PUT_TIME].cast(pa.int64()).to_numpy()
     return bool(np.any(micros % _MILLISECOND))
 
@@ -209,7 +212,7 @@ class TraceNotes:
         repeated: puts that the files or the lake already had; each is loaded once.
         unopened: MQPUTs whose MQOPEN options are unknown.
         set_back: by queue manager, puts that are earlier than the one before in their connection.
-        failed: applications' failed puts that no snapshot explains, and that are not messages.
+        failed: applications' failed puts that no snapshot explains.
     """
 
     repeated: int = 0
@@ -345,7 +348,11 @@ def note_repeated_hours(
 
 
 def _puts_in_repeated_hours(operations: pa.Table, zone: ZoneInfo) -> pa.Table:
-    """Return the FILE, and the `first` and `last` time, of each put whose local time has two."""
+    """Return the puts whose local time occurs twice, because the clocks went back.
+
+    The result has each put's FILE, and its two possible times in microseconds as `first` and
+    `last`.
+    """
     puts = operations.select([FILE, TIME]).filter(has_local_time(operations))
     # Each time is the earlier reading of its local time. A repeated hour has a later one too.
     local = pc.local_timestamp(puts[TIME].cast(pa.timestamp("us", zone.key)))
@@ -364,7 +371,8 @@ def _add_units(files: Sequence[LoadFile], trace: ActivityRows) -> None:
         file_numbers = rows[FILE].to_numpy()
         for number in np.unique(file_numbers).tolist():
             rows_of_file = rows_where(rows.drop_columns(FILE), file_numbers == number)
-            # A commit must not make a file usable whose puts were all rejected.
+            # Any row makes a file count as valid. If all its puts were rejected, it must stay
+            # unusable, so its rows are then added only if they show a backout.
             if files[number].has_valid_content or pc.any(rows_of_file[IS_BACKED_OUT]).as_py():
                 append_rows(files[number], table, rows_of_file)
 
@@ -374,8 +382,8 @@ def _with_stored_opens(lake: Lake, trace: ActivityRows) -> ActivityRows:
     opens = stored_opens(lake, trace.unopened_handles)
     messages = with_opens(trace.messages, opens)
     routes = with_opens(trace.routes, opens)
-    # Count again the puts whose MQOPEN is still unknown. Those are applications' puts without a
-    # bind option.
+    # If any MQOPEN was found, count again the puts that still lack one. Those are the puts that
+    # have no bind option, and that no channel made.
     lacks_open = pc.and_(messages[c.BIND].is_null(), messages[c.INBOUND_CHANNEL].is_null())
     unopened = pc.sum(lacks_open, min_count=0).as_py() if opens.num_rows else trace.unopened
     return replace(trace, messages=messages, routes=routes, unopened=unopened)
@@ -482,9 +490,11 @@ def _routes_to_store(
 
 
 def _link_new_routes(file: LoadFile, messages: _RouteMessages, is_new_route: Mask) -> None:
-    """Append to `file.message_of`, for each new route, the index that its message will have.
+    """Extend `file.message_of` with the message index of each route that is about to be added.
 
-    A route of a stored put gets _NO_MESSAGE. Its message ID is enough to match it with that put.
+    The index is the one that the message will have among the file's rows, once the puts that the
+    lake has are left out. The route of such a put gets _NO_MESSAGE; its message ID is enough to
+    match it with the stored put.
     """
     # The file may already have messages and routes, from spans or events.
     earlier_messages = file.counts.get(MESSAGES.name, 0)
@@ -513,9 +523,10 @@ def _indices_of_new(is_stored: Mask, first: int) -> Longs:
 
 
 def _note_repeated_failures(file: LoadFile, routes: pa.Table, is_stored: Mask) -> None:
-    """Record a file's failed calls that the lake already has in its `repeated_puts`.
+    """Add to a file's `repeated_puts` its failed calls that the lake already has.
 
-    If the load that first supplied them is undone, they then stay in the lake.
+    This records that the file has them too, so they stay in the lake if the load that first
+    supplied them is undone. `is_stored` marks the `routes` that the lake has.
     """
     if is_stored.any():
         failures = rows_where(routes, is_stored).filter(pc.field(c.REASON) != 0)
@@ -529,12 +540,12 @@ def append_rows(file: LoadFile, name: str, rows: pa.Table) -> None:
 
 
 def _puts_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> Mask:
-    """Return a mask of activity trace's puts that are already stored, by time and message ID."""
+    """Return a mask of the traced puts that the lake already has as messages."""
     keys = trace.messages.select(IDENTITY)
-    # An application can reuse an ID, so only a time in microseconds (`is_exact`) identifies a put.
-    # `is_listed` finds the puts that a user's table has supplied, whose times can differ slightly.
+    # An application can reuse an ID, so an exact match also needs a time with microseconds.
     is_identifiable = trace.is_exact & keys[c.MESSAGE_ID].is_valid().to_numpy()
     is_stored = is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_identifiable), without)
+    # `is_listed` finds the puts that a user's table has supplied, whose times can differ slightly.
     return is_stored | is_listed(lake, keys, without)
 
 

@@ -43,7 +43,11 @@ class TraceClock:
         exact_times: Mapping[int, int],
         zone: tzinfo | None,
     ) -> None:
-        """Take the calls' fields, and the exact time of one call in each event, by its row."""
+        """Learn the offset from UTC of each event, from the calls that have both kinds of time.
+
+        `fields` has the values of each field, by row. `exact_times` maps the row of one call in
+        each event to its UTC time. `zone` is the user's --time-zone, if any.
+        """
         self._operations = operations
         self._fields = fields
         self._zone = zone
@@ -87,11 +91,12 @@ class TraceClock:
         return _microseconds(date, time, zone)
 
     def _offset_of_message(self, event: int) -> int | None:
-        """Return the offset that the event's own trace message shows, if it shows one."""
+        """Return the offset from UTC that an event's own timestamps show; None if unknown."""
         written = self._operations.written.get(event)
         if written is None:
             return None
-        # MQ puts a trace message at the end of its interval, which it gives in local time.
+        # MQ writes an event at the end of its trace interval. `written` has that moment twice: as
+        # the interval's end in local time (`date` and `time`), and in UTC (`epoch`).
         interval_end = _microseconds(written.date, written.time, UTC)
         return _zone_offset(interval_end, written.epoch * SECOND)
 

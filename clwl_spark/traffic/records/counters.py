@@ -101,9 +101,11 @@ def resolve_duplicate_counts(lake: Lake, rows: pa.Table, grown: Container[str]) 
 def _choose_count(
     earlier: dict[str, Any] | None, later: dict[str, Any], grown: Container[str] = ()
 ) -> dict[str, Any]:
-    """Choose between two message counts for one object and interval; statistics beat accounting.
+    """Return the count to keep, of two for the same object and interval.
 
-    Otherwise the later one wins. Accounting counts from the same file in `grown` are added up.
+    Statistics beat accounting, and otherwise the later one wins. But if both are accounting from
+    one file in `grown`, their sum is returned, because `later` covers only the records that were
+    appended to that file.
     """
     if earlier is None or not _is_accounting(later):
         return later
@@ -145,14 +147,17 @@ def counts_from_readings(lake: Lake, fresh: pa.Table) -> ReadingCounts:
 
     effects = _effects_of_new(readings, new)
 
-    # A count replaces the stored one, so it must sum all counters, whenever these were loaded.
-    before = _derive_all_counts(stored)
-    after = _derive_all_counts(readings)
+    # Several counters can add up to one count, and a written count replaces the stored one. So
+    # derive all counts from all readings, and write those that are affected or have changed.
+    old_counts = _derive_all_counts(stored)
+    new_counts = _derive_all_counts(readings)
     rows = [
-        count for key, count in after.items() if key in effects.touched or before.get(key) != count
+        count
+        for key, count in new_counts.items()
+        if key in effects.touched or old_counts.get(key) != count
     ]
     # A count that no longer results had its interval divided by a new reading.
-    split = tuple(count for key, count in before.items() if key not in after)
+    split = tuple(count for key, count in old_counts.items() if key not in new_counts)
     table = pa.Table.from_pylist(rows, OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names))
     return ReadingCounts(table, effects.read_once, effects.restarts, split)
 
@@ -161,9 +166,10 @@ class _Effects(NamedTuple):
     """What some new readings lead to.
 
     Attributes:
-        touched: the keys of the counts that involve one of them.
-        read_once: counters whose only reading is a new one, which gives no count.
-        restarts: how often a counter restarted just before or after one of them.
+        touched: the keys of the counts whose interval starts or ends with a new reading.
+        read_once: the number of counters that give no count, because a new reading is their only
+            one.
+        restarts: how often a counter restarted just before or after a new reading.
     """
 
     touched: set[tuple[Any, ...]]
@@ -172,18 +178,24 @@ class _Effects(NamedTuple):
 
 
 def _effects_of_new(readings: Mapping[Any, Row], new: Container[Any]) -> _Effects:
-    """Go through all `readings` by counter. `new` has the keys of those that are not stored."""
-    touched: set[tuple[Any, ...]] = set()
-    read_once = 0
+    """Find which counts the new readings affect, and the totals for the load's summary.
+
+    `readings` has both the stored and the new readings by key, and `new` has the keys of the new
+    ones. The result has the keys of the counts to write again (`touched`), the number of counters
+    that cannot give a count until they are read a second time (`read_once`), and the number of
+    `restarts`.
+    """
+    affected_count_keys: set[tuple[Any, ...]] = set()
+    counters_without_count = 0
     restarts = 0
     for history in _group_by_counter(readings):
         differences = _differences(history, new)
-        touched.update(map(_count_key, differences.counts))
+        affected_count_keys.update(map(_count_key, differences.counts))
         restarts += differences.restarts
         has_one_new_reading = len(history) == 1 and _reading_key(history[0]) in new
         if has_one_new_reading and not differences.counts:
-            read_once += 1
-    return _Effects(touched, read_once, restarts)
+            counters_without_count += 1
+    return _Effects(affected_count_keys, counters_without_count, restarts)
 
 
 def _by_reading_key(readings: pa.Table) -> dict[tuple[Any, ...], Row]:
@@ -200,6 +212,7 @@ def _derive_all_counts(readings: Mapping[Any, Row]) -> dict[tuple[Any, ...], dic
     """Derive the message count of each object and interval from readings of MQ counters."""
     counts = []
     for history in _group_by_counter(readings):
+        # With `readings` as the second argument, every pair of readings is used.
         counts += _differences(history, readings).counts
     return {_count_key(total): total for total in _sum_per_object(counts)}
 
@@ -255,7 +268,11 @@ def _count_between(before: Row, after: Row) -> Iterator[Row]:
 
 
 def _count_since_restart(before: Row, after: Row) -> Iterator[Row]:
-    """Yield the count since a restart, if its time is known and does not overlap `before`."""
+    """Yield the count from a counter's restart until the reading `after`, if it is known.
+
+    The restart must have a time, which must not be earlier than the reading `before`. The count
+    would otherwise overlap the one that ends there.
+    """
     if after[loading.BEGAN] and after[loading.BEGAN] >= before[loading.AT]:
         yield from _count_since_start(after)
 

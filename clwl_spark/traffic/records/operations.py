@@ -213,11 +213,11 @@ def _event_starts(events: Sequence[ActivityEvent], columns: Mapping[str, pa.Arra
 
 
 def _keep_file_order(events: Sequence[ActivityEvent], starts: Longs, has_exact_time: Mask) -> None:
-    """Adjust `starts` in place, so that events of the same second keep their file order.
+    """Raise some `starts` in place, so that a connection's events keep their file order.
 
-    An event without an exact time starts on a whole second, so it could sort before the previous
-    event of its connection. Its start is raised to prevent that. Events are sorted by their start
-    plus their sequence number; see `event_order`.
+    An event without an exact time starts on a whole second. With 10:00:01.000, it would sort before
+    a previous event at 10:00:01.250, so it takes that start instead. `event_order` later adds the
+    sequence numbers, which break the tie.
     """
     previous: dict[tuple[str, str], tuple[int, int]] = {}
     # A start of 0 means that the event has no time, so it is skipped.
@@ -226,7 +226,8 @@ def _keep_file_order(events: Sequence[ActivityEvent], starts: Longs, has_exact_t
         connection = (event.qmgr, event.connection)
         previous_start, previous_sequence = previous.get(connection, (0, 0))
         if not has_exact_time[index] and starts[index] // SECOND == previous_start // SECOND:
-            # If the numbers restart, the start must make up for the previous event's number.
+            # After a reconnect the sequence is 0 again. The start must then exceed the previous
+            # event's start plus its sequence number.
             delay = previous_sequence + 1 if event.sequence == 0 else 0
             starts[index] = max(starts[index], previous_start + delay)
         previous[connection] = (starts[index], event.sequence)
@@ -251,7 +252,8 @@ def _date_other_calls(
     is_other = columns[KIND].to_numpy() < OperationKind.PUT
     for row in np.flatnonzero(is_other & (times == 0)).tolist():
         time = clock.time_of(row) or 0
-        # A whole second must not move a call before the put that precedes it.
+        # The time is cut to a whole second, so it can be just before that of the previous call. It
+        # then takes that call's time, to keep their order.
         follows_in_event = row > 0 and event[row - 1] == event[row]
         if follows_in_event and 0 < times[row - 1] - time < SECOND:
             time = times[row - 1]
@@ -261,7 +263,11 @@ def _date_other_calls(
 
 
 def _first_time_of_each_event(times: np.ndarray, event: np.ndarray) -> dict[int, int]:
-    """Return the time of each event's first dated call, by row. It shows the offset from UTC."""
+    """Return row -> UTC time for the first call in each event that has a time.
+
+    `TraceClock` compares it with that call's local time, to find the event's offset from UTC.
+    `times` has 0 for a call without a time, and `event` has each call's event index.
+    """
     dated = np.flatnonzero(times)
     first_rows = dated[run_starts(event[dated])].tolist()
     return {row: int(times[row]) for row in first_rows}
@@ -661,10 +667,11 @@ def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
 
 
 def _duplicate_keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
-    """Return the values, besides connection and message ID, that identify a traced call.
+    """Return the columns in which two calls of a connection must agree to be duplicates.
 
-    "at" is the call's time if it has an exact time and a message ID. Otherwise it is its position:
-    the event's sequence number and the call's place in the event.
+    A call with an exact time and a message ID is recognized by that time, which is in "at"; the
+    caller compares the ID. Any other call is recognized by its position. "at" then has its event's
+    sequence number and its place in the event, and STARTED has the event's start.
     """
     is_exact = operations[IS_EXACT].to_numpy() & operations["msgid"].is_valid().to_numpy()
     position = (int_column(operations, SEQUENCE) << 32) | int_column(operations, PLACE)

@@ -119,12 +119,10 @@ def _row_of(record: Record, file: str, line: int, options: ReadOptions) -> dict[
 
 
 def _without_redundant_starts(events: list[_LineRow]) -> list[_LineRow]:
-    """Drop the channel events from commands that a channel instance reports too.
+    """Drop a command's channel event if the channel itself reports the same status then.
 
-    Such a pair has the same channel, second and status.
-
-    The table keeps one event for each channel and second, and that must be the instance's. The
-    column `ORIGIN` says whether a running instance or a command issued the event.
+    The table keeps one event for each channel and second, and that must be the channel's own. The
+    column `ORIGIN` says whether a running channel instance or a command issued the event.
     """
     key_of = itemgetter(*STATUS_EVENTS.keys, c.STATUS)
     instance_keys = {key_of(row) for _, row in events if row[ORIGIN] == Origin.INSTANCE}
@@ -150,13 +148,11 @@ def _values_in_utc(record: Record, zone: ZoneInfo | None) -> dict[str, Any] | No
 
 
 def _resolve_repeated_hour(record: Record, values: dict[str, Any], zone: ZoneInfo | None) -> None:
-    """Correct a statistics interval that is in the hour repeated when daylight saving ends.
+    """Correct the interval of a count that lies in the hour which repeats as clocks go back.
 
-    The end moves to the second occurrence if that is nearer to when the record was written, or if
-    it would otherwise precede the start. The start moves if it stays before the end. Only
-    accounting may have an empty interval.
-
-    `values` has the record's times in UTC, taken as the first occurrence, and is changed in place.
+    A local time in that hour has two UTC times. `values` has the first for both ends of the
+    interval, and is changed in place where the second fits better. For example, an interval from
+    02:55 to 02:05 must end at the second 02:05.
     """
     begin = record.values.get(_FROM)
     end = record.values.get(_TO)
@@ -165,10 +161,13 @@ def _resolve_repeated_hour(record: Record, values: dict[str, Any], zone: ZoneInf
 
     # `fold=1` selects the second occurrence. Outside the repeated hour it changes nothing.
     later_end = _to_utc(end.when.replace(fold=1), zone)
+    # Move the end if that is nearer to when the record was written (`end.near`), or if the interval
+    # would otherwise end before it starts.
     is_nearer = end.near is not None and abs(later_end - end.near) < abs(values[_TO] - end.near)
     if is_nearer or values[_TO] < values[_FROM] < later_end:
         values[_TO] = later_end
 
+    # Move the start too if it stays before the end. Only accounting may have an empty interval.
     later_begin = _to_utc(begin.when.replace(fold=1), zone)
     if later_begin < values[_TO] or (later_begin == values[_TO] and record.kind == ACCOUNTING):
         values[_FROM] = max(values[_FROM], later_begin)
@@ -320,7 +319,10 @@ def _as_one_part(data: Bytes, file: FilePart) -> FilePart:
 
 
 def _may_have_handles(data: Bytes) -> bool:
-    """Return whether a file begins like an activity trace, in which MQOPENs explain later puts."""
+    """Return whether a file looks like an activity trace, judging by its start.
+
+    The loaded part of such a file must be read again, because it can have the MQOPENs of new puts.
+    """
     return bool(_HANDLES.search(data[:_HANDLE_SEARCH_BYTES]))
 
 

@@ -356,7 +356,11 @@ def _assign_open_ids(operations: pa.Table, opened: Longs, left_open: Longs) -> L
 
 
 def _used_opens(opened: Longs, left_open: Longs) -> Mask:
-    """Return a mask of the operations that are MQOPENs with puts, or that are left open."""
+    """Return a mask of the MQOPENs that need an open_id, among all operations.
+
+    An MQOPEN needs one if a put uses it, or if it is still open, because a later trace may have its
+    puts. `opened` has the row of each put's MQOPEN, and `left_open` the rows of the open ones.
+    """
     is_used = np.zeros(len(opened), dtype=np.bool_)
     is_used[left_open] = True
     for positions in index_slices(len(opened)):
@@ -486,6 +490,7 @@ class _TraceCollector:
         state[CONNECTION_ID] = pa.array(state[CONNECTION_ID], mask=is_decided)
 
         rows = with_columns(self._with_source(rows), state)
+        # A put without an object name cannot be a message, so there is nothing to withdraw later.
         rows = rows.filter(rows[c.OBJECT_NAME].is_valid())
         stored = as_rows_of(PENDING_PUTS, rows)
         self._units[PENDING_PUTS.name].write(stored.append_column(FILE, rows[FILE]))
@@ -738,9 +743,12 @@ def _object_qmgr(
 ) -> pa.ChunkedArray:
     """Return each put's ObjectQMgrName, which is blank if it names none.
 
-    Only the MQOPEN is sure to show the queue manager that a reply names. If it is missing, the
-    reply is taken to have named its destination, unless its queue resolved to another name. `queue`
-    has the names that the puts opened.
+    It comes from the MQOPEN, or else from the put. If the trace lacks the MQOPEN of a reply, the
+    name is inferred: a reply names its target, so it is the queue manager that the reply went to.
+    That does not hold if the queue name resolved to another one, because a queue definition then
+    chose the destination.
+
+    `queue` has the names that the puts opened.
     """
     is_put = pc.equal(puts[KIND], OperationKind.PUT.value)
     lacks_open = pc.and_(is_put, opens["openoptions"].is_null())

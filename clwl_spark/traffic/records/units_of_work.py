@@ -79,9 +79,11 @@ class UnitsOfWork:
             self._follow_connection(connection, rows[run], is_put[run], backs_out[run])
 
     def _mark_last_ends(self, ends: Longs, connections: Longs, backs_out: Mask) -> None:
-        """Mark the last of each series of ends with the same connection, file and result.
+        """Set `is_last_end` for the commits and backouts that have to be stored in `unit_ends`.
 
-        Only that one is stored in `unit_ends`. `ends` must be sorted by connection.
+        A stored put is decided by the next end after it. So if a connection has several commits in
+        a row in one file, or several backouts, the last one stands for them all. `ends` has their
+        rows in the trace, sorted by connection.
         """
         begins_series = run_starts(connections) | run_starts(self._files[ends])
         begins_series |= run_starts(backs_out.astype(np.int64))
@@ -130,15 +132,16 @@ def _backs_out(calls: pa.Table) -> Mask:
 
 
 def call_positions(calls: pa.Table) -> dict[str, Longs]:
-    """Return the columns by which calls are sorted across files, in `backouts`.
+    """Return the columns that put the calls of a connection in order, even across files.
 
-    They are the connection's ID, the call's second, and its position in the connection's events.
-    The second is 0 if the trace has a connection ID, because the position is then enough.
+    The module `backouts` uses them to find the commit or backout that follows a put.
     """
     connections = Connections()
     codes = connections.codes(calls)
     ids = np.array([hash_to_open_id(*name) for name in connections.names], np.int64)
-    # Only puts have exact times, and sequence numbers restart when a thread connects again.
+    # Without a connection ID, sequence numbers restart when a thread connects again, so the time
+    # must be compared first. Only whole seconds are used, because commits have no finer times. With
+    # an ID, the sequence is enough, and the second is 0.
     seconds = calls[TIME].cast(pa.int64()).fill_null(0).to_numpy() // SECOND
     return {
         CONNECTION_ID: ids[codes],

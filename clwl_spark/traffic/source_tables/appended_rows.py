@@ -114,7 +114,8 @@ class CatalogTable:
         `_UnlistedFilesError` is raised if the catalog hides the table's files.
         """
         runs = history.runs
-        # A RESTORE can bring rows back in a file that stayed, by dropping its deletion vector.
+        # A RESTORE can bring rows back without adding a file, by dropping a deletion vector. The
+        # added files would not show those rows.
         if self._was_restored:
             return None
         # The table has only grown, but its data files cannot be read directly.
@@ -131,13 +132,14 @@ class CatalogTable:
         return self._rows_of_each_run(history)
 
     def _rows_of_each_run(self, history: History) -> DataFrame | None:
-        """Read each run of commits separately, and return all their rows.
+        """Return the rows that the commits in `history` wrote, reading one run at a time.
 
-        The result is None if a run has a column that the newest version no longer has.
+        The result is None if a run has a column that the newest version no longer has. The caller
+        then compares the whole table.
         """
         newest = self.rows_at(self.version)
-        # If the table has only grown, `_written_rows` has already tried the change data feed where
-        # it could help.
+        # For a table that has only grown, `_written_rows` has already tried the change data feed,
+        # if the data files are not readable. It is not tried again.
         may_use_feed = not history.only_appends
         parts = [self._rows_of_run(run, may_use_feed=may_use_feed) for run in history.runs]
         if not all(set(part.dtypes) <= set(newest.dtypes) for part in parts):

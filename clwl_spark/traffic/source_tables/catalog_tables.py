@@ -89,7 +89,8 @@ def add_frame_puts(file: LoadFile, rows: DataFrame, options: FileOptions) -> Non
     sample = _with_values_of_each(sample, rows, filled_fields)
     fields = {} if is_span_table(rows.columns) else map_table_fields(FileTable(sample), options)
     if not fields or COUNT in fields:
-        # Spans are matched with each other, and series are numbered through the whole table.
+        # These must be converted on the driver as a whole. Spans are matched with each other, and
+        # series are numbered through the whole table.
         add_table_puts(file, FileTable(to_arrow(rows)), options)
         return
 
@@ -104,7 +105,8 @@ def add_frame_puts(file: LoadFile, rows: DataFrame, options: FileOptions) -> Non
     sample = pa.concat_tables([sample.select(used_fields), *_timestamp_examples(rows, fields)])
 
     if kept.fields:
-        # The executors must not map a kept field that the driver has left out.
+        # Unmap all other columns with ''. The executors could otherwise map a kept field to one of
+        # them because of its name, although the driver did not.
         fields = dict.fromkeys(COLUMNS, "") | fields
     _add_mapped_puts(
         file, rows, sample, replace(options, fields=fields), has_kept_fields=bool(kept.fields)

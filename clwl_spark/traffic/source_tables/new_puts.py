@@ -181,8 +181,12 @@ class TableReader(Generic[Rows]):
         return file
 
     def _has_only_grown(self, history: History | None) -> bool:
-        """Return whether the table has had nothing but appends since its first load."""
-        # Rows that were deleted before an earlier load can be appended again.
+        """Return whether the table has had nothing but appends since its first load.
+
+        Only then is every appended row certainly a new put.
+        """
+        # `history` starts at the last load. Rows that were deleted before that load may now have
+        # been appended again, so the earlier loads are checked too.
         was_rewritten = any(load[loading.REWRITTEN] for load in self._table_loads)
         return bool(history and history.only_appends and not was_rewritten)
 
@@ -296,7 +300,11 @@ class TableReader(Generic[Rows]):
         self._note_doubts(file, comparison, history, may_have_gap=may_have_gap)
 
     def _read_whole_versions(self, newest: LoadFile, history: History | None) -> _Versions:
-        """Return all rows of the versions to compare. `newest` has those of the newest one."""
+        """Read the versions to compare with the lake, each with all its rows.
+
+        These are the newest version, whose rows `newest` already has, and the older ones with rows
+        that were written and deleted again since the last load.
+        """
         expected_puts = history.inserted if history else None
         parts = {
             version: self._read_version(version, "", ALWAYS)
@@ -307,9 +315,11 @@ class TableReader(Generic[Rows]):
         return _Versions(parts, times, expected_puts)
 
     def _read_written_times(self, written: LoadFile, history: History | None) -> _Versions | None:
-        """Return the rows that the versions to compare have at the times of the `written` puts.
+        """Read the versions to compare with the lake, but only at the times of the `written` puts.
 
-        The result is None if there is nothing to compare: no put was written, or all are new.
+        New puts can only be at those times. The versions are the newest one, and the older ones
+        with rows that were written and deleted again since the last load. The result is None if no
+        comparison is needed, because no put was written or all are new.
         """
         expected_puts = written.counts.get(MESSAGES.name, 0)
         puts = self._frame_of(written)
@@ -519,19 +529,19 @@ class TableReader(Generic[Rows]):
         return doubts
 
     def _skipped_at_batch_boundary(self, comparison: Comparison) -> Tally | None:
-        """Return the skipped rows without a key, if they all have the same put time.
+        """Return the skipped rows that may be new puts from where two batches meet; else None.
 
-        That time must be later than the start of the last load. Either two batches overlap at that
-        time, and the rows are repeats, or a batch ended in the middle of it, and they are new puts.
-        Nothing shows which, so they are reported as a doubt.
-
-        A row is "keyless" if it has no message ID, put_seq or kept value. It was skipped because it
-        equals a stored put.
+        For example, one batch ends at 10:00:00 and the next starts with equal rows at 10:00:00.
+        They may be repeats, or further puts of that second. Nothing shows which if they are
+        "keyless", with no message ID, put_seq or kept value. They were skipped, so the caller
+        reports a doubt.
         """
         keyless = comparison.keyless
         last_load_start = self._table_loads[-1][loading.FIRST_RECORD]
+        # At a boundary, all skipped rows have one time.
         if not (keyless and last_load_start and keyless.first == keyless.last):
             return None
+        # That time must follow the last load's first put, or the whole batch may just be repeated.
         return keyless if to_epoch_micros(last_load_start) < keyless.first else None
 
     def _excess_over_inserted(self, new: Tally | None, history: History | None) -> Tally | None:
@@ -543,14 +553,15 @@ class TableReader(Generic[Rows]):
         inserted = history.inserted if history and history.rewrites_rows else None
         if new is None or inserted is None or new.puts <= inserted:
             return None
-        # A repaired row is new too.
+        # A row that was rejected before and has been repaired is a new put too, without an insert.
         excess = new.puts - inserted - len(self._rejected_texts())
         return new._replace(puts=excess) if excess > 0 else None
 
     def _gap(self, new: Tally | None) -> Tally:
-        """Return the period between the last load's puts and the new ones, as a doubt.
+        """Return the period in which puts may have been lost, for a doubt of the kind GAP.
 
-        Puts may have been lost in it. Their number is unknown, so the tally's count is 1.
+        It runs from the last load's last put to the first `new` one, or to now if there is none.
+        The number of lost puts is unknown, so the tally's count is 1.
         """
         last_record = self._table_loads[-1][loading.LAST_RECORD]
         ends = [to_epoch_micros(last_record)] if last_record else []
@@ -572,7 +583,10 @@ class TableReader(Generic[Rows]):
 
 
 def _versions_with_removed_rows(history: History | None) -> Sequence[int]:
-    """Return the versions with the rows that were written and removed again since the last load."""
+    """Return the old versions that may have puts which were deleted before any load saw them.
+
+    Those puts are loaded too. Without a `history`, no such version is known.
+    """
     return history.before_removals if history else []
 
 
@@ -583,18 +597,22 @@ def _may_have_gap(
 
     `file` has the new puts that the `comparison` found.
     """
+    # Rows can be missed only if part of the table's past is unreadable: its log, or an old version.
     has_lost_log = history is None and file.part.start > 0
     has_lost_version = len(versions.readable) < len(versions.parts)
     expected_puts = versions.expected_puts
+    # Nothing is missing if as many new puts were found as the log or the written rows suggest.
     has_expected_puts = expected_puts is not None and file.counts[MESSAGES.name] >= expected_puts
-    # If the table still has a loaded put, its retention has not reached the later ones.
+    # Retention deletes the oldest rows first. If the table still has a loaded put, it has not
+    # deleted any later one.
     has_loaded_put = bool(comparison.known)
     return (has_lost_log or has_lost_version) and not (has_expected_puts or has_loaded_put)
 
 
 def _field_to_filter_by(file: LoadFile) -> str:
-    """Return the table's field that has the put times; '' if no single field shows them."""
-    # A row of a series has later puts, and a time of day needs its date.
+    """Return the table's column by which its rows can be filtered by put time; '' if none."""
+    # The time field is not enough for a series (COUNT), where it has only the first put's time, or
+    # if the date is in another field.
     return "" if file.fields.keys() & {COUNT, PUT_DATE} else file.fields[c.PUT_TIME]
 
 

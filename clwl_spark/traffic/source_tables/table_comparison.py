@@ -183,8 +183,10 @@ def _with_matches(rows: DataFrame) -> DataFrame:
     """
     is_stored = F.isnull(VERSION)
     has_id = F.isnotnull(_ID)
+    # These two conditions say which rows take part in a step. A step that compares _NUMBER takes
+    # the table's puts that have one. A step that ignores it takes those that have an ID, or no
+    # number because the lake numbered them. Stored puts take part in both.
     has_number = is_stored | F.isnotnull(_NUMBER)
-    # The lake numbers the puts that come without a put_seq, so theirs cannot be compared.
     may_differ_in_number = is_stored | has_id | F.isnull(_NUMBER)
 
     rows = rows.withColumn(_MATCH, F.lit(None).cast("string"))
@@ -230,11 +232,11 @@ def _identity() -> list[Column]:
 
 
 def _in_their_newest_version(rows: DataFrame, distinction: Column) -> DataFrame:
-    """Keep each of the table's puts only in the last version that has it.
+    """Keep each put only in the last version of the table that has it.
 
-    Rows with another `distinction` are different puts. The stored puts are all kept.
-
-    A put that several versions have would otherwise be compared, and loaded, several times.
+    A put that several versions have would otherwise be loaded several times. Rows are the same put
+    if they agree in `_identity` and in the expression `distinction`. The lake's rows, which have no
+    VERSION, are all kept.
     """
     same_put = Window.partitionBy(*_identity(), distinction)
     rows = rows.withColumn("_newest", F.max(VERSION).over(same_put))
@@ -300,11 +302,11 @@ def _is_keyless_copy() -> Column:
 
 
 def _find_skipped(rows: DataFrame) -> Tally | None:
-    """Count the keyless rows that were skipped as stored puts, but may be new puts.
+    """Count the rows that were skipped as copies of stored puts, but may be new puts.
 
-    They are in doubt if the rows around them, for the same queue manager and object, do not agree
-    with the lake: the table lacks stored puts, or has too many unknown rows between them. That can
-    be a rewrite, or a new batch from a second server.
+    Keyless rows from a second server can equal stored puts by chance. A true rewrite would repeat
+    the stored puts around them too. So the skipped rows of a queue manager and object are in doubt
+    if the table lacks stored puts after the first of them, or has many unknown rows between them.
 
     Only the last load's puts count as lacking, so that one removal is not a doubt every night.
     """

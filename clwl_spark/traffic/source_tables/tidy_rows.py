@@ -148,7 +148,8 @@ class _Check:
         puts = file.rows[MESSAGES.name]
         if file.rejects or file.warnings or puts.num_rows != rows.num_rows:
             return False
-        # The converter warns of a missing number only next to a given one.
+        # A missing put_seq needs a warning if other rows have one. These few rows cannot show that,
+        # so the table is left to the converter.
         if c.PUT_SEQ in fields and puts[c.PUT_SEQ].null_count:
             return False
 

@@ -722,10 +722,9 @@ def _object_qmgr(spec: GenerateSpec) -> Column:
 
 
 def _draw_bind(spec: GenerateSpec) -> Column:
-    """Draw a synthetic MQOPEN's bind option: ON_GROUP, ON_OPEN or the configured default.
-
-    `_is_group` uses the same draw, so ON_OPEN gets the share above that of ON_GROUP.
-    """
+    """Draw a synthetic MQOPEN's bind option: ON_GROUP, ON_OPEN or the configured default."""
+    # `_is_group` uses the same random number, so this share includes all ON_GROUP opens. They are
+    # matched first below, which leaves the share `on_open` for ON_OPEN.
     binds_on_open = _in_share_of_opens(spec, "bind", spec.on_group + spec.on_open)
     return (
         F.when(_is_group(spec), vocabulary.Bind.ON_GROUP.value)

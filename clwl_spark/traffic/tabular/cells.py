@@ -234,8 +234,9 @@ def is_handle_field(name: str) -> bool:
 def _keep_puts(operations: pa.Array, result: ConvertedRows) -> pa.Array:
     """Mark the rows whose MQI call is not a put as unusable, and return each row's call.
 
-    A row whose operation is no MQI call at all is rejected. The other calls are noted in
-    `result.other_calls`, and the MQCLOSEs also in `result.closes`.
+    A row whose operation is no MQI call at all is rejected. A row with another call, such as MQGET,
+    is skipped without a reject, and is noted in `result.other_calls`. The MQCLOSEs are also noted
+    in `result.closes`.
     """
     texts = cells_as_text(operations).fill_null("")
     calls, _ = convert_distinct(texts, values.parse_mqi_call, pa.string())
@@ -400,7 +401,8 @@ def _parse_destinations(
         raw_names = pc.if_else(has_only_topic, topics, raw_names)
         names = pc.coalesce(names, topics)
 
-    # Quotes and other marks can be part of a topic string, so those are cleaned again.
+    # `names` has lost its quotes, but those can be part of a topic string. So the names of topics
+    # are taken again from the raw text.
     is_topic = pc.equal(types, ObjectType.TOPIC.value).fill_null(False)
     if is_topic.true_count:
         names = pc.if_else(is_topic, _clean_names(raw_names, is_topic=True), names)

@@ -261,7 +261,11 @@ class _CsvReader:
         return rows.append_column(LINES, pa.array(line_numbers))
 
     def _has_quotes_that_arrow_misreads(self, block: bytes) -> bool:
-        """Return whether a quote follows a blank, or is still open at the end of a block."""
+        """Return whether a block has quotes that only the slower, Python reader handles.
+
+        Arrow does not recognize a quote after a separator and a blank. And a quote that is open in
+        the last line may start a value that continues in the next block.
+        """
         is_padded = f'{self._separator} "'.encode() in block
         content = block.rstrip(b"\r\n")
         last_break = max(content.rfind(b"\n"), content.rfind(b"\r"))

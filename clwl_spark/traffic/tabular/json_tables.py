@@ -380,7 +380,10 @@ class JsonRecords:
             self._extend_window(size)
 
     def _may_be_cut_by_window(self, error: json.JSONDecodeError) -> bool:
-        """Return whether an error may only mean that the window ends within the value."""
+        """Return whether a parse error may disappear once more of the file has been read.
+
+        That is so if it is at the end of the buffered text, or is about an unterminated string.
+        """
         is_near_end = error.pos > len(self._text) - 16
         return is_near_end or error.msg.startswith("Unterminated")
 
@@ -574,10 +577,11 @@ class _JsonReader:
         except (ValueError, OverflowError, pa.ArrowException):
             return None
         line_count = block.count(b"\n") + (not block.endswith(b"\n"))
-        # A row without any value is invalid, and the slower reader reports it.
+        # A row without any value must be rejected, which only the slower reader does. There is no
+        # such row if some column has no nulls.
         has_values = any(not column.null_count for column in rows.columns)
-        # A field that has not been seen yet must pass `_admit_field`, which the slower reader
-        # calls.
+        # The line numbers are right only with one row for each line. A field that has not been seen
+        # yet must pass `_admit_field`, which the slower reader calls.
         if rows.num_rows != line_count or not has_values or not self._names.issuperset(columns):
             return None
         return pa.table({**columns, LINES: np.arange(line_count) + self._records.line})

@@ -159,7 +159,10 @@ def suggested_column(field: str) -> _Meaning | None:
 
 
 def _meaning_of_nested(path: str, leaf: str) -> _Meaning | None:
-    """Return what a field inside JSON objects means. `path` has their names, joined by dots."""
+    """Return the column that a nested JSON field suggests, and how well; None if none.
+
+    For mqmd.msgid, `path` is "mqmd" and `leaf` is "msgid".
+    """
     meaning = _COLUMN_BY_NAME.get(normalize_table_field(leaf))
     if not meaning or meaning.column in SERIES:
         return None
@@ -271,10 +274,10 @@ def _start_field(fields: Iterable[str]) -> str:
 
 
 def _settle_series(chosen: FieldMapping, start_field: str) -> FieldMapping:
-    """Decide whether the table has series, and adjust the mapping.
+    """Return the mapping, with the columns of a series either completed or removed.
 
-    It has if there are fields for a start, a count and an interval. The start is then the put time.
-    Otherwise fields such as "count" mean something else, and are unmapped.
+    A table has series if it has fields for a start, a count and an interval. The start is then the
+    put time. Otherwise a field such as "count" means something else, and is unmapped.
     """
     if start_field and chosen.get(COUNT) and chosen.get(INTERVAL):
         return chosen | {c.PUT_TIME: start_field}

@@ -335,7 +335,8 @@ class TimestampReader:
         later = later.cast(_UTC)
         is_repeated = pc.greater(later, read)
         if is_repeated.true_count:
-            # A cell that states its offset can be read without a zone.
+            # Only a cell without its own offset is ambiguous. Those are the cells that cannot be
+            # read when there is no default zone.
             is_local = replace(self, zone=None).read(times, dates).is_null()
             is_repeated = pc.and_(is_repeated, is_local)
         return pc.if_else(is_repeated, later, None)
@@ -410,7 +411,7 @@ class TimestampReader:
 
     def _parse_excel_serial(self, texts: pa.Array) -> pa.Array:
         """Parse Excel's serial dates; all null unless most of the file's dates are such numbers."""
-        # Without a zone, `_local_to_utc` returns only nulls.
+        # If the file's dates are not serials, pass no zone, which makes every result null.
         return _local_to_utc(_serial_micros(texts), self.zone if self.is_serial else None)
 
     def _parse_compact(self, texts: pa.Array) -> pa.Array:
@@ -502,7 +503,7 @@ class TimestampReader:
             texts = clean_cells(cells_as_text(cells))
             lengths = pc.utf8_length(texts.filter(cells_matching(texts, r"^\d{1,9}$")))
             longest = max(longest, pc.max(lengths).as_py() or 0)
-        # None, HHMM, HHMMSS, MQMD's HHMMSSTH, or with milliseconds.
+        # Round up to a known layout: no such times, HHMM, HHMMSS, MQMD's HHMMSSTH, or HHMMSSfff.
         return next(width for width in (0, 4, 6, 8, 9) if width >= longest)
 
     def _with_colons(self, texts: pa.Array) -> pa.Array:
@@ -582,7 +583,10 @@ def _parse_epoch(texts: pa.Array, *, is_certain: bool = False) -> pa.Array:
 
 
 def _epoch_micros(texts: pa.Array) -> pa.Array:
-    """Scale numbers of 9 to 19 digits to microseconds. Each finer unit has three more digits."""
+    """Convert epochs in seconds, milliseconds, microseconds or nanoseconds to microseconds.
+
+    The number of digits shows the unit: 9 to 11 are seconds, and each finer unit has three more.
+    """
     whole, fraction = pc.extract_regex(texts, _NUMBER).flatten()
     # Leading zeros bring each to 11, 14, 17 or 20 digits, of which the first 11 are the seconds.
     length = pc.utf8_length(whole)

@@ -70,13 +70,14 @@ def apply_earlier_closes(lake: Lake, files: Sequence[LoadFile]) -> None:
     """Change the open_id of the files' puts whose handle was closed in an earlier file."""
     # `has_calls` means that the file is a table of MQI calls with their handles.
     call_files = sorted((file for file in files if file.has_calls), key=_first_put_time)
-    opens, new_closes = _opens_and_closes(call_files)
-    if not opens or not (new_closes or lake.exists(CLOSED_HANDLES.name)):
+    opens, closes_in_files = _opens_and_closes(call_files)
+    # Nothing can change without puts, or without a close in these files or in the lake.
+    if not opens or not (closes_in_files or lake.exists(CLOSED_HANDLES.name)):
         return
 
     closes = _stored_closes(lake, [file.load_id for file in call_files])
-    if new_closes:
-        closes = closes.unionByName(frame_from_arrow(lake.spark, pa.concat_tables(new_closes)))
+    if closes_in_files:
+        closes = closes.unionByName(frame_from_arrow(lake.spark, pa.concat_tables(closes_in_files)))
     all_opens = frame_from_arrow(lake.spark, pa.concat_tables(opens))
     next_ids = to_arrow(_next_ids(all_opens, closes))
     for number in next_ids[_FILE].unique().to_pylist():

@@ -99,7 +99,8 @@ def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> list[Sende
         F.max(time_if_id).alias("last_with_id"),
         *(F.sum(column).alias(name) for name, column in zip(sum_names, summed, strict=True)),
     )
-    # Numbers may restart if a half hour has one that was reached two or more half hours before.
+    # This is a cheap test for numbers that restart. `reached` is the highest put_seq up to two half
+    # hours earlier, and a restart is possible if a half hour's lowest is not above it.
     in_time_order = Window.partitionBy(c.QMGR).orderBy("half_hour")
     long_before = in_time_order.rangeBetween(Window.unboundedPreceding, -2)
     periods = periods.withColumn("reached", F.max(_HIGHEST).over(long_before))
@@ -238,7 +239,10 @@ def _read_last_puts_of(
 
 
 def _reusing_senders(senders: Sequence[SenderSurvey], last_puts: LastPuts) -> LastPuts:
-    """Return the `last_puts` of the senders that supply a number which is not above their last."""
+    """Return the part of `last_puts` for the senders that may use a stored put_seq again.
+
+    That is so if a sender's lowest new put_seq is not above its highest one in the lake.
+    """
     lowest_given = {sender.qmgr: sender.lowest or 0 for sender in senders if sender.numbered}
     return {
         qmgr: last

@@ -108,9 +108,10 @@ def restore_listed_puts(lake: Lake, unloading: Sequence[str]) -> None:
 
 
 def _copies_to_restore(repeats: DataFrame) -> DataFrame:
-    """Return as many rows of each put as the load with the most copies of it has.
+    """Choose the rows of `repeated_puts` that become messages again.
 
-    Several loads may list the same put, and their copies must not add up.
+    Several loads may list the same put, and their copies must not add up. If one load has a put
+    twice and another has it once, two rows are chosen.
     """
     order = Window.partitionBy(*_IDENTITY).orderBy(F.desc(COPIES), LOAD_ID, c.PUT_SEQ)
     numbered = repeats.withColumn("copy", F.row_number().over(order))

@@ -127,26 +127,32 @@ def synthesize_new_puts(
         UsageError: the puts would not fit in this machine's memory.
     """
     counts = tables[OBSERVED_COUNTS.name].to_pylist() if OBSERVED_COUNTS.name in tables else []
-    covered_counts = _covered_counts(counts, split, loaded)
+    counts_with_earlier_puts = _covered_counts(counts, split, loaded)
+    # Those counts are recorded even without --synthesize, so that a later load with it skips them.
     if options.seed is None:
-        return SyntheticPuts(MESSAGES.arrow(MESSAGES.names).empty_table(), covered_counts)
+        return SyntheticPuts(MESSAGES.arrow(MESSAGES.names).empty_table(), counts_with_earlier_puts)
 
     # Use the stored counts within --since and --until as well as the new ones.
     stored_counts = lake.in_memory(OBSERVED_COUNTS.name)
     counts = [*options.bounds.within(OBSERVED_COUNTS.name, stored_counts).to_pylist(), *counts]
-    left_out = {*covered_counts, *map(count_hash, split)}
+    left_out = {*counts_with_earlier_puts, *map(count_hash, split)}
     new_counts = _counts_without_puts(counts, loaded, left_out)
     puts_by_count = {digest: count["messages"] for digest, count in new_counts.items()}
     _check_puts_fit_in_memory(sum(puts_by_count.values()))
     why_none = "" if new_counts else _why_no_puts(counts, stored_counts.num_rows)
     puts = synthesize_puts(new_counts.values(), options.seed)
-    return SyntheticPuts(puts, covered_counts | puts_by_count, why_none)
+    return SyntheticPuts(puts, counts_with_earlier_puts | puts_by_count, why_none)
 
 
 def _covered_counts(
     counts: Sequence[Row], split: Sequence[Row], loaded: LoadedContents
 ) -> dict[str, int]:
-    """Map to 0 puts the hash of each count that is part of a `split` one whose puts exist."""
+    """Return the counts that need no synthetic puts, because a longer count has supplied them.
+
+    For example, puts were generated for 10:00 to 12:00, and a new reading at 11:00 splits that
+    count in two. Generating puts for the halves would double them. The result maps each half's hash
+    to 0 puts, so that `loads` records it as done.
+    """
     split_with_puts = [count for count in split if loaded.has(count_hash(count), size=0)]
     return dict.fromkeys(map(count_hash, _counts_within(split_with_puts, counts)), 0)
 
@@ -154,7 +160,11 @@ def _covered_counts(
 def _counts_without_puts(
     counts: Sequence[Row], loaded: LoadedContents, left_out: set[str]
 ) -> dict[str, Row]:
-    """Return, by hash, the counts of applications' puts that no earlier load has used."""
+    """Return the counts for which synthetic puts are still to be generated, by hash.
+
+    A count is skipped if it does not count applications' puts, if an earlier load has generated its
+    puts, or if its hash is in `left_out`.
+    """
     usable = {count_hash(count): count for count in filter(counts_application_puts, counts)}
     return {
         digest: count
