@@ -278,7 +278,7 @@ class MessageChannel:
         """Return a warning that this sender or server channel shares an XMITQ with CLUSSDRs."""
         names = sorted(set(cluster_senders))
         # Name the first cluster-sender, and count any others.
-        others = f" and {len(names) - 1} others" if names[1:] else ""
+        others = f" and {len(names) - 1} more" if names[1:] else ""
         return (
             f"{self.channel} (CHLTYPE({self.chltype})) uses {self.xmitq}, the transmission queue "
             f"of cluster-sender channel {names[0]}{others}. It would take messages meant for other "

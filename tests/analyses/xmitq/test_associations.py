@@ -163,7 +163,7 @@ def test_sender_and_server_channels_on_the_same_queues_are_told(spark, tmp_path)
         "text": text,
     }  # fmt: skip
     first, second = shared_xmitq_warnings((x.channel, x.beside) for x in found)
-    assert f"{OLD}, the transmission queue of cluster-sender channel TO.QM1 and 2 others" in first
+    assert f"{OLD}, the transmission queue of cluster-sender channel TO.QM1 and 2 more" in first
     assert second == text
 
 
