@@ -70,15 +70,17 @@ class IngestedCaptures:
         )
 
     def is_disproved(self, lake: Lake) -> bool:
-        """Return whether the gates or the loaded puts change how the gaps are to be filled."""
+        """Return whether gaps were filled wrongly, so the captures have to be ingested again.
+
+        That shows only after the gates have run and the puts are loaded: a gap may have been filled
+        from a snapshot that is now quarantined, or a retired queue manager may have puts.
+        """
         heads = _heads(lake)
-        # The definitions of a quarantined capture must not fill the gaps of the next one. A
-        # summary's `captures` lists the queue managers whose capture is not complete.
+        # A summary's `captures` lists the queue managers whose capture is not complete.
         follows_quarantine = any(
             later.captures and not heads[earlier.snapshot_id].is_valid
             for earlier, later in zip(self.summaries, self.summaries[1:], strict=False)
         )
-        # Puts on a queue manager that was taken for retired show that it still exists.
         return follows_quarantine or any(
             has_puts_of_retired(lake, summary) for summary in self.summaries
         )
@@ -122,10 +124,14 @@ def _ingest_as_history(
 def _ingest_as_one_capture(
     archive: "_Archive", entries: Sequence[Entry], *, is_of_one_time: bool
 ) -> IngestedCaptures:
-    """Store files that are not an archive as one snapshot, and index them if they may begin one."""
+    """Store files that are not an archive as one snapshot.
+
+    If they may be the first night of an archive, they are also added to the index. `is_of_one_time`
+    means that they include no older dumps.
+    """
     index = archive.index
-    # Tomorrow these files may turn out to begin an archive, whose undated status is then gone.
-    # That is possible if a path has a date or the lake is new.
+    # By tomorrow, tonight's undated status file may be overwritten. The index then shows which
+    # snapshot has this night. An archive is likely only if a path has a date or the lake is new.
     has_dated_path = any(entry.path_time for entry in entries)
     may_begin_archive = has_dated_path or not _heads(archive.context.lake)
     summary = archive.ingest_single_capture(entries)
@@ -155,14 +161,15 @@ def _is_history(captures: Sequence[Capture]) -> bool:
 
 
 def _policies(history: Sequence[Capture], stated: GapPolicy) -> Iterator[GapPolicy]:
-    """Yield a policy for each capture, from the one that tonight's options have `stated`.
+    """Yield the policy for each capture of an archive, given tonight's options in `stated`.
 
-    The options apply since a queue manager's last dump, and --accept also between its dumps.
-    Retiring it today must not delete it from an earlier night on which its dump was missing.
+    --accept and --retire describe the present, so they apply only from a queue manager's last dump
+    on. Retiring it today must not delete it from an earlier night on which its dump was missing.
+    --accept also applies to the earlier nights on which its dump had lapsed.
     """
     lapsed_by_capture = [_qmgrs_of(capture.lapsed_dumps(stated.max_lag)) for capture in history]
     last_dumped = _last_dump_positions(history, {*stated.accepted, *stated.retired})
-    # These had lapsed in the capture just before their last dump.
+    # These queue managers were absent for a while, and then had a dump again.
     came_back = {
         qmgr for qmgr, last in last_dumped.items() if last and qmgr in lapsed_by_capture[last - 1]
     }
@@ -170,13 +177,13 @@ def _policies(history: Sequence[Capture], stated: GapPolicy) -> Iterator[GapPoli
     for position, capture in enumerate(history):
         lapsed = lapsed_by_capture[position]
         dumped_later = {qmgr for qmgr, last in last_dumped.items() if last > position}
-        # Tonight's options say nothing about a whole dump of the past either.
+        # The options do not apply to a past night on which the queue manager had a whole dump.
         wholly_dumped = set() if capture is history[-1] else _qmgrs_with_whole_dump(capture)
-        exempt = dumped_later | wholly_dumped
+        not_covered_by_options = dumped_later | wholly_dumped
         yield replace(
             stated,
-            accepted=set(stated.accepted) - (exempt - lapsed),
-            retired=set(stated.retired) - exempt,
+            accepted=set(stated.accepted) - (not_covered_by_options - lapsed),
+            retired=set(stated.retired) - not_covered_by_options,
             lapsed=lapsed,
             returning=dumped_later | came_back,
         )
@@ -210,9 +217,10 @@ def _complete_qmgrs(log: Mapping[str, QmgrCapture]) -> set[str]:
 
 
 def _wrongly_retired(log: Mapping[str, QmgrCapture], policy: GapPolicy) -> set[str]:
-    """Return the rarely dumped queue managers with a lapsed dump that a snapshot does not define.
+    """Return the rarely dumped queue managers that a snapshot should define, but does not.
 
-    It must define them. Release 1.6 took some of these for retired.
+    Such a queue manager keeps its last dump even after that has lapsed. Release 1.6 took some of
+    them for retired instead, and those snapshots have to be stored again.
     """
     defined = {qmgr for qmgr, capture in log.items() if capture.captured_at}
     return set(policy.rarely_dumped).intersection(policy.lapsed) - defined
@@ -284,6 +292,7 @@ class _Archive:
         for (capture, following), policy in zip(pairwise(history), past_policies, strict=True):
             if self._is_up_to_date(capture, policy, backfill):
                 backfill.new_log = {}
+            # A capture whose puts were deleted is skipped, unless the lake has no snapshots yet.
             elif not (backfill.stored and self._has_expired(capture)):
                 self._ingest_past(capture, following, policy, backfill)
 
@@ -386,20 +395,21 @@ class _Archive:
         if may_reuse and self._has_no_gaps(known_snapshot, backfill.new_log):
             return IngestSummary(known_snapshot, sources.count, rows={}, replaced={}, rejects=())
 
-        # A new status next to tonight's known dumps is news, and not a correction of the day. So it
-        # must not replace the snapshot of those dumps, as an archived capture would.
+        # If only other files have changed, such as a status, they describe a later moment. They
+        # must then not replace the snapshot of the known dumps, as `is_archived` would make them
+        # do.
         dumps = [entry for entry in entries if entry.subjects]
-        is_news = not is_unchanged and bool(self._snapshot_of(dumps, backfill.stored))
-        settings = replace(request.settings, is_archived=not is_news)
+        is_later_status = not is_unchanged and bool(self._snapshot_of(dumps, backfill.stored))
+        settings = replace(request.settings, is_archived=not is_later_status)
         summary = self._ingest(sources, request.snapshot, settings, policy)
         self.index.add(_documents(entries), summary.snapshot_id)
         return summary
 
     def _has_no_gaps(self, snapshot_id: str, new_log: Mapping[str, QmgrCapture]) -> bool:
-        """Return whether a snapshot has all of its queue managers whole, and those of `new_log`.
+        """Return whether a snapshot has a complete dump of every queue manager that it needs.
 
-        That is the log of a new capture before it. A queue manager that only that one has would be
-        a gap in this one.
+        `new_log` is the log of the capture before it, if this job has just stored that. Its queue
+        managers are needed too, because lacking one of them is a gap.
         """
         log = read_log(self.context.lake, snapshot_id)
         return _complete_qmgrs(log) >= {*log, *new_log}
@@ -441,11 +451,12 @@ class _Archive:
         return disputed_snapshots(self.context.lake)
 
     def _sources_of(self, capture: Capture, policy: GapPolicy) -> Sources:
-        """Return the files to read for a capture, without the lapsed dumps.
+        """Return the files to read for a capture, without the old dumps that have lapsed.
 
-        The search for gaps then keeps what the lake has of those queue managers. The dump of an
-        accepted or rarely dumped one is read if it states its time, in case the lake lacks it. So
-        is a dump of only some objects, whose absence that search could not notice.
+        Their queue managers then count as gaps, and keep what the lake has of them. Two kinds of
+        lapsed dump are still read. One is a dated dump of an accepted or rarely dumped queue
+        manager, in case the lake lacks it. The other is a dump of only some objects, whose absence
+        would go unnoticed.
         """
         vouched_qmgrs = {*policy.accepted, *policy.rarely_dumped}
         dropped = [

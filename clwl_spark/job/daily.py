@@ -104,8 +104,8 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
     with _step(context, "report") as current:
         page = write_daily_report(current, gate_period, settings.report)
 
-    # Changes before the verdict's period must not be marked as reported, so the result then has
-    # none.
+    # If --since cuts off some of the changes, the result gets no `changes`. `mark_reported` then
+    # records nothing, so the next job still reports them.
     omits_changes = changes.since and verdict_period.since and changes.since < verdict_period.since
     return replace(
         result,

@@ -68,7 +68,7 @@ def bare_names(values: Collection[str]) -> list[str]:
 
 
 def queue_managers_among(lake: Lake, values: Collection[str]) -> set[str]:
-    """Select the values that name a queue manager of any snapshot, so also a retired one."""
+    """Return those values of --accept that name a queue manager, including a retired one."""
     names = set(bare_names(values))
     found: set[str] = set()
     for table in (CAPTURE_LOG, QUEUE_MANAGERS, CLUSTER_CHANNELS):

@@ -100,10 +100,11 @@ def _ingest_whole_capture(
     settings: IngestSettings,
     policy: GapPolicy,
 ) -> IngestSummary:
-    """Store a capture instead of its misdated snapshots, and keep a status that only they have.
+    """Store a capture of the whole estate, and drop its earlier snapshots that have a wrong start.
 
-    A snapshot is *misdated* if it is from these very files, but its start was read in another time
-    zone. The DISPLAY output that went into it may no longer be among the files.
+    A snapshot is *misdated* if it is from these very files, but was read in another time zone. An
+    earlier snapshot may have DISPLAY output that has since been overwritten in the files. That
+    output is carried over into the new one.
     """
     lake = context.lake
     zone = settings.zone if settings.from_capture else None
@@ -127,7 +128,11 @@ def _ingest_whole_capture(
 
 
 def _with_decisions_of(misdated: Sequence[Misdated], policy: GapPolicy) -> GapPolicy:
-    """Return the policy, in which whatever the user had accepted or retired in them stays so."""
+    """Return the policy, extended by the user's decisions that the misdated snapshots record.
+
+    Those snapshots are about to be dropped, and their --accept and --retire would be lost with
+    them.
+    """
     remembered = policy.remembered
     for capture in misdated:
         remembered |= capture.decisions
@@ -137,9 +142,13 @@ def _with_decisions_of(misdated: Sequence[Misdated], policy: GapPolicy) -> GapPo
 def _status_to_keep(
     lake: Lake, sources: Sources, settings: IngestSettings, misdated: Sequence[Misdated]
 ) -> KeptStatus | None:
-    """Return the status that the capture's earlier snapshot has and its files have lost, if any."""
-    # A name that the user gave must be free before the capture gets its new start. So a misdated
-    # snapshot can stay until then only if the capture gets another name.
+    """Return the DISPLAY output that only the capture's earlier snapshot still has; None if none.
+
+    That snapshot is the last of the `misdated` ones, which were read in another time zone, or else
+    `settings.stored_as`.
+    """
+    # To keep its status, a misdated snapshot is dropped only after the new one is stored. That is
+    # not possible if the user has named the snapshot, because the name must be free first.
     is_renamed = bool(misdated) and settings.is_named_by_content
     earlier_snapshot = misdated[-1].head if is_renamed else settings.stored_as
     return find_lost_status(lake, earlier_snapshot, sources) if earlier_snapshot else None

@@ -57,9 +57,10 @@ class LoadResult:
 def load_records(
     context: Context, records: Records | None
 ) -> tuple[LoadResult | None, NothingLoadedError | None]:
-    """Load the day's records. Having none is returned as an error, so that the job can go on.
+    """Load the day's puts and MQ's records, and return (what was loaded, error).
 
-    The result is (what was loaded, the error). Both are None if the job was given no input.
+    If nothing can be loaded, the error is returned instead of raised, so that the job's other steps
+    still run. Both are None if the job was given no input.
     """
     if records is None:
         return None, None

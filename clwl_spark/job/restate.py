@@ -108,12 +108,17 @@ def restate_lake(
 
 
 def refresh_restated_doubts(context: Context, result: RestateResult) -> None:
-    """Store the doubts after a restatement that no summary follows."""
+    """Bring the stored doubts up to date after `clwl restate`.
+
+    The daily job does not need this, because its step `summary` stores the doubts.
+    """
     if result.restatement.period is None:
-        # Nothing was restated, so no doubt is added. Those whose cause has ended are deleted.
+        # Nothing was restated, so the inquiry covers no puts: only those of its `runs`, which are
+        # none. Storing its empty result still deletes the doubts whose cause has ended.
         check = DoubtCheck(Inquiry(context, runs=(), only_runs=True), found=())
     else:
-        # Find the doubts about the restated period again.
+        # Find the doubts about the restated period again. With `runs=()` instead of None, the lake
+        # is read as by a job, so messages that have arrived meanwhile raise no doubt.
         restated = context.during(TimeSpan.parse(result.since, None))
         check = DoubtCheck(Inquiry(restated, runs=()))
     refresh(Inputs(context.lake, doubts=check), Derived.DOUBTS)

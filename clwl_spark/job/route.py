@@ -115,7 +115,7 @@ def route_new_puts(context: Context, hops: int | None, accept: Sequence[str]) ->
     lake = context.lake
     # The journal tracks which changed results have had a verdict, so it must precede routing.
     open_journal(lake)
-    # A value that names a queue manager accepts that one's dump, and so no failure.
+    # --accept with a queue manager's name is about its dump, and accepts no failed puts.
     accepted = set(accept) - queue_managers_among(lake, accept)
     store_options(lake, accepted, context.settings.max_rejected_share)
 
@@ -143,7 +143,7 @@ def route_lake(context: Context, hops: int | None = None) -> RouteResult:
         summary = run.route(lake, options, context.progress)
         if summary.outcomes:
             _warn_of_gateways(context)
-    # Late events wait for a killed run, which has finished now.
+    # Events are not applied while a killed run may be using their snapshots. It has finished now.
     refresh(Inputs.of(context), Derived.TIMELINES)
     update_stored_views(lake)
     structlog.get_logger().info("routed", **summary.to_json())
@@ -156,6 +156,8 @@ def route_lake(context: Context, hops: int | None = None) -> RouteResult:
 
 def summarize_lake(context: Context, *, with_hops: bool) -> dict[str, Any]:
     """Return the keys of `clwl route --json` that cover the whole lake, which this scans."""
+    # With `runs=()` instead of None, the lake is read as by a job, so messages that have arrived
+    # since the run raise no doubt.
     inquiry = Inquiry(context, runs=())
     document: dict[str, Any] = {}
     if with_hops:
@@ -178,7 +180,8 @@ def summarize_lake(context: Context, *, with_hops: bool) -> dict[str, Any]:
 
 def _warn_of_gateways(context: Context) -> None:
     """Log a warning if the shares depend on forwarded puts, which a run without hops leaves out."""
-    with suppress(ClwlError):  # The run has succeeded.
+    # The run has succeeded, so a failure of this check must not fail the command.
+    with suppress(ClwlError):
         qmgrs = gateways_with_own_puts(context.lake, context.rule_set())
         if qmgrs:
             why = (
@@ -268,6 +271,7 @@ class _StaleCheck:
         return self._checked_at > -math.inf
 
     def run_if_due(self, *, has_late_puts: bool) -> None:
+        """Run the check if a batch had late puts, or if the last check is over a minute old."""
         if has_late_puts or time.monotonic() - self._checked_at >= _STALE_CHECK_SECONDS:
             with suppress(LakeBusyError, UncheckedSnapshotError):  # The next check retries.
                 complete_paths(self._context.lake, self._options, self._context.progress)

@@ -102,7 +102,11 @@ def account_of_run(
 def _read_account_of(
     context: Context, runs: list[Row], *, estimates: bool, stores_doubts: bool
 ) -> Account:
-    """Read the account of some runs' puts, and store its doubts if asked to."""
+    """Return how the puts of some runs end, with the doubts about that.
+
+    `runs` are their rows of that table. With `estimates`, expected shares stand in for later hops
+    that were not routed. With `stores_doubts`, the lake's stored doubts are updated too.
+    """
     # `runs` counts each run's outcomes in a column that has the name of that table.
     routed = [run for run in runs if run[OUTCOMES.name]]
     period = _period_of(routed)
@@ -110,8 +114,8 @@ def _read_account_of(
 
     inquiry = Inquiry(context, runs, only_runs=True)
     has_hops = any(run[HOP_LIMIT] for run in routed)
-    # Compare the number of puts with earlier weeks. Runs that store no doubts or have no hops do
-    # that only if it may resolve a stored doubt about missing puts.
+    # `check_volumes` compares the number of puts with earlier weeks, to notice missing ones.
+    # `recheck_volumes` does so only if it may resolve a stored doubt about missing puts.
     inquiry = check_volumes(inquiry) if stores_doubts and has_hops else recheck_volumes(inquiry)
 
     # How puts end is known only from their later hops, whether routed or estimated.
@@ -146,8 +150,9 @@ def _account_without_endings(inquiry: Inquiry, period: CoveredPeriod) -> Account
 
 
 def _with_totals(account: Account, summary: RunSummary) -> Account:
-    """Complete an account with the run's own counts of outcomes and failed puts."""
-    # The period only limited what was read, and is no filter of the user's.
+    """Return the account with the run's own counts of outcomes and failed puts."""
+    # The account was limited to the run's put times only to read fewer files. The limit is removed,
+    # so that it is not reported as a period that the user has asked for.
     period = replace(account.period, span=ALL_TIME)
     failed = sum(puts for reason, puts in summary.by_reason.items() if reason != _SUCCEEDED)
     return replace(account, period=period, outcomes=summary.outcomes, failed=failed)
@@ -175,7 +180,11 @@ def _batches(lake: Lake, summary: RunSummary, restated_since: datetime | None) -
 
 
 def _batches_of_new_messages(lake: Lake, summary: RunSummary) -> list[Row]:
-    """Return the rows of `runs` for a summary's batch, and for a killed one that it includes."""
+    """Return the rows of `runs` for the batches whose messages a summary counts.
+
+    That is usually one batch. If the call first finished a killed run, the summary counts more
+    messages than its own batch has, and includes the previous batch.
+    """
     if summary.batch_id is None:
         return []
     runs = lake.rows(RUNS.name, BATCH, [summary.batch_id])

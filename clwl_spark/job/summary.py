@@ -52,7 +52,8 @@ def summarize(
     Args:
         ingested: the name of the snapshot that the job has stored.
     """
-    # Without a routed put there is no period, and only the runs' rejects are left to report.
+    # Without a routed put there is no period. `only_runs` then limits the account to the job's own
+    # runs, whose rejects are all that is left to report.
     has_period = bool(judged or changes.since)
     inquiry = Inquiry(context.during(judged), changes.runs, only_runs=not has_period)
     # Compare the number of puts with earlier weeks, to notice missing ones.
@@ -72,10 +73,10 @@ def summarize(
 
 
 def with_delivered_puts(changes: Changes, load: LoadResult | None) -> Changes:
-    """Extend the changes back to the first put that a feed has delivered to this job.
+    """Return the changes, extended back to the first put that a feed has delivered to this job.
 
-    A feed's puts change nothing if the lake has them already. The rerun of a bad day would then
-    pass with the verdict of another day.
+    A feed delivers all puts of a period, and those that the lake has already change nothing. The
+    verdict must cover them anyway, or the rerun of a bad day would pass with another day's verdict.
     """
     if not (load and load.summary.feed and load.summary.first and changes.since):
         return changes
@@ -110,9 +111,10 @@ def _explain(inquiry: Inquiry, account: Account, *, has_failures: bool) -> dict[
 
 
 def _account_of_job(inquiry: Inquiry, changes: Changes, ingested: str | None) -> Account:
-    """Read and store the period's account, and add the doubts about other times that are new.
+    """Return the account of the job's period, and store its doubts.
 
-    `ingested` is the name of the snapshot that the job has stored.
+    Doubts about other times are added if they have appeared since the previous job, so that some
+    verdict reports them. `ingested` is the name of the snapshot that the job has stored.
     """
     # No put was routed, so there is nothing to count. Only doubts about the input are found.
     if inquiry.only_runs:
@@ -122,7 +124,8 @@ def _account_of_job(inquiry: Inquiry, changes: Changes, ingested: str | None) ->
     # Storing the doubts returns all of the lake's, each with the time when it was first found.
     check = DoubtCheck(inquiry, account.doubts, _unjudged_before(inquiry, ingested))
     found_at = refresh(Inputs(inquiry.lake, doubts=check), Derived.DOUBTS).doubts
-    # This is the time of the previous job. In a lake's first job, old doubts are no news.
+    # `found_after` is the time of the previous job. A lake's first job has none, and adds no doubts
+    # about other times.
     if not changes.found_after:
         return account
     known_keys = {doubt.key for doubt in account.doubts}
@@ -137,11 +140,11 @@ def _account_of_job(inquiry: Inquiry, changes: Changes, ingested: str | None) ->
 
 
 def _unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:
-    """Return the time between the job's capture and the previous one that its verdict omits.
+    """Return an earlier period whose doubts have to be found again; None if there is none.
 
-    The capture may show a change without saying when it was made. That leaves the results since the
-    previous capture as they are, but can put them in doubt. `ingested` names the job's snapshot.
-    The result is None if the verdict covers all of that time.
+    The job's capture, `ingested`, may show a change without saying when it was made. That puts the
+    results since the previous capture in doubt. The result is the part of that time before the
+    period of the verdict.
     """
     periods = snapshot_periods(inquiry.whole_lake).values()
     period_by_next_snapshot = {period.next.snapshot_id: period for period in periods if period.next}

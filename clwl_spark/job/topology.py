@@ -41,7 +41,8 @@ def confirm_topology(
         is_about_earlier_day = gates.subject in ingested.summary.earlier_snapshots
         ingested = ingest_topology(context, settings.captures, settings.tables)
         repeated = validate_new_snapshots(context, settings.gates, ingested.summary)
-        # The second validation skips an earlier day's quarantine, which must still be reported.
+        # The second validation does not check a quarantined earlier day again. So the first report
+        # is kept if it is about that failure.
         gates = gates if gates.failed and is_about_earlier_day else repeated
     ingested.record()
     return ingested.summary, gates

@@ -108,7 +108,11 @@ def _tables_in_files(captures: Captures) -> Delivery:
 
 
 def _own_snapshot(plan: SnapshotPlan, newest_time: datetime) -> TableSnapshot:
-    """Return the last new snapshot, or else the one in force at `newest_time`, or the first."""
+    """Return the snapshot that the job reports as its own.
+
+    That is the last new one. If none is new, it is the one in force at `newest_time`, the latest
+    time in the job's tables, or else the first one.
+    """
     begun = [snapshot for snapshot in plan.snapshots if snapshot.start <= newest_time]
     candidates = plan.new or begun
     return candidates[-1] if candidates else plan.snapshots[0]
@@ -240,10 +244,14 @@ class TableIngest:
             )
 
     def _unstated_time(self, table: str, digest: str, first: datetime | None) -> datetime:
-        """Date a table without a time column. `first` is the earliest time of the other tables."""
+        """Return the capture time for a table that has no time column, and no --valid-from.
+
+        `digest` is the hash of its rows. `first` is the earliest time in the job's tables that do
+        have a time column, if any.
+        """
         history = self._stored.histories.get(table, {})
         if first and all(capture.digest == digest for capture in history.values()):
-            # It has never been seen to change, so it serves a backfill too.
+            # It has never been seen to change, so it is taken to apply from the earliest time on.
             return min(first, *history) if history else first
         # It is unchanged since its last capture, and keeps that time.
         if history and history[max(history)].digest == digest:
@@ -252,10 +260,11 @@ class TableIngest:
         return self._now
 
     def _names(self, newest: datetime | None) -> dict[datetime, str]:
-        """Return, by start time, the snapshots that are not to be named after that time.
+        """Return the name for one new snapshot, by its start. Others are named after their start.
 
-        The user's name goes to the snapshot at `newest`, the tables' latest time. Otherwise one
-        that starts now is named after its content, so that a retry finds it again.
+        If the user has given a name, it goes to the snapshot at `newest`, the tables' latest time.
+        Otherwise the snapshot that starts now is named after its content, so that a retry finds it
+        again.
         """
         if newest and self._name:
             return {newest: self._name}
@@ -274,6 +283,8 @@ class TableIngest:
         """
         if not self._context.settings.date_changes:
             return FactTimes()
+        # There are no files to show a zone, so this gives the user's zone, or else all possible
+        # ones.
         zones = find_clocks(Sources((), ""), self._zone).zones
         return FactTimes(str(self._zone) if self._zone else None, zones=zones)
 
@@ -328,7 +339,11 @@ def _notes_on_lost_times(
     stored: Mapping[datetime, TableCapture],
     newest: datetime,
 ) -> Iterator[str]:
-    """Yield a note if a table lacks stored times between its own first one and `newest`."""
+    """Yield a note if the user's table no longer has some times that the lake has snapshots of.
+
+    Those snapshots are kept, which may surprise a user who deleted the rows on purpose. Only the
+    times between the table's first one and `newest`, the latest of all tables, are checked.
+    """
     # A table without a time column has only its present content, and no fingerprint. It cannot lack
     # any earlier times.
     is_history = all(capture.fingerprint for capture in given.values())

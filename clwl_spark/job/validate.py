@@ -59,7 +59,8 @@ def validate_new_snapshots(
     report = validate(context, request)
     checked = {validation.subject for validation in (report, *report.others)}
     if ingested and ingested.snapshot_id not in checked and not (report.failed or report.broken):
-        # An earlier day is being repeated, and its snapshot may be in quarantine.
+        # The job's snapshot was not among those checked, so an earlier day is being repeated. Check
+        # that one, because it may be in quarantine.
         note = f"These files were ingested before, and snapshot {report.subject} is newer."
         report = validate(context, replace(request, snapshot=ingested.snapshot_id))
         report = replace(report, notes=(*report.notes, note))

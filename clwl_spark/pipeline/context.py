@@ -129,15 +129,15 @@ class Context:
         Threads that ask for the same key at once share one computation. The least recently used
         results are dropped. Nothing is kept for a lake whose versions only Spark can read.
         """
-        states = table_states(self.source, tables) if self.is_long_lived else None
-        if states is None:
+        versions = table_states(self.source, tables) if self.is_long_lived else None
+        if versions is None:
             return compute()
         # These tables are filtered by the context's period, so each period has its own result.
         if TIMED_TABLES.intersection(tables):
             key = (key, self.lake.span)
         # Each key keeps only one result, that for the tables' latest versions.
-        latest = self.cache(_CachedResults).by_key.get(key, lambda: Memo(1))
-        return latest.get(states, compute)
+        result_by_versions = self.cache(_CachedResults).by_key.get(key, lambda: Memo(1))
+        return result_by_versions.get(versions, compute)
 
     def using(self, *, exit_function: str | None = None, algorithm: str | None = None) -> Self:
         """Return a copy with another workload exit or algorithm; None keeps the setting.
@@ -158,7 +158,8 @@ class Context:
             MissingSnapshotError: there is no such snapshot.
             MissingLakeError: the lake has no snapshots.
         """
-        # `until` is not part of the period, so its last moment is a microsecond earlier.
+        # By default, take the snapshot of the period's last microsecond. `until` itself is not part
+        # of the period.
         if name is None and at is None and self.lake.span.until:
             starts = [snapshot.valid_from for snapshot in snapshot_catalog(self.source).refs]
             # A period that ends before every snapshot has no puts, and gets the first one.

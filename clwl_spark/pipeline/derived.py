@@ -124,7 +124,8 @@ def _refresh_timelines(inputs: Inputs, done: Refreshed) -> None:
 
 def _refresh_plans(inputs: Inputs, _done: Refreshed) -> None:
     """Before a restatement, correct the stored plans for the setting `dynamic_queues`."""
-    # A routing run does this itself, because a resumed batch keeps the rules that it began with.
+    # Only a restatement corrects them here. An ordinary run does so itself, because a resumed batch
+    # has to keep the rules that it began with.
     if inputs.restating:
         wanted = inputs.restating.options.wanted
         correct_plans(inputs.lake, wanted.or_those(lake_semantics(inputs.lake)))
@@ -142,8 +143,8 @@ def _refresh_hops(inputs: Inputs, done: Refreshed) -> None:
         return
     cause = missing_hops(inputs.lake, inputs.routing.hops)
     if cause:
-        # The STALE marks in `data_changes` must stay. Only `clwl restate` renumbers late puts, and
-        # it finds them by those marks.
+        # Afterwards, delete only the RESTATING rows of `data_changes`. The STALE ones must stay:
+        # `clwl restate` finds by them the late puts that it has yet to renumber.
         clears = [ChangeKind.RESTATING]
         restate(inputs.lake, inputs.routing, cause.since, inputs.progress, clears=clears)
         done.has_added_hops = True
@@ -153,8 +154,9 @@ def _refresh_endings(inputs: Inputs, done: Refreshed) -> None:
     """Update the counts, follow the messages that wait for a channel, and apply MQ's records."""
     if done.has_added_hops:
         return  # That restatement has refreshed them.
-    # `release_backlogs` counts the hops first. Old counts mislead nobody, as readers then use the
-    # hops. It calls `announce` before it changes how any messages end.
+    # `release_backlogs` does all three. It calls `announce` before it changes how any messages end,
+    # so that the daily job reports them. Outdated counts do no harm meanwhile, because readers then
+    # use the hops.
     announce = partial(record_changed, inputs.lake)
     release_backlogs(inputs.lake, inputs.exit_function, announce)
 
@@ -219,10 +221,11 @@ def restate(
     clears: Sequence[ChangeKind] = (ChangeKind.STALE, ChangeKind.RESTATING),
     applies_events: bool = False,
 ) -> Restatement:
-    """Route the waiting messages, and then refresh everything up to the endings, under one lock.
+    """Route past puts again, so that their results reflect late or removed input.
 
-    The puts that are routed again are those with stale results, and all from `since` on. Settings
-    that `options` does not specify are those of the earlier runs.
+    These are the puts with stale results, and all from `since` on. New messages are routed first,
+    and the counts and endings are updated last, all under one lock. Settings that `options` does
+    not specify are those of the earlier runs.
 
     Args:
         clears: the kinds of `data_changes` to delete afterwards.

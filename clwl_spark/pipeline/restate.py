@@ -159,16 +159,16 @@ def check_restatement(lake: Lake) -> None:
 def _what_to_restate(
     lake: Lake, since: datetime | None, hops: int
 ) -> tuple[list[StaleCause], Period | None]:
-    """Return the causes, and the puts to route again.
+    """Return why results are stale, and the period of puts to route again; None if there are none.
 
-    `since` is the start that the user has asked for, if any, and `hops` the hop limit. If later
-    hops are routed, each queue manager's state depends on the others' puts. So the period then
-    starts at a midnight that no sender's puts straddle, if the lake still has one.
+    `since` is the start that the user has asked for, if any, and `hops` the hop limit. With later
+    hops, each queue manager's state depends on the others' puts. All senders should then restart at
+    the same time, so the period is extended back to a midnight without stragglers.
     """
     causes = sorted(filter(None, [*stale_causes(lake), missing_hops(lake, hops)]))
     period = _period_to_restate(lake, causes, since)
-    # A period's `start` is before its midnight, `since`, if a sender's puts straddle that. So go
-    # back day by day, and keep the last period if the horizon prevents an earlier one.
+    # A period's `start` is before its midnight, `since`, if it has stragglers. If the horizon
+    # prevents going back further, the last period that was possible is used.
     with suppress(LakeStateError):
         while hops and period and period.start is not None and period.start != period.since:
             period = _period_to_restate(lake, (), from_epoch_micros(period.start))
@@ -222,7 +222,10 @@ def _period_to_restate(
 def _start_to_restate(
     causes: Sequence[StaleCause], since: datetime | None, horizon_time: datetime | None
 ) -> int:
-    """Return the earliest put time to route again; raise if that is before the horizon's day."""
+    """Return the earliest put time to route again: that of the first cause, or the user's `since`.
+
+    It raises `LakeStateError` if that is before the horizon's day, whose messages are deleted.
+    """
     horizon_day = FIRST if horizon_time is None else to_epoch_micros(horizon_time) // DAY * DAY
     times = [to_epoch_micros(cause.since) for cause in causes]
     if since is not None:  # The user accepts that causes before the horizon cannot be corrected.
@@ -306,14 +309,24 @@ def _restarts(
 
 
 def _needs_deleted_puts(restart: _Restart, kept_from: int, *, is_forced: bool) -> bool:
-    """Return whether a sender cannot be routed again without puts from before `kept_from`."""
+    """Return whether routing a sender again would need messages that were deleted.
+
+    That is so if it routed a put from before the horizon, `kept_from`, after the state that it
+    restarts from, unless that put may be left out. `is_forced` means that the user has chosen the
+    start of the restatement.
+    """
     return restart.earliest_put < kept_from and not _may_leave_out(
         restart.earliest_put, restart.later_positions[0], kept_from, is_forced=is_forced
     )
 
 
 def _period_of(restarts: Sequence[_Restart], since: int, horizon_day: int) -> Period:
-    """Return the period of the puts that the senders have routed after these states."""
+    """Return the period that selects exactly the puts which each sender routed after its restart.
+
+    It begins at the midnight `since`. Exceptions are listed by sender and put_seq: stragglers are
+    added, and puts that a wrong clock dated far ahead are excluded. No straggler from before
+    `horizon_day` is included.
+    """
     stragglers = []
     dated_ahead = []
     earliest_straggler = since
@@ -323,7 +336,8 @@ def _period_of(restarts: Sequence[_Restart], since: int, horizon_day: int) -> Pe
         if restart.earliest_put < since:
             stragglers.append(after_state)
             earliest_straggler = min(earliest_straggler, max(restart.earliest_put, horizon_day))
-        # Such a put's time is in the period, but it must keep its result.
+        # This put is dated within the period, but was routed before the restart. So it keeps its
+        # result.
         if restart.includes_put_dated_ahead:
             dated_ahead.append(after_state)
     return Period(
@@ -335,14 +349,14 @@ def _period_of(restarts: Sequence[_Restart], since: int, horizon_day: int) -> Pe
 
 
 def _may_leave_out(put_time: int, following: Position, kept_from: int, *, is_forced: bool) -> bool:
-    """Return whether a restatement can do without a put that is dated before the horizon.
+    """Return whether a restatement may skip a straggler that is dated before the horizon's day.
 
-    The put must have been routed among later ones, on the way to the state `following`. It is then
-    left out if the user has chosen the start, or if its time comes from a wrong clock.
-
-    `kept_from` is the horizon, and `is_forced` means that the user has chosen the start.
+    Such a put may have been deleted. Skipping it is allowed if the user has chosen the start
+    (`is_forced`), or if its time comes from a wrong clock. `kept_from` is the horizon, and
+    `following` the first state that the sender saved after its restart.
     """
     first_day = kept_from // DAY * DAY
+    # It is a straggler only if it was routed among puts that still exist. FIRST is an unknown time.
     is_straggler = FIRST < put_time < first_day <= following.span.newest
     # A time more than WRONG_CLOCK, a year, before the horizon is blamed on the clock.
     return is_straggler and (is_forced or put_time < kept_from - WRONG_CLOCK)
@@ -356,9 +370,11 @@ class _FirstPutSeqs(NamedTuple):
 
 
 def _first_put_seqs(lake: Lake, since: int) -> _FirstPutSeqs:
-    """Return each queue manager's lowest put_seq among the messages put from a time on.
+    """Return each queue manager's lowest put_seq among the puts that are dated `since` or later.
 
-    Deleted messages count if they have results.
+    A restatement has to start from a state before that put_seq. Puts that a wrong clock dated far
+    ahead are reported separately, because they may have been routed long ago. `outcomes` is read
+    too, as it still shows the puts whose messages were deleted.
     """
     messages = lake.read_period(MESSAGES.name, Period(since)).select(*PERIOD_COLUMNS)
     outcomes = lake.read_period(OUTCOMES.name, Period(since)).select(*PERIOD_COLUMNS)
@@ -375,7 +391,11 @@ def _first_put_seqs(lake: Lake, since: int) -> _FirstPutSeqs:
 
 
 def _whole_period(lake: Lake) -> Period:
-    """Return the time range of all puts; raise if imported state prevents rerouting them all."""
+    """Return the period of all puts, after checking that they can all be routed again.
+
+    That needs the routing state from before the first put. It raises `LakeStateError` if a state
+    was imported after the first batch, or if the one imported before it is no longer readable.
+    """
     try:
         initial_states(lake)  # It raises if clean-up has deleted them.
         # An import before the lake's first batch is no obstacle, but a later one is.

@@ -92,7 +92,11 @@ class Alterations:
     def _own_or_join_window(
         self, difference: Difference, join_windows: Mapping[str, Window | None]
     ) -> Window | None:
-        """Return a difference's window. For a new object, that of its owner's joining may serve."""
+        """Return when a change can have happened; None if that is unknown.
+
+        Normally the object's own ALTDATE shows that. If it does not, a new object is dated by when
+        its queue manager joined the cluster, which `join_windows` has.
+        """
         window = self._window_of(difference)
         is_new_object = difference.can_be_dated and not difference.old
         if is_new_object and not window:
@@ -115,32 +119,33 @@ class Alterations:
     def _open_times(
         self, difference: Difference, window: Window, applied_at: datetime
     ) -> Iterator[Gap]:
-        """Yield the periods in which a change may have happened, but does not apply yet.
+        """Yield the gaps in which a change may have happened, but the timeline lacks it.
 
-        `applied_at` is when the timeline applies it. Until the window's latest time, the doubt is
-        due to the unknown time zone. After that, the change has happened, and was postponed.
+        `applied_at` is when the timeline applies it. There are up to two gaps. Within the window,
+        the unknown time zone leaves open whether it has happened. After the window, it has
+        certainly happened, but was postponed.
         """
         # The changes of one minute apply together, so they are also in doubt together.
         earliest, latest, applied = (
             max(time.replace(second=0, microsecond=0), self._start)
             for time in (window.earliest, window.latest, applied_at)
         )
-        place = (difference.qmgr, difference.label)
+        subject = (difference.qmgr, difference.label)
         is_postponed = latest < applied
         if earliest < min(latest, applied):
             until = latest if is_postponed else applied_at
-            yield Gap(GapKind.UNKNOWN_ZONE, earliest, until, *place)
+            yield Gap(GapKind.UNKNOWN_ZONE, earliest, until, *subject)
         if is_postponed:
-            yield Gap(GapKind.POSTPONED_CHANGE, latest, applied_at, *place)
+            yield Gap(GapKind.POSTPONED_CHANGE, latest, applied_at, *subject)
 
     def _undated_gap(self, difference: Difference) -> Gap:
         """Return the gap for a change whose time is unknown. It covers the whole period."""
-        place = (self._start, self._end, difference.qmgr, difference.label)
-        # Puts to a deleted queue fail from some unknown time on, so this gap names the queue for
-        # their hops.
+        period_and_subject = (self._start, self._end, difference.qmgr, difference.label)
+        # Puts to a deleted queue fail from some unknown time on. `hop_name` lets the doubt find the
+        # hops to that queue.
         if self._was_last_instance(difference):
-            return Gap(GapKind.DELETED_QUEUE, *place, hop_name=difference.name)
-        return Gap(GapKind.UNDATED_CHANGE, *place)
+            return Gap(GapKind.DELETED_QUEUE, *period_and_subject, hop_name=difference.name)
+        return Gap(GapKind.UNDATED_CHANGE, *period_and_subject)
 
     def _window_of(self, difference: Difference) -> Window | None:
         """Return when an object can have changed; None if its ALTDATE does not show that."""
@@ -185,9 +190,9 @@ class Alterations:
         """Return the time zones that a queue manager's ALTTIME can be in, the likeliest first."""
         before = zones_of(self._times_before.zones or {}, qmgr)
         after = zones_of(self._times_after.zones or {}, qmgr)
-        # An offset holds only for its own capture. The clocks may have changed in between.
-        # A `timezone` is a fixed offset from UTC, unlike a named zone. `time_zone` is the zone that
-        # the user stated.
+        # Normally the next capture's zones apply. But if both captures only show a fixed offset
+        # from UTC (a `timezone`), the clocks may have changed in between, so either offset is
+        # possible. That holds only if the user stated the same `time_zone` for both, or none.
         are_offsets = all(zones and isinstance(zones[0], timezone) for zones in (before, after))
         is_same_setting = self._times_before.time_zone == self._times_after.time_zone
         return (*after, *before) if are_offsets and is_same_setting else after
@@ -200,7 +205,10 @@ class Alterations:
         return group_rows(rows, c.QMGR)
 
     def _was_last_instance(self, difference: Difference) -> bool:
-        """Return whether a queue was deleted, and no cluster queue takes its puts."""
+        """Return whether a change deletes a queue, and no cluster queue of that name is left.
+
+        Puts to that name then fail, instead of going to another instance.
+        """
         if difference.table != QUEUES.name or not difference.is_deletion:
             return False
         others = self._pair.after.snapshot.lookup(QUEUES, c.QUEUE, [difference.name])
@@ -208,7 +216,10 @@ class Alterations:
 
 
 def _is_earlier_change(reported_at: datetime, window: Window | None) -> bool:
-    """Return whether an event is from before an object's alteration, so reports another one."""
+    """Return whether an event is too early to report the change that ALTDATE dates in `window`.
+
+    The object was then altered again after the event, and that second change still has to be dated.
+    """
     return window is not None and reported_at < window.earliest - _SAME_CHANGE
 
 

@@ -215,7 +215,11 @@ def _memberships_of(receivers: Iterable[Row]) -> dict[tuple[Any, Any], Row]:
 
 
 def _replaced_keys(rows: Mapping[Key, Row], event: Row) -> list[Key]:
-    """Return the keys of an object's own rows, and of each view for which an event has new rows."""
+    """Return the keys of those of an object's `rows` that a configuration event replaces.
+
+    Its own rows are always replaced. Another queue manager's view is replaced only if the event
+    brings a new row for that observer.
+    """
     viewers = {row.get(c.OBSERVER) for row in event.get(NEW_ROWS, ())}
     return [key for key, row in rows.items() if is_own_row(row) or row[c.OBSERVER] in viewers]
 
@@ -355,7 +359,10 @@ class Statuses:
                 self._set_status(key, start)
 
     def end_instances(self, event: Row) -> None:
-        """Set the existing statuses of an event's channel to INACTIVE."""
+        """Set all instances of an event's channel on its queue manager to INACTIVE.
+
+        This is for a shared channel, when another member of the queue-sharing group reports on it.
+        """
         for key in self._by_channel[event[c.QMGR], event[c.CHANNEL]]:
             self._set_status(key, event | {c.STATUS: DEFAULT_STATUS})
 
@@ -454,10 +461,11 @@ class Statuses:
         return self._keys_without_partner(event, chltype, owners)
 
     def _keys_without_partner(self, event: Row, chltype: str, owners: set[str]) -> list[StatusKey]:
-        """Return the keys for a cluster channel's event that names no remote queue manager.
+        """Return the instances that a cluster channel's event affects, if it names no partner.
 
-        A CLUSRCVR that stopped affects all its instances, and any other status of it gets a
-        separate row. `owners` define the CLUSRCVR.
+        For a CLUSSDR, the partners are the `owners`, which define the CLUSRCVR of that name. For a
+        CLUSRCVR, STOPPED applies to all existing instances. Any other status goes to a row with a
+        blank partner.
         """
         qmgr = event[c.QMGR]
         channel = event[c.CHANNEL]
@@ -486,9 +494,10 @@ def _tier(row: Row) -> int:
 def _sender_keys(
     qmgr: str, channel: str, owners: set[str], existing: Iterable[StatusKey]
 ) -> list[StatusKey]:
-    """Return the keys of the status rows for a queue manager's CLUSSDRs of one channel name.
+    """Return the keys of a queue manager's CLUSSDR instances of one channel name.
 
-    `owners` define the matching CLUSRCVR. If no row exists yet, there is a new key for each owner.
+    `owners` define the CLUSRCVR of that name. The result has the `existing` instances that lead to
+    an owner or, if there are none, a new key for each other owner.
     """
     chltype = ChannelType.CLUSSDR.value
     to_owners = [key for key in existing if key.remote_qmgr in owners]
@@ -587,8 +596,8 @@ class Estate:
         for member in self._snapshot.hosts(qmgr, xmitq):
             if member != qmgr:  # A shared channel runs on one member at a time.
                 self.statuses.end_instances(event | {c.QMGR: member})
-        # A channel that starts empties its queue. `is_significant` is false if only cluster
-        # channels have routinely started or ended, and no captured state changes for those.
+        # A channel that starts empties its transmission queue. That is skipped if cluster channels
+        # have only gone between INACTIVE and RUNNING, which leaves `is_significant` false.
         if event[c.STATUS] == _RUNNING and self.statuses.is_significant:
             self._reopen_queues(event)
         return is_known
@@ -609,14 +618,22 @@ class Estate:
         self._track_channels(table, owner, name, rows)
 
     def _track_clusters(self, key: tuple[str, str], rows: Iterable[Row], event: Row) -> None:
-        """Note since when an object is in a namelist's clusters, which its event does not name."""
+        """Update `without_clusters` after a configuration event.
+
+        An event can put an object into a namelist's clusters without naming them. The object's
+        clusters are then unknown until one of its `rows` has a cluster again. `key` is its (queue
+        manager, name).
+        """
         if any(row.get(c.CLUSTER) for row in rows):
             self.without_clusters.pop(key, None)
         elif lacks_clusters(event):
             self.without_clusters.setdefault(key, event[AT])
 
     def _track_channels(self, table: str, qmgr: str, name: str, rows: Iterable[Row]) -> None:
-        """Give the statuses a changed channel's definition, to match later events with it."""
+        """Pass a channel's new definition to `statuses`, which needs it for later events.
+
+        `rows` are the changed object's rows in `table`. Objects other than channels are ignored.
+        """
         if table == CLUSTER_CHANNELS.name:
             exists = self._definitions.is_receiver(qmgr, name)
             self.statuses.track_receiver(qmgr, name, exists=exists)

@@ -85,9 +85,12 @@ class Difference:
 
     @property
     def altered_rows(self) -> list[Row]:
-        """The new rows, with the old values of the columns that ALTER does not change."""
-        # An object has a row for each observer and cluster. _NOT_ALTERED are the columns, such as a
-        # suspension, that ALTDATE does not date.
+        """The object's rows as the change itself leaves them.
+
+        They are those of the next capture, except in the columns that ALTER does not set, such as a
+        suspension. ALTDATE does not date those, so they keep their old values.
+        """
+        # An object has a row for each observer and cluster.
         earlier = {(row.get(c.OBSERVER), row.get(c.CLUSTER)): row for row in self.old}
         rows = []
         for row in self.new:
@@ -163,12 +166,19 @@ class CapturePair:
         return not difference.is_deletion or self._is_listed(difference)
 
     def _have_authority_records(self, qmgr: str) -> bool:
-        """Return whether both captures have them. Even a complete dump can be taken without."""
+        """Return whether both captures have any authority records of a queue manager.
+
+        Even a complete dump can be taken without them, so their absence does not show a deletion.
+        """
         sides = (self.before.snapshot, self.after.snapshot)
         return all(side.lookup(AUTHORITIES, c.QMGR, [qmgr]) for side in sides)
 
     def _ran_without_definition(self, listener: Difference) -> bool:
-        """Return whether runmqlsr had started a listener, which only LSSTATUS then shows."""
+        """Return whether a listener ran in the first capture without being defined as an object.
+
+        Such a listener was started with runmqlsr. Only DISPLAY LSSTATUS shows it, and a dump does
+        not.
+        """
         was_defined = self.before.is_whole(listener.qmgr, "listener", listener.name)
         was_running = any(row[c.STATUS] for row in listener.old)
         return was_running and not was_defined
@@ -202,8 +212,8 @@ class CapturePair:
 
 def _difference(table: str, qmgr: str, name: str, old: list[Row], new: list[Row]) -> Difference:
     """Describe a changed object. `old` and `new` have the rows of its name on any queue manager."""
-    # An observer that has one cached row for a name sees no other instance of that name. So new
-    # rows are kept only for the observers that already had a view of it.
+    # Keep another queue manager's new view only if it already had a view of this name. An observer
+    # with a cached row for a name sees no other instance, so a first row would hide the rest.
     viewers = {row.get(c.OBSERVER) for row in old}
     shown = (row for row in new if is_own_row(row) or row[c.OBSERVER] in viewers)
     old_rows = [row for row in old if row[c.QMGR] == qmgr]
@@ -262,9 +272,10 @@ def _harmed_share(endings: Mapping[Ending, float]) -> float:
 
 
 def closest_to(differences: Collection[Difference], *flows: Flow) -> list[Difference]:
-    """Return the changes on the queue managers that some flows visit, or else all of them.
+    """Return the changes that most likely affect a put: those on queue managers along its `flows`.
 
-    A change's scope is matched by name, so it can include puts in an unrelated cluster.
+    If there are none, all are returned. This narrows the changes that were matched to the put by
+    name, which can include some in an unrelated cluster.
     """
     hops = [hop for flow in flows for hop in flow.hops]
     qmgrs = {hop.place.qmgr for hop in hops}

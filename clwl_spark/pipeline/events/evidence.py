@@ -157,20 +157,20 @@ def _early_statuses(following: Network, times: FactTimes, period: Period) -> Ite
 
 
 def _inherited_events(lake: Lake, period: Period, events: Events) -> list[Row]:
-    """Return the earlier events of the channels whose status a snapshot copies from its base.
+    """Return the earlier channel events that still apply to a snapshot created with --base.
 
-    The copied status does not include these events, so they are repeated at the period's start.
-
-    They are looked for from `inherited_from` on, which is the start of the first snapshot in the
-    chain of bases.
+    Such a snapshot copies the statuses that its own files lack from its base. The copies do not
+    reflect the events since the base's start, so those events are returned, dated at this period's
+    start. The base may itself have a base, back to the time `inherited_from`.
     """
     earlier_events = events.between(period.inherited_from, period.start)
     undecided = list(filter(is_status_event, earlier_events))
     heads = {head.snapshot_id: head for head in snapshot_catalog(lake).ordered}
     inherited: list[Row] = []
     head = period.head
-    # Go back from base to base, as long as the snapshot was ingested and so has no
-    # `changed_tables`. A channel's events count until a snapshot has a status of its own.
+    # Go back from base to base. Stop at a snapshot that events have derived, which has
+    # `changed_tables`. A channel's earlier events are dropped once a snapshot has captured its
+    # status again.
     while undecided and head.changed_tables is None and head.base in heads:
         base = heads.pop(head.base)
         captured = _channels_captured_again(lake, head.snapshot_id, base.snapshot_id)

@@ -113,10 +113,10 @@ class OutageReader:
             yield from self._reported(event)
 
     def _unreported_runs(self, stop: Row) -> Iterator[Row]:
-        """Yield the missing end of an outage, if a sender that is already down stops again.
+        """Yield an event that ends an outage, if a sender that is already down stops again.
 
-        The sender must have started in between. The start's time is unknown, so the outage ends
-        just before the new stop, and is noted as a gap.
+        The sender must have started in between, but no event says when. So the first outage is
+        ended just before the new `stop`, and its whole length is noted as a gap.
         """
         # Only a real stop event proves that the channel had started. A captured status does not.
         if stop[ORIGIN] == CAPTURE:
@@ -156,13 +156,20 @@ class OutageReader:
                 yield _with_status(status, key, status[c.STATUS] if shows_down else DEFAULT_STATUS)
 
     def _start_command(self, command: Row) -> Iterator[Row]:
-        """Yield the effect of START CHANNEL: it only enables a channel, and a sender then tries."""
+        """Yield the status that a START CHANNEL command gives to each STOPPED instance.
+
+        The command does not show that the channel connects. A sender becomes RETRYING, and a
+        receiver INACTIVE.
+        """
         for key in self._statuses.affected_keys(command):
             if self._statuses.status(key) == "STOPPED":
                 yield _with_status(command, key, _RETRYING if key.is_sending else DEFAULT_STATUS)
 
     def _end_is_unknown(self, event: Row) -> bool:
-        """Return whether a channel leaves the best tier, and MQ would not report its return."""
+        """Return whether an event takes a channel out of service, and nothing shows when that ends.
+
+        The caller then leaves the status as it is, so that the outage does not last forever.
+        """
         qmgr = event[c.QMGR]
         # Tier 1 is RUNNING and INACTIVE, in which a channel can send.
         if STATUS_TIERS.get(event[c.STATUS], 1) == 1:
@@ -183,7 +190,10 @@ class OutageReader:
         )
 
     def _note_break(self, stop: Row) -> None:
-        """Record an outage of unknown length as a gap, until the channel's next event."""
+        """Record as a gap an outage whose end MQ does not report.
+
+        The gap lasts until the channel's next event, or stays open if there is none.
+        """
         if is_down(stop[c.STATUS]):
             until = self._following.get(id(stop), {}).get(AT)
             for key in self._statuses.affected_keys(stop):

@@ -119,8 +119,9 @@ def _hash_events(events: pa.Table) -> NDArray[Any]:
     rows = events.drop_columns(c.SOURCE).to_pandas()
     # pandas 1.5 has nanoseconds, so a lake's hashes would change with the platform.
     rows[AT] = rows[AT].to_numpy("datetime64[us]").view(np.int64)
-    # Earlier releases had no `origin`. Hashing it would change all their hashes and rebuild their
-    # timelines, so a command only adds 1 to its hash.
+    # ORIGIN is not hashed with the other columns. Earlier releases lacked it, so all of their
+    # hashes would change and their timelines be rebuilt. Instead, a command's event adds 1 to its
+    # hash.
     is_command = np.zeros(len(rows), np.uint64)
     if ORIGIN in rows:
         is_command = np.array(rows.pop(ORIGIN) == Origin.COMMAND.value, np.uint64)
@@ -264,10 +265,8 @@ def _capture_times(lake: Lake) -> dict[str, dict[str, Any]]:
 def _starts_of_first_bases(heads: Iterable[SnapshotHead]) -> dict[str | None, int]:
     """Return for each snapshot the start of the first one in its chain of bases.
 
-    For a snapshot without a base, that is its own start.
-
-    A base is the snapshot from which another copies whatever its own files lack. `heads` must be in
-    order of time.
+    A base is the snapshot from which another copies whatever its own files lack. If C is based on
+    B, and B on A, all three get A's start. `heads` must be in order of time.
     """
     starts: dict[str | None, int] = {}
     for head in heads:

@@ -94,14 +94,14 @@ class Placing:
         self._follow(frozenset(self._pair.differences), puts)
 
     def _apply_due(self, windows: Mapping[Difference, Window], now: datetime) -> None:
-        """Apply the changes whose likeliest time has come, unless they would invent harm.
+        """Apply at `now` the changes whose likeliest time has come, unless they would invent harm.
 
-        A guessed change must not harm any put more than before. A certain one must not harm a put
-        that neither capture harms.
+        A change is *guessed* while its window is still open, and must then make no put fare worse.
+        After its window it is *certain*, and is held back only if it would harm a put that neither
+        capture harms. Changes that are held back are tried again at a later time.
         """
         due = [change for change in self._pending(windows) if windows[change].likeliest <= now]
-        # A change is guessed while its latest possible time is still to come. A lower MAXDEPTH is
-        # never guessed, because following a put does not show the harm that it does.
+        # A lower MAXDEPTH is never guessed, because trying a single put does not show its harm.
         guessed = [
             change
             for change in due
@@ -109,7 +109,6 @@ class Placing:
         ]
         self._apply(self._acceptable(guessed, self._more_harmed), now)
 
-        # Once its latest possible time has passed, a change has certainly happened.
         certain = [change for change in due if windows[change].latest <= now]
         # With all changes, the state is that of the next capture, which needs no check.
         if len(self._applied) + len(certain) < len(self._pair.differences):
@@ -128,10 +127,10 @@ class Placing:
         self._applied.update(dict.fromkeys(differences, time))
 
     def _acceptable(self, differences: list[Difference], objection: _Objection) -> list[Difference]:
-        """Return those of some changes that can be applied together without an objection.
+        """Return those of some changes that can be applied now without wrongly harming a put.
 
-        `objection` finds the puts that they would wrongly harm. The changes that are closest to
-        those puts are dropped, and the rest are tried again.
+        `objection` returns the puts that a state wrongly harms. The changes that most likely cause
+        that are dropped, and the rest are tried again until no such put is left.
         """
         while differences:
             candidate = frozenset([*self._applied, *differences])
@@ -181,10 +180,10 @@ class Placing:
         return {put: shares for put, shares in by_put.items() if any(shares)}
 
     def _follow(self, state: _State, puts: Collection[Put]) -> dict[Put, Flow]:
-        """Return the flow of each put in a state.
+        """Return the flow of each put if the changes in `state` apply to the first capture.
 
-        A flow is cached by the changes that can affect its put, so other changes do not make it be
-        planned again.
+        A flow is cached under only those changes that can affect its put, so it is reused in every
+        state that agrees on them.
         """
         keys = {put: (put, state & self._affecting(put)) for put in puts}
         missing = sorted(put for put, key in keys.items() if key not in self._flows)
@@ -202,9 +201,10 @@ class Placing:
         return self._relevant[put]
 
     def _possible_puts(self, difference: Difference) -> set[Put]:
-        """Return sample puts on which to try a change.
+        """Return sample puts on which to try a change, to see whether it does harm.
 
-        They are the puts that it can affect, but only from one sender of each kind.
+        They are the puts that it can affect. Of several senders whose puts fare alike, only one is
+        tried.
         """
         if difference in self._probes:
             return self._probes[difference]
@@ -245,7 +245,11 @@ class Placing:
 def _is_invented(
     shares: tuple[float, float], before: tuple[float, float], after: tuple[float, float]
 ) -> bool:
-    """Return whether a put has a kind of harm that it has under neither capture."""
+    """Return whether a mixed state harms a put in a way that neither capture does.
+
+    Each argument is the put's pair of harm shares: in that state, under the first capture, and
+    under the next one.
+    """
     compared = zip(shares, before, after, strict=True)
     return any(share and not (old or new) for share, old, new in compared)
 

@@ -163,10 +163,10 @@ def _failed_times(
 def _time_around_failure(
     sender: Sender, failed_at: datetime, history: Sequence[_SignOfLife], next_fetch: _SignOfLife
 ) -> tuple[datetime, datetime]:
-    """Return since and until when a failed start shows that a sender did not run.
+    """Return the start and end of the time in which a failed start shows that a sender did not run.
 
-    That ends at the next item of its sorted `history`, or else at `next_fetch`, when further events
-    would have been fetched.
+    `history` has the sender's events and possible starts, sorted. The time ends shortly before the
+    next of those. Without one, it ends before `next_fetch`, when newer events are due to be loaded.
     """
     # Within one second, a stop precedes the failure, and a start follows it.
     position = bisect_left(history, _SignOfLife(failed_at, is_start=True))
@@ -285,7 +285,8 @@ def _events_around(events: pa.Table, span: TimeSpan) -> list[Row]:
     rows = events.select([c.QMGR, c.CHANNEL, AT]).to_pandas()
     times = rows.groupby([c.QMGR, c.CHANNEL])[AT]
     is_needed = rows[AT].notna()
-    # A comparison with a missing neighbour is false, so each one is negated.
+    # An event is not needed if its channel's next one is before the span too, or its previous one
+    # is after it. Without such a neighbour the comparison is false, so the event stays.
     if span.since:
         next_is_before = times.shift(-1) < span.since
         is_needed &= ~next_is_before
@@ -319,9 +320,10 @@ def _silent_senders(
 
 
 def _starts_by_partner(events: Sequence[Row], partner_events: Sequence[Row]) -> list[datetime]:
-    """Return when a sender's partner started or ended, if its own `events` report no start.
+    """Return the times at which a sender may have started unnoticed, judging by its partner.
 
-    The sender can have started at any of these times.
+    These are the times at which the partner's queue manager started or ended. There are none if the
+    sender's own `events` include a start, because its starts are then reported.
     """
     if any(event[c.STATUS] == _RUNNING for event in events):
         return []
@@ -331,7 +333,11 @@ def _starts_by_partner(events: Sequence[Row], partner_events: Sequence[Row]) -> 
 def _last_event_time(
     channels: Iterable[tuple[str, str]], by_qmgr: dict[str, list[Row]], failures: Sequence[Row]
 ) -> datetime:
-    """Return the time up to which the events of some channels' queue managers are known."""
+    """Return the time of the latest event on the queue managers of some channels.
+
+    Anything after it may not be loaded yet. `channels` are (queue manager, channel) pairs, and
+    their failed starts, `failures`, count as events too.
+    """
     latest = [by_qmgr[qmgr][-1] for qmgr, _ in channels if qmgr in by_qmgr]
     times: list[datetime] = [event[AT] for event in (*latest, *failures)]
     return max(times)

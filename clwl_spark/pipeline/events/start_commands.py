@@ -27,6 +27,7 @@ def resolve_starts(events: pa.Table) -> pa.Table:
     The result has the corrected `origin`. A command is dropped if its channel connects within a
     minute.
     """
+    # Events that earlier releases stored have no origin, so there is nothing to decide.
     if events[ORIGIN].null_count == events.num_rows:
         return events
     events = events.sort_by(AT)
@@ -51,7 +52,11 @@ def resolve_starts(events: pa.Table) -> pa.Table:
 
 
 def _exports_connection(rows: pd.DataFrame) -> "pd.Series[bool]":
-    """Return for each event whether its export would have kept a connection name."""
+    """Return for each event whether the tool that exported it keeps connection names.
+
+    If it does, a start without a connection name is from a START CHANNEL command. If it does not,
+    such a start proves nothing.
+    """
     is_instance = rows[ORIGIN] == Origin.INSTANCE.value
     # Only an instance issues Channel Stopped, so a stop shows whether the export has the field.
     is_bare_stop = (rows[ORIGIN] == Origin.UNSTATED.value) & (rows[c.STATUS] != "RUNNING")

@@ -176,9 +176,13 @@ def _apply_evidence(
 
 
 def _step_of(event: Row, step: int) -> int:
-    """Return the start of the step, of `step` seconds, that an event belongs to."""
+    """Return the time, in microseconds, by which events are grouped into one snapshot.
+
+    That is the event's time, rounded down to a multiple of `step` seconds.
+    """
     time = to_epoch_micros(event[AT])
-    # An unreported start keeps its own time, or the next outage would hide it in the same step.
+    # An UNREPORTED event separates two outages. It keeps its own time, or the second outage would
+    # overwrite it within the same snapshot.
     if step == AUTOMATIC or event.get(ORIGIN) == UNREPORTED:
         return time
     return time - time % (step * SECOND)
@@ -277,7 +281,11 @@ def adopt_earlier_events(lake: Lake) -> None:
 
 
 def _marks_of_earlier_release(lake: Lake, events: Events) -> Iterator[_Mark]:
-    """Mark as up to date the snapshots that have a timeline, or events before a routed put."""
+    """Yield marks that keep an earlier release's events from changing results that it has routed.
+
+    A mark says that a snapshot's timeline is up to date. A snapshot gets one if it has a timeline
+    already, or if puts were routed after some of its events.
+    """
     # A step's `root` is its base.
     with_timeline = {step.root for step in lake.steps().values()}
     routed_until = _newest_put(lake) + 1
@@ -362,7 +370,8 @@ def _may_rebuild(lake: Lake, period: Period, step: int) -> bool:
     """Return whether an outdated timeline may be rebuilt or removed now."""
     if period.head.being_written:  # The snapshot's ingest has not finished.
         return False
-    # Only an automatic timeline is removed when routing skips its snapshot.
+    # If routing skips the snapshot, rebuilding removes its timeline. That is not done to one that
+    # the user has requested with --timeline, and so has a fixed step.
     return step == AUTOMATIC if period.is_skipped else not _has_expired(lake, period)
 
 

@@ -147,9 +147,10 @@ class ArchiveIndex:
 
 
 def _identity(document: Document) -> tuple[str, str]:
-    """Identify a document by its content, and also by its name unless it states a time.
+    """Return the key by which a document is recognized again: its hash, and its name if undated.
 
-    A dated dump is the same one after it is renamed. A script can have the same text every day.
+    A dump that states its time is still the same one after it is renamed. An undated script can
+    have the same text every day, so only its name tells the days apart.
     """
     name = "" if document.stamp else document.name
     return document.digest, name

@@ -43,7 +43,11 @@ def find_compressed_days(
 
 
 def _end_of_doubt(day_start: datetime, dump_times: Collection[datetime]) -> datetime:
-    """Return until when older definitions stand in for those of a skipped day: the next dump."""
+    """Return until when the results are in doubt, if one day's capture cannot be read.
+
+    Older definitions stand in for it until the lake's next dump. Without a next dump, the doubt
+    ends with the day.
+    """
     day_end = day_start + timedelta(days=1)
     # A stray file from before the lake's first dump concerns only its own day.
     if not dump_times or day_start <= min(dump_times):
@@ -58,7 +62,11 @@ def _is_unreadable(document: Document) -> bool:
 
 
 def _dump_times(lake: Lake) -> set[datetime]:
-    """Return when the stored definitions were captured. A plain ingest records only its start."""
+    """Return the times at which the lake's stored definitions were captured.
+
+    They come from `capture_log`. A snapshot that is not logged there counts as captured at its
+    start.
+    """
     log = lake.in_memory(CAPTURE_LOG.name, names=[c.SNAPSHOT_ID, "captured_at"])
     logged = set(log[c.SNAPSHOT_ID].unique().to_pylist())
     # A snapshot of a plain `clwl ingest` has no rows in the capture log. One with a base holds only

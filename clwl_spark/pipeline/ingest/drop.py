@@ -84,14 +84,15 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
 
 
 def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
-    """Return the put time from which dropping a snapshot outdates routing results, or None."""
+    """Return from which put time results become stale if a snapshot is dropped; None if none do."""
     head = next(head for head in snapshot_catalog(lake).ordered if head.snapshot_id == snapshot_id)
     if head.valid_from is None or not lake.count(RUNS.name):
         return None
     start = from_epoch_micros(head.valid_from)
     if not head.is_valid:
-        # Routing skips an invalid snapshot, but may have used it before it became invalid. Once its
-        # row is gone, nothing else shows that the restatement is still due.
+        # Routing skips an invalid snapshot, but may have used it while it was valid. Its row in
+        # `snapshots` then shows that a restatement is due. The drop deletes that row, so the cause
+        # has to be logged.
         return start if any(cause.since == start for cause in stale_causes(lake)) else None
     return start if _was_routed_under(lake, snapshot_id) else None
 

@@ -30,9 +30,10 @@ from clwl_spark.time_options import TimeSpan
 
 
 def serve_earlier_puts(lake: Lake) -> bool:
-    """Make sure that a copy of the first capture covers the puts that are older than it.
+    """Give the puts from before the first capture a snapshot, by storing a copy of that capture.
 
-    Return False if an unfinished run prevents that, and True otherwise, even if no copy is made.
+    Return False if an unfinished run prevents that, so that the caller can retry after the run.
+    Otherwise return True, even if no copy is needed or possible.
     """
     if not drop_outdated_copy(lake):
         return False
@@ -44,8 +45,8 @@ def serve_earlier_puts(lake: Lake) -> bool:
 
     earliest_snapshot = snapshot_catalog(lake).valid[0]
     first_put = _first_put_to_serve(lake, first_capture, earliest_snapshot)
-    # With expired puts or imported state there is no copy either, because the later puts could not
-    # be routed again without the state of that time.
+    # LAST means that no put needs a copy. A copy makes all later puts stale. They cannot be routed
+    # again if old messages were deleted or a state was imported, so then there is none either.
     if first_put == LAST or horizon(lake) or imported_before(lake):
         return True
 
@@ -59,14 +60,15 @@ def serve_earlier_puts(lake: Lake) -> bool:
 
 
 def _first_put_to_serve(lake: Lake, first_capture: SnapshotHead, earliest: SnapshotHead) -> int:
-    """Return the time of the first put that needs a copy; LAST if none does.
+    """Return the time of the first put that is older than every snapshot; LAST if there is none.
 
-    Such a put is older than the `earliest` valid snapshot.
+    `earliest` is the first valid snapshot, which may be an existing copy.
     """
     served_from = earliest.valid_from or 0
     # A put that is more than WRONG_CLOCK, a year, before the capture has a wrong time.
     credible_from = (first_capture.valid_from or 0) - WRONG_CLOCK
-    # The user can date a change of the first capture earlier, with --base and --valid-from.
+    # With --base and --valid-from, the user can start a snapshot before the first capture. The user
+    # has then chosen where the history begins, and no copy is made.
     is_dated_by_user = not earliest.is_copy and earliest != first_capture
     if served_from <= credible_from or is_dated_by_user:
         return LAST
@@ -85,7 +87,10 @@ def _first_put_between(lake: Lake, since: int, until: int) -> int:
 
 
 def drop_outdated_copy(lake: Lake) -> bool:
-    """Drop a copy that is not that of the first capture; return False if a run may be using it."""
+    """Drop any copy that is half written, or no longer matches the lake's first capture.
+
+    Return False if one has to stay for now, because an unfinished run may be using it.
+    """
     copies = [head for head in _all_snapshots(lake) if head.is_copy]
     for copy in copies:
         first = _first_capture(lake)
@@ -98,9 +103,9 @@ def drop_outdated_copy(lake: Lake) -> bool:
 
 
 def _first_capture(lake: Lake) -> SnapshotHead | None:
-    """Return the earliest ingested snapshot; None if it is in quarantine.
+    """Return the lake's earliest capture; None if there is none, or if it is in quarantine.
 
-    Copies, snapshots that change a base, replaced ones and half-written ones do not count.
+    Copies, snapshots that change a base, replaced ones and half-written ones are not captures.
     """
     for head in _all_snapshots(lake):
         if not (head.is_copy or head.base or head.replaced_by or head.being_written):
@@ -113,7 +118,10 @@ def _all_snapshots(lake: Lake) -> Sequence[SnapshotHead]:
 
 
 def _is_copy_of(lake: Lake, copy: SnapshotHead, first: SnapshotHead) -> bool:
-    """Return whether a copy was made of this capture, and since it was last ingested."""
+    """Return whether a copy has the current content of the capture `first`.
+
+    It does if it is named after that capture, and was written after the capture's last ingest.
+    """
     # A copy has the name of its capture with the suffix EARLIER.
     if copy.snapshot_id != first.snapshot_id + EARLIER:
         return False

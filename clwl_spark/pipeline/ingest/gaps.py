@@ -131,14 +131,19 @@ class Previous:
         return defined_qmgrs(self.table)
 
     def capture(self, qmgr: str) -> QmgrCapture:
-        """Return a queue manager's logged capture, or else what the snapshot implies."""
+        """Return a queue manager's row of this snapshot's log.
+
+        A snapshot without such a row counts as a complete capture at its start. If it does not
+        define the queue manager either, the row has no time.
+        """
         time = self.start if qmgr in self.defined else None
         return self.log.get(qmgr) or QmgrCapture(qmgr, CaptureState.COMPLETE, time)
 
     def fill(self, gap: QmgrCapture) -> QmgrCapture:
-        """Return a gap's row of the log, changed to say that this snapshot's definitions fill it.
+        """Return a gap's row of the log, updated to say that it keeps this snapshot's definitions.
 
-        If this snapshot has none for the queue manager, the row says that they are unknown.
+        If this snapshot has none for the queue manager, the row gets no capture time, which means
+        that its definitions are unknown.
         """
         if gap.qmgr not in self.defined:
             return replace(gap, captured_at=None, has_footer=None)
@@ -230,14 +235,16 @@ class GapSearch:
         return CaptureState.COMPLETE
 
     def _lacks_main_file(self, qmgr: str, file: DefiningFile | None) -> bool:
-        """Return whether a queue manager's main source of definitions is missing from the capture.
+        """Return whether a queue manager's dump is missing, although it has other files.
 
-        That is so if it used to have a dump, a script or a complete DISPLAY of its queues and
-        channels, and now has only files that added to that. `file` is the best one that it has.
+        For example, yesterday it had a dump, and today only its authority records or a DISPLAY of
+        some queues. The same goes for one that used to have a script, or a complete DISPLAY of its
+        queues and channels. `file` is the best file that it has now.
         """
         earlier = self.previous.capture(qmgr)
         had_dump = earlier.has_footer is not None  # It is None for any other kind of file.
         if file and not file.is_display:
+            # A script or a dump of authorities only adds to a dump, so it cannot replace one.
             is_addition = file.dumped_at is None or file.has_only_authorities
             return is_addition and had_dump
         # It now has at most DISPLAY output. That must list all queues and all channels if the
@@ -286,7 +293,11 @@ class GapSearch:
         return lacks_usual_footer and self._has_lost_objects(qmgr)
 
     def _is_footer_usual(self, *, had_footer: bool | None) -> bool:
-        """Return whether a dump has no earlier one to compare with, but others have a footer."""
+        """Return whether a dump should have a footer, judging by the capture's other dumps.
+
+        They decide only if `had_footer` is None, which means that its queue manager has no earlier
+        dump to compare with.
+        """
         return had_footer is None and any(file.has_footer for file in self.files.main.values())
 
     def _has_lost_objects(self, qmgr: str) -> bool:
@@ -315,7 +326,9 @@ class GapSearch:
         # The archive shows that it comes back after this absence.
         if qmgr in self.policy.returning:
             return CaptureState.MISSING
-        # An idle channel has no status, so silence does not show that a queue manager is gone.
+        # Nothing names it, but that is no proof, because an idle channel has no status. If the user
+        # has accepted it or puts could go to it, it is retired only if the full repositories
+        # confirm that.
         is_needed = qmgr in self.policy.accepted or self._was_destination(qmgr)
         is_unproven = is_needed and not self._has_left_its_clusters(qmgr)
         return CaptureState.MISSING if is_unproven else CaptureState.RETIRED
@@ -400,15 +413,16 @@ class GapSearch:
         return self._earlier_decision(qmgr, state)
 
     def _meaning_of_accept(self, qmgr: str, state: CaptureState) -> _Decision | None:
-        """Return the decision on a queue manager that this job's --accept names, if any.
+        """Return what --accept means for a queue manager: keep it, retire it, or nothing (None).
 
-        Jobs from before --retire also use --accept to retire an absent queue manager. So it means
-        "keep" only if something shows that the queue manager still exists.
+        Before --retire existed, users also retired an absent queue manager with --accept, and their
+        jobs may still do so. For an absent one, it therefore means "keep" only if there is a sign
+        that it still exists.
         """
         if not self._is_absent(qmgr, state) or self._is_in_use(qmgr):
             return _Decision.KEEP
-        # Nobody retires a queue manager that has a new dump, so --accept meant "keep" in the
-        # previous job if it had one then. An unknown one is just left out.
+        # If the previous job accepted it while it had a dump, the option cannot have meant
+        # "retire". An unknown queue manager has no definitions to keep, so it is just left out.
         was_accepted_with_dump = self.previous.capture(qmgr).is_accepted
         comes_back = qmgr in self.policy.returning
         means_keep = was_accepted_with_dump or comes_back or not self._is_known(qmgr)
@@ -432,7 +446,11 @@ class GapSearch:
         return _Decision.KEEP if self._is_still_kept(qmgr, state) else None
 
     def _has_another_dump(self, qmgr: str, state: CaptureState) -> bool:
-        """Return whether a queue manager's definitions are from a new main file, or from tables."""
+        """Return whether a queue manager has been captured again since the previous snapshot.
+
+        It has if it is present, and its main file is not the same as then. A capture from tables
+        has no files, and always counts as new.
+        """
         file = self.files.main.get(qmgr)
         is_same_file = file is not None and file.digest == self.previous.capture(qmgr).digest
         return not (is_same_file or self._is_absent(qmgr, state))
@@ -440,9 +458,10 @@ class GapSearch:
     def _is_still_kept(self, qmgr: str, state: CaptureState) -> bool:
         """Return whether the previous job's decision to keep a queue manager still applies.
 
-        It does not if it was about a file that has since gone, or if the queue manager now looks
-        retired and --accept no longer names it.
+        It ends in two cases. Either the user accepted a particular file, and that file is gone. Or
+        the queue manager now looks retired, and this job's --accept does not name it.
         """
+        # The user accepted a file, unless the definitions came from an earlier snapshot or night.
         was_about_a_file = not (self.previous.capture(qmgr).kept_from or qmgr in self.policy.lapsed)
         has_lost_its_file = was_about_a_file and self._is_absent(qmgr, state)
         is_gone = state == CaptureState.RETIRED and qmgr not in self.policy.accepted
@@ -457,9 +476,10 @@ class GapSearch:
         return qmgr in self.policy.lapsed or not self._has_definitions(qmgr, state)
 
     def _has_definitions(self, qmgr: str, state: CaptureState) -> bool:
-        """Return whether the capture has a queue manager's definitions, and not just additions.
+        """Return whether the capture has usable definitions of a queue manager.
 
-        DISPLAY output or authorities are only additions if its main file is MISSING.
+        If its dump is MISSING, DISPLAY output or authority records are not enough, because they
+        cover only some of its objects.
         """
         file = self.files.main.get(qmgr)
         is_addition = file is None or file.is_display or file.has_only_authorities
@@ -476,11 +496,11 @@ class GapSearch:
         return bool(self.still_putting([qmgr]))
 
     def _not_proven_retired(self, states: Mapping[str, CaptureState]) -> set[str]:
-        """Select the queue managers in state RETIRED that may only be missing.
+        """Return the queue managers in state RETIRED whose dump may only be missing.
 
-        One is doubtful if it still has puts. It is also doubtful if a *witness* in one of its
-        clusters is absent too. A witness is a peer whose status or view would otherwise have named
-        it.
+        A queue manager looks retired when nothing in the capture names it. That proves nothing if
+        it still has puts, or if a *witness* in one of its clusters is absent too. A witness is a
+        peer whose channel status or view of the cluster would have named it.
         """
         retired = {qmgr for qmgr in states if states[qmgr] == CaptureState.RETIRED}
         if not retired:
@@ -500,7 +520,11 @@ class GapSearch:
         return doubtful
 
     def _witnesses(self) -> set[str]:
-        """Return the queue managers whose status or view used to be captured, or that were gaps."""
+        """Return the queue managers whose output would normally show that their peers still exist.
+
+        These are the ones whose channel status or view of the cluster the previous snapshot has.
+        Its gaps count too, as it is unknown what they would have shown.
+        """
         with_status = distinct(self.previous.table(CHANNEL_STATUS.name), c.QMGR)
         with_view = distinct(self.previous.table(CLUSTER_CHANNELS.name), c.OBSERVER)
         gaps = {qmgr for qmgr, earlier in self.previous.log.items() if earlier.is_gap}
@@ -533,7 +557,11 @@ class GapSearch:
         return self._with_best_definitions(capture, time) if capture.is_gap else capture
 
     def _with_best_definitions(self, gap: QmgrCapture, file_time: datetime) -> QmgrCapture:
-        """Fill a gap from the previous snapshot, unless its own file of `file_time` is better."""
+        """Return a gap's row of the log, set to use the best definitions that are available.
+
+        Those are normally the previous snapshot's. The gap's own file, which is from `file_time`,
+        is used only in the two cases below.
+        """
         filled = self.previous.fill(gap)
         # An old dump is still used, unless the previous snapshot has newer definitions.
         if gap.state == CaptureState.OLD:

@@ -413,7 +413,11 @@ def _inspect(context: _Ingest, content: SnapshotContent, merged_into: Tables | N
 
 
 def _unchanged_if_repeat(context: _Ingest, reading: _Reading) -> _Reading:
-    """Leave a snapshot in use as it is, if these files only repeat an older release's ingest."""
+    """Report no change if the files only repeat an ingest that an older release has stored.
+
+    This release reads more attributes from the same files. That would change the snapshot, which is
+    an error once routing has used it. Any other `reading` is returned as it is.
+    """
     repeat = inspect_as_repeat(context.lake, context.snapshot_id, reading.inspection)
     if not repeat:
         return reading
@@ -421,7 +425,7 @@ def _unchanged_if_repeat(context: _Ingest, reading: _Reading) -> _Reading:
         f"snapshot '{context.snapshot_id}' was left unchanged, because routing has used it. To get "
         "the attributes that earlier releases did not store, ingest the files as a new snapshot"
     )
-    # With no queue manager `repeatable`, no digests are stored by which later ingests skip files.
+    # An empty `repeatable` stores no digests, so a later ingest does not skip these files.
     content = replace(reading.content, notes=(*reading.content.notes, note), repeatable={})
     return reading._replace(content=content, inspection=repeat)
 
@@ -432,7 +436,7 @@ def _write(context: _Ingest, reading: _Reading, valid_from: datetime | None) -> 
     context.on_progress("writing", 0, 1)
     _write_fact_times(context, reading, head.valid_from)
     commit_snapshots(context.lake, reading.inspection, snapshot_frame(context.lake, head))
-    # The commit ignores a head in which only the version of its base has changed.
+    # `commit_snapshots` does not rewrite a head if only its `base_loaded_at` has changed.
     if context.old is not None:
         renew_base(context.lake, head)
     context.digests.record(reading.content)
@@ -503,7 +507,10 @@ def snapshot_tables(lake: Lake, snapshot_id: str, *, merging: bool = False) -> d
 
 
 def with_empty_captures(content: SnapshotContent, sources: Sources) -> SnapshotContent:
-    """Mark the ingested files as skipped if they are valid MQ output but yield no rows."""
+    """Mark the files as skipped if they are valid MQ output, but yield no rows.
+
+    `require_usable` then accepts them, instead of failing because nothing can be used.
+    """
     # `qmgrs` has the queue managers that the files belong to, so it is empty for unknown content.
     if content.used or content.rejects or content.passed or not content.qmgrs:
         return content
@@ -538,7 +545,10 @@ def require_usable(
 
 
 def describes_cluster(content: SnapshotContent) -> bool:
-    """Return whether parsed files gave any rows besides MQSC actions and failed DISPLAYs."""
+    """Return whether parsed files have enough content to make a snapshot of.
+
+    Commands such as REFRESH CLUSTER, and records of failed DISPLAYs, are not enough by themselves.
+    """
     other_tables = (ACTIONS.name, VIEWS.name)
     return any(count for table, count in content.given.items() if table not in other_tables)
 
@@ -588,7 +598,11 @@ def _find_snapshot(lake: Lake, snapshot_id: str) -> _StoredSnapshot | None:
 
 
 def _find_base(lake: Lake, base: str, old: _StoredSnapshot | None) -> _StoredSnapshot | None:
-    """Return the row of the `--base` snapshot; raise if it is missing or half written."""
+    """Return the row of the `--base` snapshot; raise if it is missing or half written.
+
+    `old` is the existing snapshot that is being ingested into. If it is named as its own base, it
+    is returned without that check.
+    """
     if old is not None and old.snapshot_id == base:
         return old
     return _find_snapshot(lake, snapshot_catalog(lake).whole(base).snapshot_id)
@@ -682,7 +696,10 @@ class FileDigests:
         return read(self._sources)
 
     def record(self, content: SnapshotContent) -> None:
-        """Store a hash of each queue manager's ingested files, after the snapshot is written."""
+        """Store a hash of each queue manager's files, so the next ingest can skip unchanged ones.
+
+        Call it after the snapshot is written.
+        """
         # `repeatable` has the queue managers whose files would change nothing if they were merged
         # again. Only those get a digest, and nothing is written if they have the right one already.
         if not self._files or self._unchanged_qmgrs() == content.repeatable:
@@ -715,8 +732,8 @@ class FileDigests:
     def _context_text(self) -> str:
         """Return, as text, everything besides the files that the result of an ingest depends on.
 
-        It is hashed with the files, so that another release, option or stored snapshot skips
-        nothing.
+        It is hashed together with the files. So after a change of the release, the options or the
+        stored snapshot, no digest matches, and all files are read again.
         """
         heads = self._snapshot_rows(SNAPSHOTS.name)
         head_states = [(str(head[c.LOADED_AT]), head[c.BEING_WRITTEN]) for head in heads]

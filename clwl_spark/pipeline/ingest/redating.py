@@ -97,18 +97,22 @@ def _heads_read_in_other_zone(
 
 
 def _reads_as(sources: Sources, zone_name: str | None, start: datetime) -> bool:
-    """Return whether some files give a start in a zone. One that the user specified differs."""
+    """Return whether the files' capture time equals `start` when they are read in a zone.
+
+    If so, a snapshot took its start from these files, and not from an option of the user's.
+    """
     zone = parse_zone(zone_name) if zone_name else None
-    # They are read with and without the offsets that their status shows, as earlier releases
-    # ignored those.
+    # This release also uses the UTC offsets that the status files show, and earlier ones did not.
+    # Either may have stored the snapshot, so both readings are tried.
     readings = (files_time(sources, zone, by_offsets=by_offsets) for by_offsets in (True, False))
     return any(reading and reading.time == start for reading in readings)
 
 
 def _has_only(lake: Lake, snapshot_id: str, sources: Sources) -> bool:
-    """Return whether a snapshot consists of these dumps, and had no other files added to it.
+    """Return whether a snapshot was read from exactly these dumps, with no other files added.
 
-    A dump may have been renamed or corrected since.
+    Only then can it be dropped and stored again from them without losing anything. A dump may have
+    been renamed or corrected since.
     """
     (row,) = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
     # `source` lists the places that were ingested, separated by semicolons.

@@ -90,7 +90,7 @@ class Revisions:
         return f"{self.name}.r{max(self._by_number) + 1}" if self._by_number else self.name
 
     def flawed(self, snapshot_id: str) -> set[str]:
-        """Return the queue managers that a snapshot's own capture did not supply in full."""
+        """Return the queue managers that a snapshot's capture lacked: gaps and retired ones."""
         log = read_log(self.lake, snapshot_id).values()
         return {
             capture.qmgr
@@ -99,7 +99,10 @@ class Revisions:
         }
 
     def is_displaced(self, head: SnapshotHead) -> bool:
-        """Return whether a snapshot was replaced by one that lacks a queue manager which it had."""
+        """Return whether a snapshot was replaced by a less complete one with the same start.
+
+        The replacement is less complete if it lacks the dump of a queue manager that this one had.
+        """
         rival = head.replaced_by
         return bool(rival and self.flawed(rival) - self.flawed(head.snapshot_id))
 
@@ -123,13 +126,14 @@ class Revisions:
         """Return the snapshot whose definitions fill the gaps of a capture that begins at `start`.
 
         That is the last valid one up to then. An earlier attempt at the same capture counts only if
-        it has all of its queue managers.
+        it has no gaps and no retired queue managers.
         """
         for head in reversed(self._heads):
             if head.status != SnapshotStatus.VALID or start_of(head) > start:
                 continue
             previous = Previous.of(self.lake, head)
-            # An earlier attempt at this capture must not keep a retirement from being undone.
+            # An attempt that retired a queue manager lacks its definitions. Only an older snapshot
+            # can supply them, if the user takes that decision back.
             has_retired = any(capture.is_retired_by_user for capture in previous.log.values())
             if start_of(head) < start or not (has_retired or self.flawed(head.snapshot_id)):
                 return previous
@@ -138,11 +142,11 @@ class Revisions:
     def repaired(
         self, files: CaptureFiles, captured: datetime, max_lag: timedelta
     ) -> SnapshotHead | None:
-        """Return the snapshot that these files complete or correct; None for a new capture.
+        """Return the snapshot that these files complete or correct; None if they are a new capture.
 
-        Only the last snapshot that starts no later than the files' time, `captured`, is considered.
-        If it starts earlier, that must be by at most `max_lag`, and only some dumps may have
-        changed.
+        `captured` is the files' time, and the only candidate is the last snapshot up to then. A
+        snapshot can be up to `max_lag` older, because dumps that are taken again move the files'
+        time forward.
         """
         earlier_heads = [head for head in self._heads if start_of(head) <= captured]
         if not earlier_heads:
@@ -162,13 +166,14 @@ class Revisions:
         return _Changes(log, changed, supplied_late=changed - complete_before)
 
     def _is_correction(self, head: SnapshotHead, files: CaptureFiles, changes: _Changes) -> bool:
-        """Return whether files that have a snapshot's own time correct it.
+        """Return whether files with a snapshot's own time correct it, and so should replace it.
 
-        They do if they fill a gap, change a dump or add a file, or if its files could be read in
-        two ways. A snapshot without a log cannot be compared.
+        They do if they fill a gap, change a dump or add a file. They also do if the snapshot's own
+        files were ambiguous. Without a log there is nothing to compare, and the result is false.
         """
         log = changes.log
-        # New status or an edited script next to the same dumps is news, and not a correction.
+        # Only changed dumps count. An edited script next to the same dumps is a later change, and
+        # not a correction.
         without_dump = {qmgr for qmgr, file in files.main.items() if file.dumped_at is None}
         changed_dumps = changes.changed - without_dump
         has_more_files = any(files.counts.get(qmgr, 0) > log[qmgr].files for qmgr in log)
@@ -178,9 +183,10 @@ class Revisions:
 
 
 def _is_partial_retry(head: SnapshotHead, files: CaptureFiles, changes: _Changes) -> bool:
-    """Return whether files are a snapshot's own, with some dumps taken again to repair it.
+    """Return whether the files are a snapshot's own capture, with only some dumps taken again.
 
-    The new dumps must only fill its gaps, unless it is quarantined.
+    If all files are new, they are a new capture. The new dumps may only fill the snapshot's gaps,
+    unless it is quarantined, in which case any dump may have been corrected.
     """
     are_all_new = files.main.keys() <= changes.changed
     if not changes.changed or are_all_new:

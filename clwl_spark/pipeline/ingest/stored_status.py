@@ -76,10 +76,10 @@ class KeptStatus:
     channel_times: dict[str, dict[str, int]]
 
     def added_to(self, times: FactTimes, start: datetime) -> FactTimes:
-        """Add the times of these statuses to those of a snapshot that begins at `start`.
+        """Return a new snapshot's `times`, extended by when these kept channel statuses were taken.
 
-        `times.statuses` has only the statuses that are older than their snapshot. So a queue
-        manager is left out unless it has such a status, and no time is later than `start`.
+        Only times before the snapshot's `start` are recorded. So a queue manager is added only if
+        it has such a time, and its later times are set to `start`.
         """
         latest = to_epoch_micros(start)
         statuses = dict(times.statuses)

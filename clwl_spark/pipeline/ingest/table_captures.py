@@ -103,7 +103,11 @@ class SnapshotPlan(NamedTuple):
     respelled: list[TableSnapshot]
 
     def add_stored(self, snapshot: TableSnapshot, stored: TableSnapshot) -> None:
-        """Add a snapshot that the lake has with the same content, as `stored`."""
+        """Add a snapshot that the lake already has, as `stored`, with the same cleaned rows.
+
+        If the user has written those rows differently, it is noted for an update of its
+        fingerprints.
+        """
         self.snapshots.append(snapshot)
         if _fingerprints(stored) != _fingerprints(snapshot):
             self.respelled.append(snapshot)
@@ -136,7 +140,10 @@ def _assemble(snapshot: TableSnapshot, stored_rows: Callable[[str, str], pa.Tabl
 
 
 def _expired_starts(starts: Collection[datetime], expired_until: datetime | None) -> set[datetime]:
-    """Return the starts that need no new snapshot, because their puts cannot be routed again."""
+    """Return the start times for which no snapshot need be written any more.
+
+    These are the ones before `expired_until`, because the messages of that time were deleted.
+    """
     # The last snapshot is needed even if it is old, because new puts will use it.
     all_but_last = sorted(starts)[:-1]
     return {start for start in all_but_last if expired_until and start < expired_until}
@@ -183,8 +190,9 @@ class StoredTables:
             time = row["captured_at"]
             capture = TableCapture(time, row["fingerprint"], row["digest"], stored_in=snapshot_id)
             captures[row[c.TABLE]] = capture
-            # A carried capture enters the history only through the snapshot that it started. So
-            # dropping the snapshot of a wrong capture also removes it from the later ones.
+            # A capture that was carried over belongs to an earlier snapshot, and only that one adds
+            # it to the history. So dropping that snapshot removes a wrong capture from the later
+            # ones too.
             if not row["is_carried"]:
                 self.histories[row[c.TABLE]][time] = capture
         self._snapshots[start] = TableSnapshot(snapshot_id, start, captures)
@@ -281,7 +289,10 @@ class StoredTables:
         self._lake.replace(TABLE_CAPTURES.name, arrow_rows, c.SNAPSHOT_ID, snapshot_ids)
 
     def _commit(self, batch: Sequence[_NewSnapshot], source: str) -> None:
-        """Write some snapshots together. What describes them comes first, in case of a kill."""
+        """Write some snapshots in one commit.
+
+        Their times and log are written first, so that a kill cannot leave a snapshot without them.
+        """
         names = frozenset(new.snapshot.snapshot_id for new in batch)
         self._write_times_and_log(batch, names)
         heads = [
@@ -370,9 +381,10 @@ def _unused_name(name: str, taken: set[str]) -> str:
 
 
 def _status_times(snapshot: TableSnapshot, qmgrs: Sequence[str]) -> FactTimes:
-    """Return a snapshot's fact times, with the time of a status carried from an earlier capture.
+    """Return a snapshot's `times`, with the real time of a status that is older than the snapshot.
 
-    Without that time, the old status would undo the events that came after it.
+    Such a status was carried over from an earlier capture. If it counted as taken at the snapshot's
+    start, it would undo the channel events in between.
     """
     times = [snapshot.captures[name].time for name in STATUS_TABLES if name in snapshot.captures]
     if not times or max(times) == snapshot.start:

@@ -88,8 +88,8 @@ def ingest_capture(
     Raises:
         IngestError: as for `ingest`, or no queue manager was captured at all.
     """
-    # A repeat is left to the plain ingest, which is faster. Standard input (`text`) is not, and nor
-    # are files that can be read in two ways, whose disputes have to be stored.
+    # If the capture only repeats a stored one, the plain ingest is faster. That shortcut is not for
+    # standard input (`text`), nor for ambiguous files, whose doubts have to be stored.
     revisions = Revisions(lake, name)
     if _may_merge(revisions, options) and sources.text is None and not _disputes(sources):
         with suppress(LakeStateError):  # The snapshot is in use and would change, so revise it.
@@ -115,7 +115,7 @@ def ingest_capture(
 
 
 def _disputes(sources: Sources) -> list[Reject]:
-    """Return the doubts which say that some files can be read in two ways."""
+    """Return the rejects which say that the files are ambiguous, as an undated dump can be."""
     return [reject for reject in sources.doubts if reject.text in DISPUTES]
 
 
@@ -138,7 +138,8 @@ def _read_capture(
     # Find the queue managers that are missing, and read again with their last known definitions.
     search = _gap_search(revisions, content.tables, files, start.time, policy)
     captures = search.captures()
-    if not options.has_later_capture:  # A past night cannot be captured again, so it is a doubt.
+    # Fail only for the newest capture, which can be taken again. A past one keeps its gaps.
+    if not options.has_later_capture:
         _require_some_capture(search, captures, sources)
     rejects_of_files = content.rejects
     if any(capture.is_gap or capture.state == CaptureState.ACCEPTED for capture in captures):
@@ -257,7 +258,10 @@ def _add_last_known_rows(tables: dict[str, pa.Table], search: GapSearch, qmgr: s
 
 
 def has_puts_of_retired(lake: Lake, summary: ingest.IngestSummary) -> bool:
-    """Return whether puts that were loaded after an ingest disprove one of its retirements."""
+    """Return whether a queue manager that an ingest has retired has puts since that snapshot.
+
+    Such puts show that it still exists. They may have been loaded only after the ingest.
+    """
     retired = [
         capture.qmgr
         for capture in summary.captures
@@ -316,8 +320,8 @@ def _choose_start(
     captured = files_time(sources, options.zone) if options.from_capture else None
     if captured is None:
         return default
-    # A snapshot of this name keeps its start if it is from the same files, or of about the same
-    # time. A name that the user gives again on another day does not move that day into the past.
+    # If a snapshot has this name already, keep its start for the same files, or for files of about
+    # the same time. If the user reuses the name on a later day, that day gets its own start.
     is_same_day = captured.time - default.time <= policy.max_lag
     if revisions.latest and (options.is_named_by_content or is_same_day):
         return default
@@ -351,13 +355,14 @@ def _gap_search(
 def _require_some_capture(
     search: GapSearch, captures: Sequence[QmgrCapture], sources: Sources
 ) -> None:
-    """Raise `IngestError` if no queue manager has a usable dump, as `collect` does.
+    """Raise `IngestError` if the capture has gaps, and no usable definitions of any queue manager.
 
-    Such a capture has no dump that could give it a time.
+    Such a capture has no dump that could give it a time. `collect` fails in the same case.
     """
     gaps = [capture for capture in captures if capture.is_gap]
     # A gap is unknown if no earlier definitions fill it.
     usable = search.defined - {gap.qmgr for gap in gaps if gap.is_unknown}
+    # If neither this capture nor the previous one defines anything, `require_usable` decides.
     has_only_failures = gaps and not usable and (search.defined or search.previous.defined)
     if has_only_failures:
         raise IngestError(
@@ -369,10 +374,10 @@ def _require_some_capture(
 def _with_last_known(
     readings: Sequence[FileReading], search: GapSearch, captures: Sequence[QmgrCapture]
 ) -> list[FileReading]:
-    """Return the parsed files, with each gap's definitions taken from the previous snapshot.
+    """Return the parsed files, preceded by scripts that fill each gap from the previous snapshot.
 
-    Definitions from untrusted dumps, and those of the queue managers that the user has retired, are
-    removed.
+    Definitions that must not be used are removed from the files: those from a faulty dump, and
+    those of a queue manager that the user has retired.
     """
     last_known = list(_last_known_readings(search, captures))
     untrusted = {(capture.file, capture.qmgr) for capture in captures if _has_bad_file(capture)}
@@ -392,17 +397,25 @@ def _last_known_readings(
 
 
 def _has_bad_file(capture: QmgrCapture) -> bool:
-    """Return whether a queue manager is a gap whose own file is not to be used."""
-    # Such a gap is either filled from an earlier snapshot, or has no definitions at all.
+    """Return whether the definitions in a queue manager's own file have to be discarded.
+
+    That is so if the file is faulty, for example cut short, and the search for gaps has decided
+    against using it.
+    """
+    # The search has then chosen an earlier snapshot's definitions, or none at all.
     is_replaced = bool(capture.kept_from) or capture.is_unknown
-    # In the other states, its file is cut short, old, failed or only a stand-in from `collect`.
+    # MISSING has no faulty file, and with ACCEPTED the user vouches for the files.
     return is_replaced and capture.state not in (CaptureState.MISSING, CaptureState.ACCEPTED)
 
 
 def _without_definitions(
     reading: FileReading, untrusted: Collection[tuple[str, str]], retired: Collection[str]
 ) -> FileReading:
-    """Remove from a parsed file the `retired` queue managers, and the `untrusted` (file, qmgr)."""
+    """Return a parsed file without the definitions that must not be used.
+
+    Those are all of the `retired` queue managers', and those of the `untrusted` pairs of file name
+    and queue manager.
+    """
     kept = []
     # A file has a state for each of its queue managers. One without definitions is always kept,
     # because it can still supply status.
@@ -433,8 +446,9 @@ def _store(
     incomplete = tuple(capture for capture in captures if capture.state != CaptureState.COMPLETE)
     tables = _with_failed_dumps(tables, captures)
 
-    # A repeat writes no snapshot, and can only supply the time zone. But a revision that an
-    # incomplete snapshot has replaced (`is_displaced`) is stored again, to come back into force.
+    # If the latest revision has the same start and content, only its time zone is updated. But if a
+    # less complete snapshot has replaced it (`is_displaced`), it is stored again, so that it comes
+    # back into force.
     latest = revisions.latest
     if latest and start_of(latest) == start and not revisions.is_displaced(latest):
         inspection = inspect_tables(lake, latest.snapshot_id, tables)
@@ -452,9 +466,10 @@ def _store(
 
 
 def _with_failed_dumps(tables: Tables, captures: Sequence[QmgrCapture]) -> Tables:
-    """Record in the table `captures` a failed dump of each queue manager without any definitions.
+    """Return the tables, with a row in `captures` for each queue manager of unknown definitions.
 
-    That makes a put unknown instead of failed, if the name could be on that queue manager.
+    The row records that its dump failed. A put to a name that could be on that queue manager then
+    gets the verdict unknown, instead of failing.
     """
     unknown = [capture.qmgr for capture in captures if capture.is_unknown]
     marks = [{c.QMGR: qmgr, c.SUBJECT: DUMP, c.WHOLE: False} for qmgr in unknown]

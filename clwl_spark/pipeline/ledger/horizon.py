@@ -91,7 +91,11 @@ def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> in
 
 
 def _expected_puts(lake: Lake, expired: int, states: Mapping[str, Chain]) -> _ExpectedPuts:
-    """Collect from the saved states the puts that must still exist, from `expired` on."""
+    """Return the put times that `messages` must still have, unless somebody deleted rows by hand.
+
+    They are those of each sender's first put of each day, according to the saved `states`. Times
+    before `expired` are left out, because clwl itself has deleted those messages.
+    """
     # A chain's first item is before any put.
     spans = [state.span for chain in states.values() for state in chain[1:]]
     first_puts = {span.oldest for span in spans if span.oldest > FIRST and span.oldest >= expired}
@@ -102,14 +106,18 @@ def _expected_puts(lake: Lake, expired: int, states: Mapping[str, Chain]) -> _Ex
 
 
 def _may_lack_puts(lake: Lake, expected: _ExpectedPuts) -> bool:
-    """Return whether the messages have to be read to rule out a deletion."""
-    # If the row count is still right, nothing was deleted.
+    """Return whether messages may have been deleted by hand. This cheap test often saves a scan."""
+    # Known puts need to be looked for only if the row count of `messages` is no longer right.
     return expected.has_unknown_times or bool(expected.first_puts and not _are_intact(lake))
 
 
 def _oldest_rows(lake: Lake, expected: _ExpectedPuts) -> _OldestRows:
-    """Find where the lake's messages and outcomes now begin."""
-    # Messages that clwl itself has unloaded are recorded as stale, and are no deletion by hand.
+    """Return the earliest put times that `messages` and `outcomes` still have.
+
+    Messages that clwl itself has unloaded count as present, so that they are not mistaken for a
+    deletion by hand.
+    """
+    # An unload is logged as a STALE change, with the earliest put time that it removed.
     stale_changes = recorded_changes(lake, ChangeKind.STALE)
     unloaded_times = [to_epoch_micros(change.put_time) for change in stale_changes]
     first_known_put = min(expected.first_puts, default=LAST)
@@ -119,8 +127,13 @@ def _oldest_rows(lake: Lake, expected: _ExpectedPuts) -> _OldestRows:
 
 
 def _shows_deletion(lake: Lake, expected: _ExpectedPuts, oldest: _OldestRows) -> bool:
-    """Return whether there is any sign of a deletion by hand. The cheapest is tried first."""
+    """Return whether old messages were deleted by hand.
+
+    There are three signs: outcomes that are older than any message, an expected put that is
+    missing, and wrong row counts. The cheapest is tried first.
+    """
     have_outcomes_outlived_messages = oldest.outcome < oldest.message
+    # Only the start of the lake is checked: up to where its rows now begin, or to the first unload.
     checked_until = min([oldest.kept_from, *oldest.unloaded_times])
     earlier_puts = sorted(time for time in expected.first_puts if time < checked_until)
     messages = lake.read_or_empty(MESSAGES.name)
@@ -143,9 +156,8 @@ def _lacks_any(messages: DataFrame, put_times: Sequence[int]) -> bool:
 def _first_time(lake: Lake, table: str, condition: Column, expected: int) -> int:
     """Return the earliest put time of a table's rows that meet a condition; LAST if none does.
 
-    The files up to the `expected` time are tried first, which usually saves a scan of the table.
-    That matters because every restatement asks for this, once a rerun or an unload has removed a
-    put.
+    `expected` is a guess at the result. The rows up to that time are read first, which usually
+    saves a scan of the whole table.
     """
     early = lake.during(TimeSpan.including(None, from_epoch_micros(expected)))
     first = first_put_time(early.read_or_empty(table).where(condition))
@@ -159,7 +171,11 @@ def first_put_time(rows: DataFrame) -> int:
 
 
 def _are_intact(lake: Lake, table: str = MESSAGES.name) -> bool:
-    """Return whether `messages` or `outcomes` still has the row count that routing recorded."""
+    """Return whether `messages` or `outcomes` has as many rows as `runs` says it should.
+
+    For `messages`, that includes the rows that are not routed yet. If their number is unknown, the
+    result is false.
+    """
     # `runs` counts the rows of each of these tables in a column of the table's name.
     runs = lake.in_memory(RUNS.name, names=[table, RESTATES])
     # A restatement counts its messages a second time, so it is left out.

@@ -69,18 +69,22 @@ class Changes:
 
 
 def open_journal(lake: Lake) -> None:
-    """Start the journal of a lake that has none. Its earlier runs count as reported."""
+    """Start the journal of a lake that has none, with a report that covers its earlier runs.
+
+    The first job then reports only what changes from now on, and not the lake's whole history.
+    """
     if _entries(lake):
         return
 
-    # The first row covers the last ordinary run, and the restatements after it.
-    latest: list[Row] = []
+    # A job that finds nothing new repeats the last report. So this one names the last ordinary run,
+    # and the restatements after it.
+    latest_runs: list[Row] = []
     for run in reversed(_finished_runs(lake)):
-        latest.insert(0, run)
+        latest_runs.insert(0, run)
         if not run[RESTATES]:
             break
-    since = min(_first_puts(latest), default=None)
-    record_reported(lake, Changes(since, latest))
+    since = min(_first_puts(latest_runs), default=None)
+    record_reported(lake, Changes(since, latest_runs))
 
 
 def record_changed(lake: Lake, times: TimeRanges) -> None:
@@ -112,19 +116,24 @@ def unreported_changes(lake: Lake) -> Changes:
 
     changed_times = [entry["since"] for entry in new_entries]
     since = min([*changed_times, *_first_puts(new_runs)], default=None)
-    # The first row only opens the journal. A lake's old doubts are no news to its first job.
+    # Doubts that were found after the last job are new. The first report is not from a job but from
+    # `open_journal`, and a lake's first job treats no doubt as new.
     last_job = last_report["recorded_at"] if len(reports) > 1 else None
     return Changes(since, new_runs, found_after=last_job, known_causes=last_report["causes"])
 
 
 def _last_reported(reports: Sequence[Row], runs: Sequence[Row]) -> Changes:
-    """Return the changes of the last verdict, for a job that only repeats it."""
+    """Return the changes that the last verdict covered, so that a rerun gives the same verdict.
+
+    `reports` are the journal's reports, and `runs` the finished runs, both oldest first.
+    """
     last_report = reports[-1]
     # The first report is written by `open_journal`, and not by a job.
     is_from_a_job = len(reports) > 1
     batches = range(last_report["first_batch"], last_report["last_batch"] + 1)
     found_after = last_report["found_after"]
-    # A lake's first job has no `found_after`. In its repeat, only later doubts are new.
+    # A doubt counts as new if it was found after `found_after`. A lake's first job has no such
+    # time, so its rerun uses the time of that job's report.
     if is_from_a_job and not found_after:
         found_after = last_report["recorded_at"]
     return Changes(

@@ -76,8 +76,9 @@ class DirectPath:
 def is_another_alive(file: DirectPath | HadoopPath) -> bool:
     """Return whether another routing process is alive, judging by its heartbeat file.
 
-    If none is, this process takes the file over. After a kill that takes `SILENT_BEATS` heartbeat
-    intervals. An inaccessible file counts as no process.
+    If none is, this process takes the file over. After a kill, that takes `SILENT_BEATS` heartbeat
+    intervals. An inaccessible file counts as no process. That is safe, because Delta's transactions
+    still keep two runs from storing the same batch.
     """
     try:
         if file.write_new(_beat_text()):
@@ -85,7 +86,8 @@ def is_another_alive(file: DirectPath | HadoopPath) -> bool:
         # The file exists, so watch whether its owner still rewrites it.
         before = file.fingerprint()
         after = None if before is None else _wait_for_beat(file, before)
-        if after is None:  # its run has ended meanwhile; a third one may be faster
+        # The owner has finished and deleted the file. Another process may create it first.
+        if after is None:
             return not file.write_new(_beat_text())
         if after != before:
             return True
@@ -147,9 +149,9 @@ def exclusively(lake: Lake, patience: float = 0.0) -> Iterator[None]:
     If another process has the lock, wait for up to `patience` seconds, and then raise
     `LakeBusyError`. A lake without the table `runs` has nothing to lock.
     """
-    # A step may remember that the table was missing, so the lake is asked again.
+    # "Missing" may be a cached answer, so the store is asked again before the lock is skipped.
     if not lake.exists(RUNS.name):
-        lake.look_again()  # The first run may have begun within this step.
+        lake.look_again()
     if not lake.exists(RUNS.name):
         yield
         return
@@ -176,7 +178,11 @@ def _wait_for_lock(lake: Lake, stack: ExitStack, patience: float) -> None:
 
 @contextmanager
 def one_runner(lake: Lake) -> Iterator[None]:
-    """Keep other processes from routing the lake during the block, or raise `LakeBusyError`."""
+    """Keep other processes from routing the lake during the block, or raise `LakeBusyError`.
+
+    It locks the folder of `runs` if it can, and otherwise keeps a heartbeat file. If neither is
+    possible, only Delta's transactions keep two runs apart.
+    """
     # An enclosing `exclusively` block holds the lock already.
     if lake.path(RUNS.name) in _OWNED.get():
         yield
@@ -189,7 +195,7 @@ def one_runner(lake: Lake) -> Iterator[None]:
             if is_another_alive(heartbeat):
                 raise lake_busy_error(lake)
             stack.enter_context(beating(heartbeat))
-        lake.look_again()  # The last owner has written until now.
+        lake.look_again()  # See what the previous holder of the lock has committed.
         yield
 
 

@@ -40,7 +40,11 @@ from clwl_spark.tables import columns as c
 
 
 def is_all_routed(lake: Lake, run: Run) -> bool:
-    """Return whether table `messages` certainly has not changed since it was last routed."""
+    """Return whether table `messages` certainly has not changed since it was last routed.
+
+    A run can then end at once. If in doubt, the result is false, and the run looks for new
+    messages.
+    """
     taken = mark_before(lake, run)
     # A negative version means that nothing was read yet, or that it is unknown how much.
     if taken is None or taken.version < 0:
@@ -84,13 +88,13 @@ def mark_in_checkpoint(lake: Lake, run: Run) -> IntakeMark | None:
 
 
 def covered_upto(lake: Lake, run: Run, checkpoint: str, batch: int) -> IntakeMark | None:
-    """Return the version of `messages` up to which the planning stream has seen the run's rows.
+    """Return the version of `messages` that the planning stream has read up to, for this run.
 
-    That stream has its own `checkpoint`, and `batch` is its micro-batch. The result is None unless
-    this starts at the same version as the run's batch. A killed run may have advanced the stream.
-
-    The planning stream reads the new messages before routing does, to find their distinct puts.
+    That stream reads the new messages before routing does, to find their distinct puts.
+    `checkpoint` is its own, and `batch` its micro-batch. Routing can reuse its checks only if both
+    read the same rows, so the result is None unless both start at the same version.
     """
+    # The killed attempt may have advanced the planning stream.
     if run.resumed:
         return None
     offsets = Offsets(checkpoint, lake.backend.session_for(lake.checkpoint_root))
@@ -112,8 +116,8 @@ def is_checkpoint_lost(lake: Lake, run: Run) -> bool:
 def committed_batch(lake: Lake, run: Run) -> int | None:
     """Return the ID of the newest routing batch committed in the run's Spark checkpoint.
 
-    The result is None if there is none, or if a server may still be finishing the batch of a killed
-    client.
+    The result is None if there is none. It is also None for a resumed run with a remote checkpoint:
+    the server may still be finishing the killed client's batch, so the answer could change.
     """
     # `session_for` returns a session if the checkpoint is remote, and has to be read through it.
     if not run.checkpoint or (run.resumed and lake.backend.session_for(lake.checkpoint_root)):
@@ -257,10 +261,11 @@ def find_losses(lake: Lake, *, may_write: bool = False) -> Losses:
 def _lost_results(
     lake: Lake, table: str, runs: Dataset, last_run: Mapping[str, Any]
 ) -> tuple[int, ...]:
-    """Return the finished batches whose rows `outcomes` or `rejected_messages` has lost.
+    """Return the IDs of the finished batches whose rows `outcomes` or `rejected_messages` has lost.
 
-    They are the batches after the table's newest Delta transaction and, if the table has too few
-    rows, those that a RESTORE has undone or whose transaction is missing.
+    A batch is lost if it is newer than the table's last Delta transaction. If the table has too few
+    rows, a batch is also lost if a RESTORE has undone it, or if the table has no transactions
+    although the batch's cannot have expired. `last_run` is the newest row of `runs`.
     """
     count_column = _COUNTED[table]
     application = run_after(last_run).once(table).application
@@ -272,7 +277,7 @@ def _lost_results(
     lost: set[int] = set()
     if newest_batch != NO_TRANSACTION:
         lost.update(_finished_batches(runs, newest_batch, count_column))
-    # A transaction may have expired, or outlived a RESTORE. Both matter only if rows are missing.
+    # The next two signs are not proof by themselves, so they count only if rows are missing.
     if _lacks_rows(lake, table, runs):
         if newest_batch == NO_TRANSACTION:
             lost.update(_not_expired(lake, table, runs))
@@ -298,9 +303,10 @@ def may_have_expired(lake: Lake, run: Run, table: str) -> bool:
 
 
 def ends_before(lake: Lake, run: Run, table: str) -> bool:
-    """Return whether a table ends just before this run's batch, and so has none of its rows.
+    """Return whether a table certainly has none of the rows of this run's batch.
 
-    That is taken to be so if it has exactly as many rows as the earlier runs wrote.
+    That is taken to be so if it has exactly as many rows as the earlier runs wrote. A repair can
+    then append the whole batch. If in doubt, the result is false, and the repair compares keys.
     """
     runs = lake.dataset(RUNS.name)
     if runs is None or may_have_expired(lake, run, table):
@@ -321,9 +327,11 @@ def surplus_rows(lake: Lake) -> dict[str, tuple[int, int]]:
 
 
 def finished_batches_after(lake: Lake, batch_id: int) -> tuple[int, ...]:
-    """Return the IDs of the finished routing batches after `batch_id` that produced results.
+    """Return the IDs of the finished routing batches after `batch_id` that produced outcomes.
 
-    There are none if only Spark can read table `runs`.
+    A repair uses them to check that a stored routing state has not missed a batch. If only Spark
+    can read `runs`, the result is empty and that check is skipped. The repair still compares its
+    counts with the original ones before it writes.
     """
     runs = lake.dataset(RUNS.name)
     return () if runs is None else _finished_batches(runs, batch_id, "outcomes")
@@ -401,12 +409,11 @@ def _losses_by_spark(lake: Lake, run: Run, state_batch: int, *, may_write: bool)
 
 
 def _newest_batch_if_lost(lake: Lake, table: str, runs: Dataset, run: Run) -> tuple[int, ...]:
-    """Return (ID,) of the newest batch that wrote to a table, if the table has lost it; else ().
+    """Return the ID of the last batch that wrote to a table, in a tuple, if the table has lost it.
 
-    It is lost if the table does not know its transaction, has too few rows, and the batch is too
-    recent for its transaction to have expired.
-
-    `run` can be any run of the lake, as it only supplies the transaction's application.
+    Otherwise the tuple is empty. The batch is lost if the table does not know its transaction,
+    although that cannot have expired, and rows are missing. `run` can be any run of the lake, as it
+    only supplies the transaction's application.
     """
     batches = _finished_batches(runs, NO_BATCH, _COUNTED[table])
     if not batches:
@@ -443,7 +450,10 @@ def _rows_written(runs: Dataset, table: str, condition: pc.Expression | None = N
 
 
 def _not_expired(lake: Lake, table: str, runs: Dataset) -> tuple[int, ...]:
-    """Return the batches that wrote to a table too recently for their transactions to expire."""
+    """Return the finished batches whose Delta transactions a table must still know.
+
+    These are the batches that wrote to it too recently for their transactions to have expired.
+    """
     start_times = runs.to_table([BATCH, _STARTED])
     expired = start_times.filter(pc.field(_STARTED) <= _expired_before(lake, table))
     newest_expired = max(expired[BATCH].to_pylist(), default=NO_BATCH)

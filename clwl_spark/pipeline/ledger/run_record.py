@@ -170,12 +170,12 @@ class Run:
 
     @property
     def begins_checkpoint(self) -> bool:
-        """Whether a new Spark checkpoint begins with this batch, other than the lake's first."""
+        """Whether this batch starts a new Spark checkpoint, in a lake that has earlier batches."""
         return bool(self.batch_id) and self.first_batch == self.batch_id
 
     @property
     def is_by_key(self) -> bool:
-        """Whether this batch starts a new stream that finds unrouted messages by an anti-join."""
+        """Whether this batch rescans `messages`, and finds the unrouted ones by their keys."""
         return self.begins_checkpoint and _BY_KEY in self.checkpoint
 
     @property
@@ -213,9 +213,10 @@ class Run:
 
 
 def first_checkpoint(router_id: str) -> str:
-    """Return the folder name of the first Spark streaming checkpoint for routing.
+    """Return the folder name of a lake's first Spark checkpoint for routing.
 
-    It is one that older releases do not look for.
+    If the lake groups its senders into buckets, the name has a prefix that releases without buckets
+    do not look for.
     """
     # A router ID starts with its number of buckets and a dash, except in early releases.
     has_buckets = "-" in router_id

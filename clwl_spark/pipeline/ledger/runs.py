@@ -145,7 +145,10 @@ def _first_run(lake: Lake, requested: SemanticsOptions) -> Run:
 
 
 def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
-    """Build the record of the routing run after `last`, noting a rollback of table `messages`."""
+    """Build the record of the routing run that follows the row `last` of `runs`.
+
+    It starts where that run ended, or at UNKNOWN if `messages` has been rolled back since.
+    """
     run = run_after(last)
     return replace(run, taken=verified_mark(lake, run.taken, last["finished_at"]))
 
@@ -153,13 +156,10 @@ def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
 def verified_mark(
     lake: Lake, taken: IntakeMark | None, finished_at: datetime | None
 ) -> IntakeMark | None:
-    """Return `taken`, the routed Delta version of `messages`; UNKNOWN if since rolled back.
+    """Return the mark `taken`, but with the version UNKNOWN if `messages` was rolled back since.
 
-    A version that a run has read must have been committed before the run finished.
-
-    If that version is younger, the table was rolled back, and its number has been used again.
-
-    `finished_at` is when the run that read it finished.
+    `finished_at` is when the run that read up to `taken` finished. If that version was committed
+    later, its number has been used again for other rows.
     """
     # A negative version means that nothing was read, or that it is already unknown how much.
     if taken is None or taken.version < 0 or finished_at is None:
@@ -169,7 +169,10 @@ def verified_mark(
 
 
 def run_after(row: Mapping[str, Any]) -> Run:
-    """Build the record of the next routing run from the last one's row; it has no snapshots yet."""
+    """Build the record of the run that follows a row of `runs`, starting where that one ended.
+
+    Its snapshots, `refs`, are left empty for the caller to fill in.
+    """
     return Run(
         run_id=uuid.uuid4().hex,
         batch_id=row[_BATCH] + 1,
@@ -247,6 +250,7 @@ def written_end(lake: Lake, run: Run) -> IntakeMark | None:
 
     It is None if the batch has written nothing yet, and so may still take other messages.
     """
+    # The end is either recorded, or was predicted in the claim and has results stored under it.
     return _recorded_end(lake, run) or _reached_end(lake, run)
 
 
@@ -256,11 +260,10 @@ def _recorded_end(lake: Lake, run: Run) -> IntakeMark | None:
 
 
 def _reached_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the end that a killed run had `expected` for its batch, if it is now bound to it.
+    """Return the end that a killed run had predicted for its batch, if a retry has to keep it.
 
-    It is bound once it has stored some results. Until then the result is None.
-
-    A run claims such an end in advance, to save a write if the batch does end there.
+    A run may record a predicted end, `expected`, with its claim, to save a later write. Once it has
+    stored any results, a retry must take the same messages. Until then the result is None.
     """
     if run.expected is None:
         return None
@@ -350,7 +353,8 @@ def last_restatement(lake: Lake) -> int:
 def _run_from_row(lake: Lake, row: dict[str, Any]) -> Run:
     """Rebuild a routing run from its row of `runs`, to resume it with its original snapshots."""
     snapshots = snapshot_catalog(lake).refs_for(run_snapshots(lake, row))
-    # A row can omit its oldest snapshots. That stays so only if they are still the same.
+    # To save space, a row stores only a hash of its oldest snapshots. It may go on omitting them
+    # only if they still match that hash.
     omitted = row.get(OMITTED_SNAPSHOTS) if omits_start_of(row, _snapshot_ids(snapshots)) else None
     memory_version = row["memory_version"]
     if memory_version is None:  # Early releases recorded none.
@@ -689,10 +693,11 @@ def _period_start(period: Period) -> int:
 
 
 def _with_settings_of(runs: Sequence[Row], options: RouteOptions) -> RouteOptions:
-    """Return the routing options, taking an unspecified `binding_ttl` from earlier runs.
+    """Return the options, checked against the `binding_ttl` and exits that earlier runs used.
 
-    Warn if a specified setting differs from theirs. Raise if they used an exit or several values,
-    and none is specified.
+    An unspecified `binding_ttl` is taken from those runs, and a specified setting that differs
+    causes a warning. It raises `LakeStateError` if the user has to specify a setting, because the
+    runs used an exit or several values.
     """
     for column in _SETTINGS:
         recorded = (run[column] for run in runs if run[column] is not None)
@@ -701,7 +706,12 @@ def _with_settings_of(runs: Sequence[Row], options: RouteOptions) -> RouteOption
 
 
 def _with_setting(options: RouteOptions, column: str, earlier_values: list[str]) -> RouteOptions:
-    """Reconcile one setting with the distinct values that a column of `runs` has for it."""
+    """Return the options, with one setting checked against its values in earlier runs.
+
+    `column` is the setting's column in `runs`. A value that the user has specified wins, with a
+    warning if it differs. Otherwise a single earlier `binding_ttl` is adopted, and any other
+    difference raises `LakeStateError`.
+    """
     setting = _SETTINGS[column]
     value = getattr(options, column)
     current_text = format_duration(value) if isinstance(value, timedelta) else value
@@ -740,7 +750,10 @@ def mark_imported(lake: Lake, semantics: Semantics, batch_id: int) -> None:
 
 
 def imported_before(lake: Lake) -> int:
-    """Return the ID of the first batch after the last import of routing state; 0 if none."""
+    """Return the ID of the first batch after the last import of routing state.
+
+    It is 0 if nothing was imported, and also if the import came before the lake's first batch.
+    """
     # An import is recorded under an ID that names its semantics, so each variant is tried.
     return max(0, *(_import_batch(lake, semantics) for semantics in _ALL_SEMANTICS))
 

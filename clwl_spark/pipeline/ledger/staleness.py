@@ -204,12 +204,11 @@ def dropped_reason(snapshot_id: str) -> str:
 
 
 def _ingested_again(lake: Lake, time_by_reason: Mapping[str, datetime]) -> Iterator[StaleCause]:
-    """Yield a reason to reroute messages for each dropped snapshot that now starts earlier.
+    """Yield a cause for each snapshot that was dropped, and ingested again with an earlier start.
 
-    That happens when it is ingested again with an earlier `valid_from`.
-
-    `time_by_reason` has the put time of each logged change, which for a dropped snapshot is its old
-    start.
+    The drop has marked the results as stale only from the old start on, so the time before that
+    needs a cause of its own. `time_by_reason` has the put time of each row of `data_changes`, which
+    for a drop is that old start.
     """
     if not time_by_reason:
         return
@@ -221,7 +220,11 @@ def _ingested_again(lake: Lake, time_by_reason: Mapping[str, datetime]) -> Itera
 
 
 def late_arrivals(lake: Lake) -> list[StaleCause]:
-    """Return from when an earlier release routed messages out of order at a later hop."""
+    """Return from when results are stale, because messages reached a later hop out of order.
+
+    This is only for migrating earlier releases, which routed each hop with its own tables. `lake`
+    has those of one hop.
+    """
     return _late_causes(
         _runs_since_restatement(lake), "messages reached a later hop after newer ones"
     )
@@ -256,7 +259,11 @@ def _runs_since_restatement(lake: Lake) -> list[Row]:
 
 
 def _lack_put_times(runs: Sequence[Row]) -> bool:
-    """Return whether the last routing run comes from a release that recorded no put times."""
+    """Return whether the last run with results is from a release that recorded no put times.
+
+    `outcomes` then has to be scanned for those times. The first run of a later release records them
+    for all earlier runs, so only the last run matters.
+    """
     # A run without outcomes has no put times in any release, so it shows nothing.
     with_results = [run for run in runs if run["outcomes"] or run[NEWEST_PUT_TIME]]
     return bool(with_results) and with_results[-1][NEWEST_PUT_TIME] is None
@@ -296,7 +303,11 @@ def _audit(lake: Lake, snapshots: Sequence[SnapshotRef]) -> _Audit:
 def _times_of_other_snapshots(
     snapshots: Sequence[SnapshotRef], snapshot_id: str, first_put: int, last_put: int
 ) -> Iterator[int]:
-    """Yield the times from which puts that were routed under a snapshot no longer belong to it."""
+    """Yield the times from which puts were routed with a snapshot that no longer applies to them.
+
+    The puts from `first_put` to `last_put` were routed with `snapshot_id`. `snapshots` are those
+    that are valid now, in order.
+    """
     # This is the index of the first snapshot that starts after the first put.
     following = bisect_right(snapshots, first_put, key=lambda snapshot: snapshot.valid_from)
     if not following or snapshots[following - 1].snapshot_id != snapshot_id:
@@ -306,7 +317,10 @@ def _times_of_other_snapshots(
 
 
 def _late_causes(runs: Sequence[Row], reason: str) -> list[StaleCause]:
-    """Return a cause for each day on which the `stale_from` of some run falls, at its earliest."""
+    """Return a cause for each day that has late puts, starting at that day's earliest one.
+
+    Each of the `runs` supplies only its earliest late put.
+    """
     newest_first = sorted((run[STALE_FROM] for run in runs if run[STALE_FROM]), reverse=True)
     # Each day's earliest time comes last, and so is the one that the dict keeps.
     earliest_by_day = {since.date(): since for since in newest_first}
@@ -316,8 +330,8 @@ def _late_causes(runs: Sequence[Row], reason: str) -> list[StaleCause]:
 def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
     """Yield a cause for each snapshot that was added or withdrawn after its puts were routed.
 
-    A valid snapshot makes the runs stale that did not know it, and an invalid one those that used
-    it. Either matters only if those runs routed puts from its `valid_from` on.
+    Results are stale if a run lacked a snapshot that is valid now, or used one that no longer is.
+    Either matters only if that run routed puts from the snapshot's `valid_from` on.
     """
     catalog = snapshot_catalog(lake)
     newest_by_batch = {
@@ -338,9 +352,10 @@ def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
 
 
 class _NewestPuts:
-    """The newest put times of a group of runs, by the snapshots that they knew; FIRST = none.
+    """Finds the newest put that was routed with a snapshot, or without it; FIRST if there is none.
 
-    Each run knew only the first n of the group's snapshot names.
+    It covers a group of runs between which snapshots were only added at the end. So each run knew
+    the first n of the group's snapshot names, for some n.
     """
 
     def __init__(self, group: KnownSnapshots, newest_by_batch: Mapping[int, int]) -> None:

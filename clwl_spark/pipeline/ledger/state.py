@@ -85,7 +85,8 @@ def _state_bytes(lake: Lake) -> int:
 
 def state_frame_before(lake: Lake, run: Run) -> DataFrame:
     """Return the senders' routing states from before a run's batch, as a DataFrame."""
-    # Only a stream without a stateful operator can have a state too large for the driver.
+    # A run without a stateful operator may have a state that is too large for the driver, so its
+    # rows stay in Spark. Any other run's state can be read directly.
     if run.operator == NO_OPERATOR:
         frame = lake.frame_as_of(ROUTER_MEMORY.name, run.memory_version)
         _require_current_format(to_arrow(frame.select(VERSION)))
@@ -254,9 +255,10 @@ def _as_numbers(column: pa.ChunkedArray) -> list[int]:
 
 
 def _link_states(saved: Iterable[Position], now: Position) -> Chain:
-    """Return a sender's chain, from ORIGIN over its `saved` states to the current one, `now`.
+    """Return a sender's chain: ORIGIN, its `saved` states in order, and the current one, `now`.
 
-    It is built backwards from `now`, and leaves out the states that a later one has superseded.
+    Each state's `span.after` is the put_seq of its predecessor, so the chain is built backwards. A
+    saved state is left out if a later one covers the same puts.
     """
     chain = [now]
     newest_first = sorted(
@@ -264,11 +266,12 @@ def _link_states(saved: Iterable[Position], now: Position) -> Chain:
     )
     for state in newest_first:
         later = chain[-1]
-        # A day on which a queue manager only forwards messages does not advance its put_seq.
+        # A state is also earlier if it has the same put_seq on an earlier day. That happens when a
+        # queue manager only forwards messages.
         is_earlier = (
             state.put_seq < later.put_seq or state.span.newest // DAY < later.span.newest // DAY
         )
-        # A state within the span of a later one was superseded by it.
+        # A put_seq above `after` lies within the later state's span, which has superseded it.
         if is_earlier and state.put_seq <= later.span.after:
             chain.append(state)
     return [ORIGIN, *reversed(chain)]
@@ -315,14 +318,18 @@ def states_at(lake: Lake, positions: Mapping[str, Position]) -> dict[str, bytes]
 
     for qmgr, payload in _saved_payloads(lake, wanted):
         other_payload = states.setdefault(qmgr, payload)
-        # Late forwarded puts can supersede a state without moving its position.
+        # Two states can have the same position, because late forwarded puts change neither its
+        # put_seq nor its time. The later one has counted more forwarded puts.
         if other_payload != payload:
             states[qmgr] = max(payload, other_payload, key=_forwarded_arrivals)
     return states
 
 
 def _saved_payloads(lake: Lake, wanted: set[tuple[str, int, int]]) -> Iterator[tuple[str, bytes]]:
-    """Yield the saved states with a wanted (qmgr, put_seq, put_time), after their queue manager."""
+    """Yield (queue manager, serialized state) for the wanted rows of `saved_states`.
+
+    `wanted` has their (qmgr, put_seq, put_time).
+    """
     put_seqs = sorted({put_seq for _, put_seq, _ in wanted})
     names = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, PAYLOAD)
     rows = lake.in_memory(SAVED_STATES.name, c.PUT_SEQ, put_seqs, names=names)
@@ -366,8 +373,8 @@ def _states_before_period(
     if period.since is None:
         return states_at(lake, dict.fromkeys(current, ORIGIN)) | initial_states(lake)
 
-    # A straggler is a sender whose put times do not follow its put_seq at the period's start. All
-    # of its puts after a given put_seq are routed again, whatever their times.
+    # A straggler has routed puts that are dated before the period among later ones. All of its puts
+    # after the listed put_seq are routed again, so its state must be from before those too.
     first_put_seqs = {qmgr: put_seq + 1 for qmgr, put_seq in period.stragglers}
     positions = {}
     for qmgr, chain in state_chains(lake, current).items():

@@ -56,7 +56,7 @@ class Follower:
 
 def followers(lake: Lake) -> list[Follower]:
     """Return how far each Spark stream in the lake's checkpoint folder has read its table."""
-    # The checkpoints are read directly, so there are none to report if only Spark can see them.
+    # The checkpoints are read as files, so no stream is found if only Spark can see them.
     root = lake.checkpoint_root if lake.backend.shows_files else ""
     if not root or not lake.backend.can_list(root):
         return []
@@ -93,13 +93,14 @@ _OF_WHAT_IF: Final = re.compile(r"what-if-[0-9a-f]{32}")
 
 
 def old_checkpoints(lakes: Sequence[Lake], keep: timedelta) -> list[Path]:
-    """Return the Spark checkpoint folders that no run will use, if unchanged for `keep`.
+    """Return the Spark checkpoint folders that no run will use again, and are older than `keep`.
 
-    These belong to a `router_id` that `runs` does not have, to an earlier rescan of `messages`, or
-    to a killed what-if. A folder that the setting `checkpoints` names is not searched, as it may be
-    shared. `lakes` is the lake followed by those of its hops.
+    They were left by a router that `runs` no longer has, by an earlier rescan, or by a killed
+    what-if analysis. `lakes` is the lake, followed by those of its hops.
     """
     lake = lakes[0]
+    # A folder that the setting `checkpoints` names may be shared with other lakes, whose
+    # checkpoints would look unused.
     if not lake.backend.shows_files or lake.checkpoints:
         return []
     router_ids = {router_id for owner in lakes for router_id in _router_ids(owner)}
@@ -227,9 +228,10 @@ def _permission_during_run(table: str) -> Permission:
 def _permission_with_streams(
     lake: Lake, table: str, taken: Sequence[int | None], reads_from: Sequence[int]
 ) -> Permission:
-    """Return which of compaction, VACUUM and a log checkpoint a table read by streams may have.
+    """Return what maintenance may do to a table that streams read.
 
-    The first two need all its rows to be read.
+    It may be compacted and vacuumed only if all readers have certainly read all of its rows.
+    Otherwise only its Delta log may get a checkpoint.
 
     Args:
         taken: the Delta version that each reader has reached; None = unknown.
@@ -297,7 +299,8 @@ def _streams_following(lake: Lake, table: str, streams: Sequence[Follower]) -> l
 def _versions_read(lake: Lake, table: str, streams: Sequence[Follower]) -> list[int | None]:
     """Return the version up to which each of a table's readers has read it; None = unknown.
 
-    Routing counts as one reader of `messages`, in place of its own streams.
+    Routing's own streams are left out. Its progress through `messages` is taken from `runs`
+    instead, which also covers the embedded engine.
     """
     versions = [stream.version for stream in streams if not stream.name.startswith(ROUTER_PREFIXES)]
     if table == MESSAGES.name:
@@ -412,7 +415,11 @@ def _existing_tables(owner: Lake, lake: Lake) -> list[str]:
 def _deletable_checkpoints(
     lakes: Sequence[Lake], reports: Sequence[TableUpkeep], keep: timedelta
 ) -> list[Path]:
-    """Return the Spark checkpoint folders that are no longer needed and older than `keep`."""
+    """Return the Spark checkpoint folders that are no longer needed and older than `keep`.
+
+    Those of idle planning streams are included only if all messages are routed, which the `reports`
+    of the tables' maintenance show.
+    """
     # `messages` is maintained without a note only if all of its rows are routed.
     fully_maintained = {report.table for report in reports if not report.note}
     fully_routed = [

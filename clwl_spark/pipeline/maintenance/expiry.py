@@ -119,7 +119,8 @@ def _delete_before(lake: Lake, tables: Sequence[_OwnedTable], before: datetime) 
     with replacing_hops(lake, expired, expires=True):
         for table in tables:
             table.owner.delete_before(table.name, _EXPIRED_BY[table.name], end)
-    # There are no versions if the lake's messages were never counted.
+    # Remove the expired times from the stored counts. There are no `versions` if the lake's
+    # messages were never counted.
     if update.last.versions and lake.exists(PATH_COUNTS.name):
         changed_tables = [table.name for table in tables if table.owner is lake]
         update.store(changed_tables, replaces=expired)
@@ -155,9 +156,10 @@ def _rows_before(lake: Lake, table: str, before: datetime) -> DataFrame:
 
 
 def _require_routed(lake: Lake, before: datetime) -> None:
-    """Raise if old messages cannot be deleted yet, because they still need routing or rerouting.
+    """Raise if the messages before a time still need routing or restating, so cannot be deleted.
 
-    Each of them moves the round robin for later messages.
+    Each message moves the round robin on, so deleting an unrouted one would change the results of
+    later ones.
     """
     limit = hop_limit(lake)
     command = f"route --hops {limit}" if limit else "route"

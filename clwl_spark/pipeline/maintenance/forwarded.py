@@ -80,11 +80,11 @@ def outcomes_with_runs(lake: Lake) -> DataFrame:
 
 
 def _all_puts(lake: Lake, outcomes: DataFrame) -> DataFrame:
-    """Return the first and later hops of some `outcomes_with_runs`, with their turns.
+    """Return a row for each put that a replay needs: the `outcomes`, and their later hops.
 
-    A hop that took no turn is marked as bound, because it did not change the history either.
-
-    _REPEATS marks the later hops of messages that have the same key as another.
+    Each row has the batch and the turn by which it is ordered. A hop that took no turn is marked as
+    bound, so that the replay makes no choice for it. _REPEATS marks the later hops of messages that
+    have the same key as another, and so cannot be told apart.
     """
     put_time = F.unix_micros(c.PUT_TIME)
     message_id = F.coalesce(c.MESSAGE_ID, empty_bytes())  # A null would not join.
@@ -122,10 +122,10 @@ def _all_puts(lake: Lake, outcomes: DataFrame) -> DataFrame:
 
 
 def _later_hops(hops: DataFrame) -> DataFrame:
-    """Return the hops after the first, with the column _NO_TURN.
+    """Return the hops after the first, and mark with _NO_TURN those that the message never made.
 
-    It is true for a hop after its path's last ending. Such a hop only shows where the message would
-    have gone next, so it took no turn.
+    A path can have further hops after its last ending. They only show where the message would have
+    gone next, so they moved no round robin.
     """
     hop = F.col(hop_columns.HOP)
     has_ending = F.col(hop_columns.ENDING_ID).isNotNull()
@@ -137,7 +137,8 @@ def _later_hops(hops: DataFrame) -> DataFrame:
     path = Window.partitionBy(*_PATH)
     last_ending = F.max(F.when(has_ending, hop)).over(path)
     follows_last_ending = hop > F.coalesce(last_ending, F.lit(1))
-    # A publication's last hop can also lack an ending because it finds no further subscriber.
+    # A publication is an exception. If all of its copies have arrived, a hop without an ending is
+    # real, and only found no further subscriber.
     has_arrived = F.col(hop_columns.DISPOSITION).isin(
         Disposition.DELIVERED.value, Disposition.NO_READER.value
     )
@@ -148,9 +149,10 @@ def _later_hops(hops: DataFrame) -> DataFrame:
 
 
 def _mark_recorded(lake: Lake, hops: DataFrame, outcomes: DataFrame) -> DataFrame:
-    """Set _NO_TURN on the hops that a gateway's activity trace has supplied as puts of its own.
+    """Set _NO_TURN on the hops that `outcomes` also has, as puts from a gateway's activity trace.
 
-    In the same batch, the traced put takes the turn, so the forwarded hop must not count as well.
+    If both are in the same batch, routing has moved the gateway's round robin only for the traced
+    put. The replay must not count the predicted hop as well.
     """
     # A traced put at a gateway came over a cluster channel, and chooses among remote routes.
     received_plans = lake.read_or_empty(ROUTE_PLANS.name).where(F.col(c.VIA) == Via.CLUSTER.value)
@@ -238,7 +240,11 @@ class ForwardedReplay:
         return ReplayResult(states, replayed.unreplayable), ReplayedPuts(outcomes, choices, turns)
 
     def _read(self, before: Mapping[str, RoutingState], first_batch: int | None) -> pa.Table:
-        """Read the puts that came after the states `before`. The arguments are as in `replay`."""
+        """Read the puts that some queue managers made or received after their states `before`.
+
+        With `first_batch`, those are the puts from that batch on. If it is None, each state's own
+        counters and time show where it ends.
+        """
         if first_batch is not None:
             is_later = F.col(hop_columns.AT_QMGR).isin(list(before)) & (F.col(BATCH) >= first_batch)
             return to_arrow(self._puts.where(is_later))
@@ -321,9 +327,11 @@ def _sort_indices(rows: pa.Table, names: Sequence[str]) -> NDArray[np.uint64]:
 def _requests_by_plan(
     puts: Iterable[dict[str, Any]], stored: Mapping[int, Request], heads: Mapping[str, str]
 ) -> dict[int, Request]:
-    """Return each put's request, from its `stored` plan or else from its hop, by plan ID.
+    """Return the request behind each distinct put, by plan ID, so that its plan can be made.
 
-    `heads` maps each snapshot to the one under which its plans are made.
+    A request is what a put asks for: its snapshot, sender and opened name. It comes from the
+    `stored` plan, or else from the hop's own columns. `heads` maps each valid snapshot to the one
+    under which its plans are made, and puts under any other snapshot are left out.
     """
     requests = {}
     for put in puts:
@@ -337,7 +345,11 @@ def _requests_by_plan(
 def _with_put_numbers(
     state: RoutingState, start: RoutingState, highest_put_seq: int | None, arrivals: int
 ) -> RoutingState:
-    """Give a replayed state the numbers of its `start`, advanced by its `_put_numbers`."""
+    """Return a replayed state with its real highest put_seq and count of forwarded puts.
+
+    The replay knows only ranks. So both numbers are taken from the state `start`, and advanced by
+    the replayed puts: `highest_put_seq` among the own ones, if any, and `arrivals` forwarded ones.
+    """
     highest = start.highest_put_seq
     if highest_put_seq is not None:
         highest = max(highest, highest_put_seq)

@@ -141,7 +141,11 @@ def _restore_migrated(lake: Lake) -> list[RepairedBatch]:
 
 
 def _update_killed_run(lake: Lake) -> None:
-    """Make a killed run that wrote no routing state resume from the repaired state."""
+    """Make a killed run resume from the repaired routing state, instead of the damaged one.
+
+    Its row of `runs` names the version of `router_memory` from before the repair. That is changed
+    only if the run has not written its own state yet.
+    """
     last = newest_run(lake)
     if last is None or last[c.STATUS] != RUNNING or last.get("memory_version") is None:
         return
@@ -271,9 +275,10 @@ def _with_starting_state(lake: Lake, run: Run) -> Run:
 
 
 def _with_earlier_outcomes(lake: Lake, run: Run) -> Run:
-    """Return a past run, set to check for duplicates only against the results before it.
+    """Return a past run, with a usable version of `outcomes` in which to look for duplicates.
 
-    If table `outcomes` has lost the run's batch, its current version is used.
+    Normally that is the version that it recorded. If the table was rolled back to before the run's
+    batch, that version may be gone, and the current one has only earlier results anyway.
     """
     # The table's newest Delta transaction has the ID of the last batch that it still has. That
     # proves nothing if its transactions may have expired.
@@ -304,7 +309,11 @@ def _require_same_result(lake: Lake, run: Run, again: EmbeddedResult) -> None:
 
 
 def _has_other_states(lake: Lake, run: Run, new_states: Mapping[str, bytes]) -> bool:
-    """Return whether new states differ from those that a batch wrote, where these are undamaged."""
+    """Return whether routing a batch again gave other routing states than the first time.
+
+    `new_states` are the serialized results by queue manager. Old states that are damaged, or that
+    the migration of hops has replaced, cannot be compared and are skipped.
+    """
     old_states = {
         row[c.QMGR]: row[PAYLOAD]
         for row in _states_after(lake, run).to_pylist()
@@ -317,9 +326,9 @@ def _has_other_states(lake: Lake, run: Run, new_states: Mapping[str, bytes]) -> 
 
 
 def _merged_after(lake: Lake, run: Run) -> set[str]:
-    """Return the queue managers whose states the migration of hops wrote right after a run.
+    """Return the queue managers whose states were merged by the migration of hops after this run.
 
-    These states have the run's batch ID, but are not what routing that batch gives.
+    Those states carry the run's batch ID, but routing that batch again does not recreate them.
     """
     batch_id, states = migrated_states(lake)
     return {*states} if batch_id == run.batch_id else set()

@@ -191,13 +191,13 @@ def _rows_by_sender(outcomes: Outcomes, choices: "AnswerChoices") -> list[NDArra
 def _batch_of_each(
     outcomes: Outcomes, rows: NDArray[np.int64], batches: Mapping[int, Resets], *, is_in_order: bool
 ) -> NDArray[np.int64]:
-    """Return the batch in which to replay each of one sender's rows.
+    """Return the batch in which to replay each of one sender's outcomes, at the positions `rows`.
 
-    If its puts were routed in order, the batches made no difference. All rows then count as the
-    newest batch, so it does not matter if their own are unknown.
+    That is normally the batch that routed it. With `is_in_order`, the division into batches made no
+    difference. All rows then count as the newest batch, which works even if their own are unknown.
     """
     batch: NDArray[np.int64] = outcomes.batch[rows]
-    # A batch can begin with the put_seq that the one before ended with, which is not late.
+    # The exception is two batches that share a put_seq, as only the batch orders those puts.
     if is_in_order and not (_are_known(batch, batches) and _splits_a_tie(outcomes, rows)):
         return np.full(len(rows), max(batches), np.int64)
     return batch
@@ -321,7 +321,11 @@ class AnswerChoices:
             self._note_remote_route(index, answer, plan)
 
     def _note_failure(self, index: int, answer: Mapping[str, object], plan: int) -> None:
-        """Mark a failed put as FAILED if it chose a route, and then failed on that (R5)."""
+        """Note a failed put's channel as FAILED, if it chose a route before it failed (R5).
+
+        Such a put has moved the round robin on, although its outcome does not name the channel. A
+        put that failed before any choice stays NONE_MADE.
+        """
         plans = self.plans
         # `put_reason` has the reason code with which a put fails on each of the plan's routes.
         first_route = plans.first_route[plans.first_choice[plan]]
@@ -458,7 +462,12 @@ class _QmgrReplay:
     def _resets_in_batch(
         self, snapshot: NDArray[np.int64], known: Resets, indexes: Mapping[str, int]
     ) -> NDArray[np.bool_]:
-        """Return the mask of `_mark_resets` for one batch. `indexes` has each snapshot's index."""
+        """Return a mask of one batch's messages before which the round robin is reset.
+
+        `snapshot` has each message's snapshot index, in routing order, and `indexes` maps snapshot
+        names to those. `known` has the batch's snapshots, and those that reset this queue manager.
+        The snapshots reached are added to `_brought`, so that none resets it twice.
+        """
         resets = np.zeros(len(snapshot), np.bool_)
         qmgr = self._plans.qmgrs[self._sender]
         # A late message under an older snapshot does not take the queue manager back to it.

@@ -172,8 +172,8 @@ def verify(
         LakeStateError: a run is unfinished, or the tables are from different times.
     """
     verdict = _verify_states(lake, on_progress, at_once)
-    # An earlier release may have left paths without any hops, which would look broken. They are
-    # still missing if the search for them returns a time before LAST, which stands for never.
+    # Paths that an earlier release left without their hops would look broken, so the paths are not
+    # checked while any are missing. `hops_missing_from` returns LAST if none are.
     was_unfinished = any(not hops_done for _, hops_done in followed_earlier(lake).unfinished)
     if was_unfinished and hops_missing_from(lake, 1) < LAST:
         verdict.untold[HOPS.name] = _UNFINISHED
@@ -287,11 +287,12 @@ def _kept_from(lake: Lake) -> int:
 
 
 def _saved_before(lake: Lake, time: int) -> tuple[dict[str, Position], dict[str, RoutingState]]:
-    """Find where to start each sender's replay if only the outcomes from `time` on still exist.
+    """Return where each sender's replay has to start, if the outcomes before `time` were deleted.
 
-    That is its first state after which it routed no earlier put. Return the positions of these
-    states, and the contents of those that are in `saved_states`. A sender that can be replayed from
-    its very first put is left out.
+    That is its earliest state after which it routed only puts from `time` on. The result has the
+    positions of these states, and the states themselves. A sender that needs no deleted outcome is
+    in neither. One that has only its current state left has a position but no state, and cannot be
+    replayed.
     """
     chains = state_chains(lake) if time > FIRST else {}
     starts = {}
@@ -359,8 +360,12 @@ class _Replay:
         self.result.unreplayable |= dict.fromkeys(qmgrs, why)
 
     def excuse_unstored_states(self, runs: Sequence[Mapping[str, Any]]) -> None:
-        """Give up on the senders without a stored state, if one of the runs did not store any."""
-        # A null `memory_version` marks a release that kept the state only in Spark's checkpoint.
+        """List as unreplayable the senders whose state an early release may have left unstored.
+
+        Such a release kept the state only in Spark's checkpoint. If it made one of the `runs`, a
+        sender without a stored state is not a fault.
+        """
+        # The runs of such a release have no `memory_version`.
         if any(run["memory_version"] is None for run in runs):
             without_stored_state = self.result.sender_states.keys() - self.stored.keys()
             self.give_up(without_stored_state, _ONLY_IN_CHECKPOINT)
@@ -393,13 +398,15 @@ class _Replay:
         """
         # A state's `arrivals` counts the puts that were forwarded to it.
         qmgrs = {qmgr for qmgr, state in self.stored.items() if state.forwarded.arrivals}
-        # `earlier_limit` is 0 unless an earlier release has routed later hops. Their states are not
-        # merged yet if none of the stored ones has arrivals.
+        # An earlier release kept a separate state for each hop, and `earlier_limit` is then not 0.
+        # If no stored state has arrivals, those states are not merged yet, so no hop can be
+        # verified.
         if earlier_limit(self.lake) and not qmgrs:
             if self.lake.read_or_empty(HOPS.name).where(_is_later_hop()).head(1):
                 self.result.unreplayable[HOPS.name] = _UNFINISHED
             return
-        # `hops` may name further ones. After an import, it may also have rows from before that.
+        # Also replay the queue managers that only `hops` shows to have forwarded puts. That is
+        # skipped after an import, as `hops` may then have rows from before it.
         if self.lake.exists(HOPS.name) and self.is_whole:
             qmgrs.update(_reached_by_later_hops(self.lake))
         if qmgrs:
@@ -489,13 +496,17 @@ class _Replay:
         return self._saved_start(qmgrs, _after_newest_put(earlier_outcomes, hops_kept_from))
 
     def _saved_start(self, qmgrs: Collection[str], kept_from: int) -> _ForwardedStart:
-        """Return the states from which to replay if only the puts from `kept_from` on are used."""
+        """Return the states from which to replay the puts from `kept_from` on.
+
+        A queue manager that needs a saved state for that, and has none, is left out.
+        """
         positions, saved = _saved_before(self.lake, kept_from)
         # A queue manager without a position can be replayed from its very first put.
         states = {
             qmgr: self.before.get(qmgr, RoutingState()) for qmgr in qmgrs if qmgr not in positions
         }
         states |= {qmgr: saved[qmgr] for qmgr in qmgrs if qmgr in saved}
+        # If no sender needs a saved state, the replay covers all batches, from 0.
         return _ForwardedStart(states, first_batch=None if positions else 0)
 
     def _add_doubles(self, outcomes: Outcomes) -> None:
@@ -521,9 +532,10 @@ def _reached_by_later_hops(lake: Lake) -> list[str]:
 
 
 def _start_of_hops(lake: Lake, outcomes: DataFrame, kept_from: int) -> tuple[int | None, int]:
-    """Return the first batch that was routed with hops, if any, and from when all hops still exist.
+    """Return the first batch that was routed with hops, and the put time from which all exist.
 
-    The second is a put time, and is not before `kept_from`.
+    The batch is None if there is none. `kept_from` is the time from which all outcomes still exist.
+    The result is later than that if hops were deleted whose outcomes remain.
     """
     with_hops = outcomes.where(F.col(HOP_LIMIT).isNotNull())
     put_time = F.unix_micros(c.PUT_TIME)
@@ -581,9 +593,10 @@ def _snapshots_by_validity(lake: Lake) -> list[str]:
 
 
 def _states_before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, RoutingState] | None:
-    """Return the routing states before the first of these runs; empty unless imported.
+    """Return the routing states from which the first of these runs started.
 
-    The result is None if no batch followed the import, or the imported state was deleted.
+    They are empty unless a state was imported. After an import, the result is None if there are no
+    `runs`, or if clean-up has deleted the imported states.
     """
     if imported_semantics(lake) is None:
         return {}
@@ -889,9 +902,10 @@ def _match_bindings(
 
 
 def _at_each_turn(messages: pa.Table, turns: pa.Table, id_column: str) -> pa.Table:
-    """Return a row of `messages` for each of a message's turns, as the put made at that hop.
+    """Return each message once for every hop at which it took a turn, as the put made there.
 
-    A channel's put at a later hop keeps the group ID, but not the open ID or the bind option.
+    Each row has the hop's queue manager, so it can be matched with the bindings there. A channel's
+    put at a later hop keeps the group ID, but not the open ID or the bind option.
     """
     options = _with_comparable_ids(messages.select([*MESSAGE_KEY, c.BIND, id_column]))
     puts = turns.join(options, list(MESSAGE_KEY))
@@ -1013,10 +1027,11 @@ def count_doubled_messages(lake: Lake, outcomes: Outcomes) -> Counter[str]:
 
 
 def _repeated_keys(outcomes: Outcomes) -> pa.Table:
-    """Return the keys of messages routed more than once, with a lower bound of how often.
+    """Return the keys of the messages that were routed more than once, and at least how often.
 
-    A publication has several outcomes, all different. A second set either repeats one of them or,
-    because a later batch routed it, differs in its batch or `out_of_order`.
+    Counting outcomes is not enough, because one publication has a different outcome for each copy.
+    A message was routed again if an outcome repeats exactly, or if its outcomes differ in their
+    batch or in `out_of_order`.
     """
     rows = _outcomes_sharing_a_put_seq(outcomes)
     # Within a batch, a message was routed as often as its most frequent outcome occurs. The
@@ -1108,7 +1123,10 @@ def _one_row_per_arrival(later_hops: DataFrame) -> DataFrame:
 
 
 def _differing_from_endings(lake: Lake, hops: DataFrame) -> DataFrame:
-    """Return the final results in `hops` that no row of `hop_endings` has."""
+    """Return the hops whose copy of their ending matches no row of `hop_endings`.
+
+    Each result row is a (qmgr, hash of the compared columns, count), as from `_surplus`.
+    """
     # An ending can have several rows. `hops` repeats the FINAL columns of the first, the worst.
     endings = lake.read_or_empty(HOP_ENDINGS.name).where(F.col(hop_columns.ORDINAL) == 0)
     columns = [hop_columns.ENDING_ID, *hop_columns.FINAL]

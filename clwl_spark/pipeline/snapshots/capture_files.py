@@ -160,7 +160,10 @@ def _described_qmgrs(reading: FileReading) -> list[str]:
 
 
 def _parsed_candidates(reading: FileReading, file: DefiningFile | None) -> Iterator[_Candidate]:
-    """Yield a scanned file for each queue manager of which its `reading` has definitions."""
+    """Yield a file as a possible main file of each queue manager that it defines objects of.
+
+    `reading` is the parsed file, and `file` its description from `_scan`, if there is one.
+    """
     for state in reading.states:
         if file and state.objects:
             objects = state.objects.values()

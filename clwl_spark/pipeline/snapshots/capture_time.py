@@ -114,7 +114,11 @@ def usable_start(
 def _conflict_of(
     start: Start, now: datetime, earlier: Mapping[str, datetime], base: datetime | None
 ) -> str:
-    """Return why a snapshot cannot start at a time; '' if it can."""
+    """Return why a snapshot cannot start at a time, as the end of a sentence; '' if it can.
+
+    `earlier` has the starts of the other snapshots from the same paths, and `base` is the start of
+    --base.
+    """
     # A folder that was not refreshed must not replace the snapshot of the days in between. Only
     # files that state their own time may start before an existing snapshot.
     for name, time in reversed(list(earlier.items())):

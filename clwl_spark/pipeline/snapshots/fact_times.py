@@ -90,9 +90,10 @@ class FactTimes:
             lake.replace(CAPTURE_TIMES.name, new_rows, c.SNAPSHOT_ID, [snapshot_id])
 
     def _merged_with(self, stored: "FactTimes") -> "FactTimes":
-        """Combine these times with the stored ones. These win where both have an entry.
+        """Combine these times with the stored ones. Where both have an entry, the new one wins.
 
-        The exception is that stored zones win if the user stated a zone then, and does not now.
+        The exception is a time zone that the user stated earlier. Its zones are not replaced by
+        those of an ingest without a stated zone.
         """
         weaker = stored
         stronger: FactTimes = self
@@ -187,9 +188,10 @@ def find_fact_times(
 def _status_times(
     statuses: list[_StatusSource], stamps: _Stamps, start: datetime, zone: tzinfo | None
 ) -> dict[str, dict[str, int]]:
-    """Return when the statuses were taken, by queue manager and channel.
+    """Return when each channel's status was taken, as {queue manager: {channel: microseconds}}.
 
-    A channel is left out if it has the time of OTHER_CHANNELS, which by default is `start`.
+    Only exceptions are listed. The entry OTHER_CHANNELS is a queue manager's default, and is left
+    out if it equals the snapshot's `start`. A channel is left out if it has the default.
     """
     status_zone = zone or _implied_zone(stamps, start)
     # A status counts as taken at the snapshot's start if its file has no time, or a later one.
@@ -204,10 +206,11 @@ def _status_times(
 
 
 def _implied_zone(stamps: _Stamps, start: datetime) -> tzinfo | None:
-    """Return UTC if the dumps' headers were read in it to find `start`, and otherwise None.
+    """Return the zone in which to read status times that name none, if the user stated none either.
 
-    A status time without a zone is from the same clock as the headers, so reading it in the same
-    way keeps the distance between them.
+    It is UTC if the snapshot's `start` was found by reading the dumps' headers as UTC. The status
+    times are from the same clock, so this keeps their distance from the start. Otherwise the zone
+    is unknown, and the result is None.
     """
     headers = filter(None, (parse_stamp(stamp, UTC) for stamp in stamps.dumps))
     starts_in_utc = any(abs(start - header) <= _SAME_ZONE for header in headers)

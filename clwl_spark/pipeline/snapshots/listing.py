@@ -243,8 +243,8 @@ def automatic_steps(lake: TableSource) -> dict[str, str]:
 def unchecked_among(catalog: SnapshotCatalog, checked: Collection[str]) -> list[str]:
     """Return the snapshots that routing can use but no quality gate has checked, oldest first.
 
-    A timeline can have thousands of snapshots that only change a channel's status. Those count as
-    checked if the valid snapshot that they continue is.
+    A snapshot that only changes the channel statuses of a checked one counts as checked too,
+    because a timeline can have thousands of those.
     """
     passed = set()
     unchecked = []
@@ -305,9 +305,9 @@ def omitted_hash(names: Sequence[str]) -> str | None:
 
 
 def omits_start_of(row: Mapping[str, Any], names: Sequence[str]) -> bool:
-    """Return whether a list of snapshot names begins with those that a logged run left out.
+    """Return whether `names` begins with the snapshot names that a row of `runs` omits.
 
-    To save space, a row of `runs` stores only the number and a hash of its oldest snapshots.
+    The row stores only their number and hash, so those are compared.
     """
     omitted_count = row.get(OMITTED_SNAPSHOTS) or 0
     return omitted_hash(names[:omitted_count]) == row.get(OMITTED_HASH)
@@ -379,7 +379,11 @@ def known_snapshots(lake: Lake, first: int = 0) -> list[KnownSnapshots]:
 def _listed_by(
     lake: Lake, run: Row, previous_names: Sequence[str], *, follows_previous_run: bool
 ) -> tuple[int, list[str]]:
-    """Return how many of the `previous_names` a run's list begins with, and the rest of it."""
+    """Return a run's full list of snapshots as (n, rest): the first n `previous_names`, then rest.
+
+    `previous_names` is the full list of the last row before it. `follows_previous_run` means that
+    no row between the two is missing.
+    """
     omitted_count = run[OMITTED_SNAPSHOTS] or 0
     listed = run[_LISTED] or []
     if not omitted_count or follows_previous_run or omits_start_of(run, previous_names):

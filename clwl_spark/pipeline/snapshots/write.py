@@ -158,9 +158,10 @@ def _require_unused(lake: Lake, snapshot_ids: frozenset[str]) -> None:
 
 
 def first_used(lake: Lake, snapshot_ids: frozenset[str]) -> str | None:
-    """Return one of the snapshots that routing has used; None if it has used none.
+    """Return the name of one of these snapshots that routing has used; None if it has used none.
 
-    A snapshot is used if it has plans or later hops, or if its history resets are recorded (P21).
+    A used snapshot must not change. It is used if stored plans or hops name it, or if the resets of
+    the round robin at its start or end are recorded (SEMANTICS P21).
     """
     ids = sorted(snapshot_ids)
     # These are the (table, column) pairs in which routing names the snapshots that it uses.
@@ -303,7 +304,11 @@ def _record_replacements(
 def _replacements(
     lake: Lake, new_starts: Mapping[str, datetime | None], stored_heads: _Heads
 ) -> Iterator[tuple[str, str]]:
-    """Yield each pair of a new or moved snapshot, and a stored one that it replaces."""
+    """Yield (snapshot, replaced snapshot) for each stored one that a new or moved one replaces.
+
+    A snapshot replaces those with the same `valid_from`. `new_starts` has that time for the new and
+    moved snapshots.
+    """
     steps = lake.steps()
     for earlier_id in stored_heads.keys() - new_starts.keys():
         earlier_starts = [stored_heads[earlier_id][c.VALID_FROM]]

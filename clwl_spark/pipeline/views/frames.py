@@ -182,7 +182,10 @@ def _register_views(
 
 
 def _inputs_of(queries: Sequence[str], views: Mapping[str, str]) -> set[str]:
-    """Return all that some queries and their `views` read, except those views."""
+    """Return the names of the tables and views that have to be supplied for some queries to run.
+
+    `views` has the SQL of the views that they use. Their sources are included, but they are not.
+    """
     sources = {name for sql in (*queries, *views.values()) for name in sources_of(sql)}
     return sources - views.keys()
 
@@ -200,7 +203,10 @@ def _add_all(
     *,
     is_lasting: bool,
 ) -> None:
-    """Add frames to `sources`, and then the views over them. Lasting views stay plain queries."""
+    """Register frames in `sources`, and then the views that read them.
+
+    `is_lasting` means that the views outlive the command. None is then computed in advance.
+    """
     for name, frame in frames.items():
         sources.add(name, frame)
     if is_lasting:
@@ -248,7 +254,7 @@ def _use_estimates(
 def _add_views(sources: NamedFrames, views: Mapping[str, str]) -> None:
     """Register views in the given order, and compute the parts of `host_shares` in advance.
 
-    An engine plans a view again wherever it is read, which a computed one avoids.
+    The engine would otherwise plan each of those parts again wherever it is read.
     """
     computed_once = _PARTS_OF_HOST_SHARES if "host_shares" in views else ()
     for name, sql in views.items():

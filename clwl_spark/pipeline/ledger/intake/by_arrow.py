@@ -209,7 +209,10 @@ def read_uncast(
 
 
 def _column_paths(metadata: Any, names: Sequence[str]) -> list[str]:  # noqa: ANN401  (not exported)
-    """Return how a Parquet file spells those of some lower-case column names that it has."""
+    """Return a Parquet file's own spelling of some columns, which are named in lower case.
+
+    A column that the file lacks is left out.
+    """
     paths = {metadata.schema.column(index).path for index in range(metadata.num_columns)}
     return [path for path in paths if path.lower() in names]
 
@@ -332,11 +335,10 @@ class Requests:
         return [self._requests[number] for number in numbers.tolist()]
 
     def numbers_of(self, batch: pa.RecordBatch) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
-        """Add the distinct requests of a batch of messages to this index.
+        """Give each message the number of its request, and add new requests to the index.
 
-        Return two arrays. The first has the number of each distinct request, and the second has
-        each message's position in the first. So `numbers[request_of_row]` is each message's request
-        number.
+        The result is (`numbers`, `request_of_row`). The first has the number of each distinct
+        request in the batch, and `numbers[request_of_row]` has that of each message.
         """
         columns = [dictionary_codes(batch[name]) for name in MESSAGE_REQUEST]
         snapshot_indexes = _snapshots_at(batch[c.PUT_TIME], self._valid_from)
@@ -419,7 +421,10 @@ def _first_rows(numbers: NDArray[np.int64]) -> NDArray[np.int64]:
 
 
 def _effective_scope(object_type: str | None, scope: str | None) -> str | None:
-    """Return "QMGR" for a put to a topic with queue manager scope, and None for any other put."""
+    """Return "QMGR" for a put to a topic with queue manager scope, and None for any other put.
+
+    No other scope affects the routes, so puts that differ only in such a scope share one plan.
+    """
     return scope if object_type == ObjectType.TOPIC and scope == Reach.QMGR else None
 
 
@@ -563,7 +568,10 @@ def _validate_batch(
 
 
 def _as_requests(values_by_name: dict[str, list[str | None]]) -> list[Request]:
-    """Turn the columns of REQUEST into requests, each with its effective scope."""
+    """Convert the columns of REQUEST to one `Request` for each row.
+
+    The scope is set to None wherever it makes no difference to routing.
+    """
     # The scope is the last column of a request.
     *other_columns, scopes = values_by_name.values()
     effective_scopes = map(_effective_scope, values_by_name[c.OBJECT_TYPE], scopes)

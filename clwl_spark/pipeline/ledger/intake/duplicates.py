@@ -80,9 +80,10 @@ def _look_up(lake: Lake, run: Run, suspects: Iterable[SpilledKeys]) -> Mapping[s
 
 
 def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
-    """Return the keys of those suspected duplicate messages that earlier batches have routed.
+    """Return the distinct keys of the suspects that an earlier batch has already routed.
 
-    Suspects that are repeated within the batch are not looked up.
+    Only late suspects are looked up in `outcomes`. The rows with IS_TWICE just report a repeat
+    within this batch.
     """
     late = suspects.filter(pc.invert(suspects[IS_TWICE]))
     distinct_keys = late.select(KEY).group_by(list(KEY)).aggregate([])
@@ -207,5 +208,8 @@ class DuplicateNotes:
         self.set_aside = duplicate_keys(self._lake, self._run, self.note.read())
 
     def with_lookup_flag(self, facts: DataFrame) -> DataFrame:
-        """Return the frame with a flag column: whether duplicate messages were looked up yet."""
+        """Add to each sender's routing data, `facts`, whether the suspects have been looked up.
+
+        The column IS_LOOKED_UP is false on the batch's first attempt, and true after `look_up`.
+        """
         return facts.withColumn(IS_LOOKED_UP, F.lit(self.set_aside is not None))

@@ -176,9 +176,13 @@ class _IntakeScope:
 def _messages_between(
     scope: _IntakeScope, before: IntakeMark, upto: IntakeMark
 ) -> PendingMessages | None:
-    """Return the messages added between two Delta versions; None if only Spark can find them."""
+    """Return the messages added between two Delta versions; None if only Spark can find them.
+
+    A killed batch normally ends at the same version again. If that version is gone, the batch takes
+    all unrouted messages up to the newest version instead.
+    """
     newest = newest_mark(scope.lake) or upto
-    # A killed batch that has not finished may take newer messages too, if its version is gone.
+    # Only a killed batch that has not finished may end at a newer version.
     can_grow = scope.run.resumed and scope.run.written is None and upto != newest
     try:
         files = _new_message_files(scope, before, upto)
@@ -270,17 +274,18 @@ def _copy_unrouted_rows(
 
 
 def _rows_before_batch(lake: Lake, run: Run, table: str) -> Dataset | None:
-    """Return a table's rows without those that an earlier attempt at the batch has written.
+    """Return a result table as it was before this batch; None if only Spark can read it.
 
-    The result is None if only Spark can read the table.
+    A killed attempt at the batch may have written rows, which must not make its messages look
+    routed.
     """
     if not run.resumed:
         return lake.dataset(table)
 
-    # Read the version before the one in which the killed attempt committed its rows.
+    # Prefer the version before the killed attempt's commit. If that is unavailable, leave out the
+    # attempt's files, which works only until somebody compacts them with others.
     transaction = run.once(table)
     written_at = _version_with(lake, table, transaction)
-    # Leaving out the batch's files is not enough once somebody has compacted them with others.
     older = None if written_at is None else lake.dataset(table, version=written_at - 1)
     return lake.dataset(table, without=transaction) if older is None else older
 
@@ -353,7 +358,11 @@ def copy_unrouted(
 
 
 def _keys_not_taken(keys: pa.Table) -> pa.Table:
-    """Return the keys that have a row number, and no equal among those without one."""
+    """Return the keys of the new messages: those that no routed or already taken message has.
+
+    `keys` mixes both kinds. A candidate has its row number in _ROW, and a routed or taken message
+    has null.
+    """
     is_taken = pc.field(_ROW).is_null()
     return keys.filter(~is_taken).join(keys.filter(is_taken), _KEYS.names, join_type="left anti")
 
@@ -421,7 +430,10 @@ def _partition_keys(
 
 
 def _put_seq_filter(files: Files) -> pc.Expression:
-    """Return an Arrow filter for rows whose put_seq is null or within these files' range."""
+    """Return an Arrow filter for rows whose put_seq is null or within these files' range.
+
+    No other routed message can have the same key as one in the files, so the rest need not be read.
+    """
     extremes = []
     for batch in _read_files(files, MESSAGES.arrow([c.PUT_SEQ])):
         span = pc.min_max(batch[c.PUT_SEQ]).as_py()
@@ -465,9 +477,10 @@ def _comparable(keys: pa.RecordBatch, rows: pa.Array) -> pa.RecordBatch:
 
 
 def _in_first_file(keys: pa.Table, ends: NDArray[np.int64]) -> pa.Table:
-    """Keep each message key only in the first of the files that has it.
+    """Drop the repeats of a message key in later files, and keep its rows in the first file.
 
-    `ends` has, for each file, the row number at which the next one begins.
+    `keys` has row numbers that run across all files, and `ends` the number at which each file's
+    successor begins.
     """
     file_indexes = np.searchsorted(ends, keys[_ROW].to_numpy(), side="right")
     with_file = keys.append_column("file", pa.array(file_indexes))
@@ -509,7 +522,7 @@ def count_backlog(lake: Lake) -> int | None:
             if count is None:  # with deletion vectors, for example, the files do not tell
                 count = _pending_by_history(lake)
     except InputError:
-        return None  # the next run says why
+        return None  # The next routing run reports this error.
     return count
 
 

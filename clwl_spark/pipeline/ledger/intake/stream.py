@@ -40,7 +40,8 @@ from clwl_spark.tables.portable import make_valid_utf8
 def unreadable_messages(lake: Lake, *, reads: bool) -> LostMessagesError | None:
     """Return an error for the first missing or damaged file of messages; None if there is none.
 
-    Only footers are checked, unless `reads` is set. There may be terabytes of rows.
+    It is used to explain why a run has failed. Only the footers are checked, because there may be
+    terabytes of rows. With `reads`, all rows are then read too.
     """
     data_files = _message_files(lake)
     checks = (_check_footer, _check_all_rows) if reads else (_check_footer,)
@@ -84,7 +85,10 @@ def _check_all_rows(path: str, rows: int) -> str:
 
 
 def _message_files(lake: Lake) -> Sequence[tuple[str, int]]:
-    """Return the (path, rows) of the current message files; none if the log does not tell."""
+    """Return the (path, rows) of the current files of `messages`, to check them for losses.
+
+    The list is empty if the Delta log cannot supply it, so that no file is reported as lost.
+    """
     folder = lake.path(MESSAGES.name)
     version = newest_version(folder)
     if version is None:
@@ -114,6 +118,8 @@ def needs_keys(lake: Lake, run: Run) -> bool:
     table was recreated, its log has lost commits, or new files were compacted and vacuumed.
     `is_fixed_by_keys` handles the cases that only Spark can see.
     """
+    # A rescan or a lake's first batch reads the whole table anyway. Without `taken`, there is no
+    # version to compare with.
     if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
         return False
     upto = run.upto or newest_mark(lake)
@@ -149,6 +155,8 @@ def is_fixed_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
     It does if commits or files are missing, or if the schema has changed. But a batch that has
     begun to write must keep its messages, so it cannot switch to a rescan.
     """
+    # A rescan or a lake's first batch has read the whole table already. Without `taken`, only the
+    # stream's checkpoint knows what is routed.
     if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
         return False
     needs_new_stream = _NEEDS_NEW_STREAM.search(str(error)) is not None
@@ -159,9 +167,13 @@ def is_fixed_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
 
 
 def _are_lost_rows_elsewhere(lake: Lake, run: Run, routed_version: int) -> bool:
-    """Return whether a rescan can find the rows of a lost file in the table's current files."""
+    """Return whether the rows of a file that a stream missed are likely to be in other files now.
+
+    That happens when the file was compacted and then vacuumed, and a rescan then finds the rows.
+    `routed_version` is the version of `messages` up to which all are routed.
+    """
     if lake.backend.shows_files:
-        # The planning stream of an earlier release can lag behind routing, and so behind a VACUUM.
+        # If every current file exists, the missing one was only part of an older version.
         has_all_current_files = first_missing_file(_message_files(lake)) is None
         return has_all_current_files or needs_keys(lake, run)
     # This process cannot see the files, so the commits must show whether they were compacted.
@@ -170,9 +182,10 @@ def _are_lost_rows_elsewhere(lake: Lake, run: Run, routed_version: int) -> bool:
 
 
 def has_lost_its_end(lake: Lake, run: Run) -> bool:
-    """Return whether Spark cannot repeat a killed routing batch with exactly the same messages.
+    """Return whether Spark cannot repeat a killed batch with exactly the same messages.
 
-    That is so if its checkpoint no longer says where the batch ended, and `messages` has changed.
+    The batch has to end at the recorded version, `upto`. A stream stops either where its checkpoint
+    says, or at the table's newest version, so one of those must be `upto`.
     """
     # A batch without a recorded end may still take any messages.
     if run.upto is None:
