@@ -74,9 +74,11 @@ def conformity_html(conformity: Conformity, level: int = 2) -> str:
         paragraphs = "</p><p>".join(map(_escaped, lines))
         differences += f'<article><p class="said">{paragraphs}</p></article>'
     # `seen` is the number of MQ's records.
-    turns = f"<p>{_escaped(conformity_summary(conformity))}</p>" if conformity.seen else ""
-    # A message that only took another turn on a valid route is no fault, so it is not shown. It has
-    # a cause, but nothing to confirm (`settle`).
+    single_messages = (
+        f"<p>{_escaped(conformity_summary(conformity))}</p>" if conformity.seen else ""
+    )
+    # Leave out a message that took a valid route, only out of round-robin order, which is no fault.
+    # Such a disagreement has a `cause`, but no command to confirm it (`settle`).
     disagreements = [
         disagreement
         for disagreement in conformity.first_disagreements
@@ -85,7 +87,7 @@ def conformity_html(conformity: Conformity, level: int = 2) -> str:
     sections = (
         ("Differences", differences + _more_note(conformity.differences)),
         ("Shares", _html_table(_share_rows(conformity.shares))),
-        ("Single messages", turns),
+        ("Single messages", single_messages),
         ("First disagreements", _disagreement_articles(disagreements, level + 1)),
         *tables,
     )
@@ -198,7 +200,10 @@ def render_conformity(conformity: Conformity, limit: int) -> list[RenderableType
 
 
 def _difference_paragraphs(conformity: Conformity, limit: int) -> Iterator[Text]:
-    """Yield a paragraph for each difference. A list of causes is not repeated from the last."""
+    """Yield a paragraph for each of the first `limit` differences from the prediction.
+
+    If its list of possible causes equals that of the previous paragraph, it reads "as above".
+    """
     previous_causes: list[str] = []
     for difference in conformity.differences[:limit]:
         title, text, *causes, advice = difference_lines(difference)
@@ -220,9 +225,10 @@ def _shares_table(shares: Rows) -> list[RenderableType]:
 
 
 def _share_rows(shares: Rows) -> list[dict[str, str]]:
-    """Return a table row for each host of each split.
+    """Return table rows that compare each host's share by weight, as routed and as MQ recorded.
 
-    Only a split's first row shows its put, its number of choices and its verdict.
+    Each item of `shares` is the split of one put. The put, its number of choices and its verdict
+    appear only on the row of its first host.
     """
     rows = []
     for split in shares:

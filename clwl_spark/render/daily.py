@@ -98,10 +98,12 @@ def new_warning_lines(warnings: Sequence[NewWarning]) -> Iterator[Text]:
 
 
 def capture_lines(captures: Sequence[QmgrCapture]) -> Iterator[str]:
-    """Yield a line for the queue managers that lack a current dump, and one for retired ones.
+    """Yield a line that names the queue managers without a current dump, and one for retired ones.
 
-    All of them are named here, because the verdict shows only the first few doubts.
+    `captures` says what the job's input had for each queue manager. The lines name all of them,
+    because the verdict mentions only the first few.
     """
+    # `is_gap` means that the dump is unusable, for example because it is missing or cut short.
     gaps = [capture.qmgr for capture in captures if capture.is_gap]
     if gaps:
         yield f"no current dump: {', '.join(gaps)}"
@@ -111,12 +113,16 @@ def capture_lines(captures: Sequence[QmgrCapture]) -> Iterator[str]:
 
 
 def load_text(load: LoadSummary) -> str:
-    """Summarize a load in one line. Rejects of files that were loaded before count too."""
+    """Summarize a load of traffic files in one line: puts loaded, files skipped, records rejected.
+
+    The rejected records include those of files that an earlier load read (`set_aside`).
+    """
     known = f"; {counted(load.known, 'file')} loaded before" if load.known else ""
     failed = f"; {counted(load.trace.failed, 'failed put')} not routed" if load.trace.failed else ""
     puts = load.rows.get("messages", 0)
     loaded = f"{counted(puts, 'put')} from {counted(load.files, 'new file')}"
-    # The feed's own summary replaces the count of puts. Any further puts are from MQ's records.
+    # A feed's files replace the stored puts of a period, so its summary says what was added and
+    # removed. Any puts beyond those that it added came from MQ's own records.
     if load.feed:
         recorded = puts - load.feed.added
         loaded = feed_text(load.feed)
@@ -137,12 +143,16 @@ def restatement_text(done: Restatement) -> str:
 
 
 def failed_gates(report: ValidationReport) -> Iterator[RenderableType]:
-    """Yield the rows and fixes of the gates that fail the job, without the warnings."""
-    # `broken` has the gates that could not be evaluated.
+    """Yield the failing rows and fixes of the quality gates that failed or could not be evaluated.
+
+    Gates that only warn are left out, because the daily summary counts them already. If no gate
+    needs explaining, only the validation's notes are yielded.
+    """
     if report.failed or report.broken:
         warnings = report.having(GateVerdict.FAILED, Severity.WARN)
-        errors = tuple(result for result in report.results if result not in warnings)
-        # The summary already has the headline.
-        yield from explain_failed_gates(replace(report, results=errors, causes=()))[1:]
+        without_warnings = tuple(result for result in report.results if result not in warnings)
+        # Drop the headline, which the summary already has. Blank `causes` drop the hint to run
+        # `clwl diagnose`.
+        yield from explain_failed_gates(replace(report, results=without_warnings, causes=()))[1:]
     else:
         yield from (Text(note, "yellow") for note in report.notes)

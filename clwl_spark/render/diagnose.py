@@ -122,7 +122,11 @@ def _aligned(cells: Iterable[str]) -> str:
 
 
 def _relevance_note(split: PutSplit, causes: Sequence[Finding]) -> Iterator[Text]:
-    """Say how many of the causes affect the put, unless all do. Those are sorted first."""
+    """Yield a line on how many of the listed causes affect the put that the user asked about.
+
+    The causes that affect it are listed first, so the line can say "only the first 2". Nothing is
+    yielded if all of them do.
+    """
     relevant = sum(cause.concerns(split.put) for cause in causes)
     if not causes:
         yield Text("No cause was found.")

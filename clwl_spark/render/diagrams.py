@@ -95,9 +95,10 @@ class _Drawing:
         self._place_endings(flow, weight, stops)
 
     def _place_endings(self, flow: Flow, weight: float, stops: Sequence[_Stop]) -> None:
-        """Divide the share of each of a flow's endings among the nodes at which it happens.
+        """Record at which nodes a flow's messages end, and with what share at each.
 
-        The flow decides which endings exist and their shares. The `stops` only locate them.
+        The shares come from `flow.endings`, times `weight`. `stops` only supply the nodes: an
+        ending that happens at several is divided among them in proportion to their stops.
         """
         located: dict[Ending, dict[int, float]] = defaultdict(lambda: defaultdict(float))
         for stop in stops:
@@ -106,6 +107,8 @@ class _Drawing:
             nodes = located[ending]
             total = sum(nodes.values())
             is_located = total and isfinite(total)
+            # No stop has this ending, or its share is infinite, as in a loop that no message
+            # leaves. Draw all of it at the last hop of its path.
             if not is_located:
                 nodes = {self._last_node(flow, ending): 1.0}
                 total = 1.0
@@ -120,9 +123,11 @@ class _Drawing:
     def _connect(
         self, put: Put, transfer: Transfer, share: float, steps: Mapping[Put, Step]
     ) -> list[_Stop]:
-        """Draw one route out of a put's hop, and return where the messages on it stop.
+        """Draw the edge for one route out of a hop, and return the nodes at which its messages end.
 
-        `share` is the weighted share that takes the route. `steps` has the flow's steps by put.
+        `put` identifies the hop, and `share` is the part of all messages that takes the route.
+        `steps` has the flow's steps by put. Messages that the next hop accepts get no stop here,
+        because that hop's own routes place them.
         """
         source = self._node(put)["id"]
         target = source
@@ -138,7 +143,8 @@ class _Drawing:
             return [_Stop(transfer.ending, target, share)]
         if next_put is None or next_put not in steps:
             return []
-        # If the next put is refused, the transfer's fallback decides how the message ends.
+        # If the next put is refused, it depends on this route what MQ does with the message, such
+        # as dead-letter it. The route's `fallback` turns the refusal into that ending.
         return [
             _Stop(transfer.fallback.applied_to(onward.ending), target, share * onward.share)
             for onward in steps[next_put].transfers
@@ -146,7 +152,12 @@ class _Drawing:
         ]
 
     def _next_put(self, put: Put, transfer: Transfer) -> Put | None:
-        """Return the put that a transfer leads to, adding a node if it ends beyond a channel."""
+        """Return the put at whose node a route ends; None if it leads to no other node.
+
+        Usually this is the next hop, `transfer.to`. If the messages end on the far side of a
+        channel without another hop, a node is added for their queue there, so that the channel can
+        be drawn.
+        """
         ending = transfer.ending
         crosses_channel = transfer.crossing and transfer.crossing.link
         if crosses_channel and ending and ending.qmgr != put.qmgr:
@@ -208,7 +219,11 @@ def _describe_decision(hop: Hop, algorithm: Algorithm) -> Row:
 
 
 def _resolution_label(hop: Hop) -> str:
-    """Return what name resolution changes: the name, only the queue manager, or nothing ("")."""
+    """Return a label for what a put's name resolves to, or "" if resolution changes nothing.
+
+    The label is the new name, such as an alias's target. If only the queue manager changes, it is
+    like "on QM2".
+    """
     put = hop.place
     name = hop.plan[c.RESOLVED_OBJECT]
     if not name:
@@ -221,13 +236,19 @@ def _resolution_label(hop: Hop) -> str:
 
 
 def _eliminated_candidates(hop: Hop, algorithm: Algorithm) -> list[Row]:
-    """Return a row for each rule and reason, with the queue managers that it eliminates."""
+    """Return the destinations that the workload rules eliminated at a hop, grouped by reason.
+
+    Each row has a rule, its explanation and the queue managers. Candidates that were never a real
+    alternative are left out.
+    """
     reasons = elimination_reasons(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
     chosen = {route[c.DEST_QMGR] for route in hop.routes}
     eliminated: dict[tuple[int, str], list[str]] = defaultdict(list)
     for row, why in zip(hop.candidates, reasons, strict=True):
+        # The same route is also available through another cluster.
         is_duplicate = row[c.ELIMINATED_BY] == SAME_ROUTE
-        # A gateway's channel in its other cluster was never a real alternative.
+        # The destination was chosen, and this is its channel in a cluster that the sender is not
+        # in.
         is_foreign = row[c.DEST_QMGR] in chosen and not row[c.CHANNEL_SHARED]
         if why and not is_duplicate and not is_foreign:
             eliminated[row[c.ELIMINATED_BY], why].append(row[c.DEST_QMGR])
@@ -437,13 +458,18 @@ def _streams(flows: Weighted) -> Iterator[Stream]:
 
 
 def _rests_on_assumption(flow: Flow) -> bool:
-    """Return whether a flow's deliveries depend on an assumed channel status, or on a doubt."""
+    """Return whether the snapshot cannot confirm that a put's delivered messages really arrive.
+
+    That is so if a channel is only assumed to run, because its status is missing. It is also so if
+    the path has a doubt, which is a problem of unknown effect that is not one of the endings.
+    """
     return bool(flow.assumed) or any(
         problem.is_unknown and problem not in flow.endings for problem in flow.problems
     )
 
 
 def _failed_streamq_copies(flow: Flow) -> list[tuple[Ending, float]]:
+    """Return the endings and shares of a put's STREAMQ copies that fail or may fail."""
     problems = flow.problems
     return [(ending, share) for ending, share in flow.streamed.items() if ending in problems]
 
@@ -535,7 +561,11 @@ def _assign_groups(
 
 
 def _count_named(ranked: Sequence[_Node], group_of: Mapping[_Node, _Node], max_nodes: int) -> int:
-    """Return how many of the first nodes can be named, if each group of the rest needs a line."""
+    """Return how many of the `ranked` nodes can be drawn singly in a column of `max_nodes` lines.
+
+    The first nodes take a line each. The others are merged into their groups, and each group takes
+    a line too.
+    """
     count = max_nodes
     while count > 0 and count + _count_groups(group_of, ranked[count:]) > max_nodes:
         count -= 1
@@ -545,7 +575,10 @@ def _count_named(ranked: Sequence[_Node], group_of: Mapping[_Node, _Node], max_n
 def _merged_into_groups(
     nodes: Sequence[_Node], group_of: Mapping[_Node, _Node]
 ) -> dict[_Node, _Node]:
-    """Map nodes to their groups, those of clusters first. One that is alone keeps its name."""
+    """Map each node to the group that is drawn in its place, or to itself if it would be alone.
+
+    The result is in drawing order, with the groups that stand for a cluster first.
+    """
     group_sizes = Counter(group_of[node] for node in nodes)
     drawn_as = {}
     for node in sorted(nodes, key=lambda node: (not group_of[node].cluster, group_of[node])):
@@ -604,7 +637,11 @@ def queue_split(name: str, flows: Weighted, algorithm: Algorithm) -> list[Row]:
 
 
 def _choices_among_instances(name: str, flows: Weighted) -> tuple[dict[Put, Hop], dict[Put, float]]:
-    """Return the hops that choose an instance of a cluster queue, and their messages, by put."""
+    """Return the hops that choose among the instances of the cluster queue `name`.
+
+    The result is two dicts, both keyed by the put that is made at the hop: the hop itself, and the
+    number of messages that reach it.
+    """
     hops: dict[Put, Hop] = {}
     amounts: dict[Put, float] = defaultdict(float)
     for flow, messages in flows:
@@ -616,6 +653,7 @@ def _choices_among_instances(name: str, flows: Weighted) -> tuple[dict[Put, Hop]
 
 
 def _chooses_instance(hop: Hop, name: str) -> bool:
+    """Return whether a hop runs the workload algorithm to pick an instance of the queue `name`."""
     is_to_queue = hop.plan[c.KIND] == PlanKind.QUEUE and hop.plan[c.RESOLVED_OBJECT] == name
     # For a message that arrives over a cluster channel and stays there, its sender has chosen.
     stays_after_arrival = hop.place.via == Via.CLUSTER and all(
@@ -647,9 +685,10 @@ def _add_eliminations(instances: Mapping[str, _Instance], hop: Hop, algorithm: A
 def _elimination_rows(
     senders_by_reason: Mapping[tuple[int, str], set[str]], all_senders: set[str]
 ) -> list[Row]:
-    """Return a row for each (rule, why) that eliminates a host, that with most senders first.
+    """Return JSON rows on why one host is eliminated, the reason with the most senders first.
 
-    The names of the senders are left blank if the rule applies on `all_senders`.
+    `senders_by_reason` has the senders for each rule number and explanation. A row names them,
+    unless they are `all_senders`.
     """
     rows = []
     for rule, why in sorted(senders_by_reason, key=lambda reason: -len(senders_by_reason[reason])):
@@ -728,9 +767,10 @@ def _place_ring(
 
 
 def _spread_vertically(positions: Mapping[str, Row], width: float) -> float:
-    """Stretch the positions in place, and return how far they then reach from the middle.
+    """Stretch the map's y positions in place, by up to a factor of two; return the largest |y|.
 
-    A wide map is scaled down to fit the screen, which leaves height to spread out in.
+    A wide map is scaled down to fit the screen, which leaves unused height. `width` is the map's
+    width before that scaling.
     """
     reach: float = max((abs(position["y"]) for position in positions.values()), default=0)
     room = width / _ASPECT / 2 - _TOP
@@ -798,12 +838,14 @@ def _ring_shape(count: int, *, has_hub: bool) -> tuple[float, float]:
 
 
 def _outlines(order: Sequence[str], spans: Mapping[_Group, _Span], reach: float) -> list[Row]:
-    """Return the map's rectangles around each cluster's adjacent groups of queue managers.
+    """Return the rectangles that outline the clusters on the map, in the `order` of the clusters.
 
-    Overlapping rectangles differ in height.
+    `spans` has the horizontal extent of each group of queue managers, from left to right. A cluster
+    gets one rectangle for each unbroken run of its groups.
 
-    `reach` is half the height of the smallest rectangle. Each further level is a little larger, and
-    a rectangle takes the lowest level that its groups do not have yet.
+    Rectangles that overlap must differ in size, or their borders would coincide. So each takes the
+    lowest *level* that is still free for its groups, and a higher level is a little larger. `reach`
+    is half the height at level 0.
     """
     outlines: list[Row] = []
     levels: dict[_Group, set[int]] = {group: set() for group in spans}

@@ -83,9 +83,10 @@ class Inventory:
         return self._tables[table.name]
 
     def rows(self, table: Table, where: pc.Expression | None = None) -> list[Row]:
-        """Return one row per MQ object in a topology table, sorted, with MQ's defaults added.
+        """Return one row per MQ object in a snapshot's table, sorted, with MQ's defaults added.
 
-        The owner's own view takes precedence over its definition, and that over others' views.
+        Several queue managers can report the same object. The report of the queue manager that owns
+        it is preferred, then its definition, and then any other report.
         """
         rows = self.table(table) if where is None else self.table(table).filter(where)
         defaults = FILLED_DEFAULTS.get(table.name, {})
@@ -143,6 +144,10 @@ def _best_view_of_each_object(table: Table, rows: Iterable[Row]) -> list[Row]:
 
 
 def _view_precedence(row: Row) -> tuple[bool, bool]:
+    """Return a sort key that is highest for the most trusted of the rows about one object.
+
+    The owner's own report ranks above the definition, and that above other queue managers' reports.
+    """
     # OBSERVER is the queue manager whose view a row belongs to. DEFAULT_OBSERVER marks the
     # definition itself, and the view of the full repositories.
     observer = row.get(c.OBSERVER)
@@ -193,7 +198,11 @@ def _worst_state_first(row: Row) -> int:
 
 
 def _rated_by_findings(channels: Iterable[Row], findings: Sequence[Finding]) -> list[Row]:
-    """Change a down channel's state from `warn` to `harm` or `unused`, if its finding says so."""
+    """Return the channels, with each one that is down marked by how much that matters.
+
+    A channel that is down comes with the state `warn`. It becomes `harm` if the diagnosis found
+    that it stops messages, and `unused` if no known put needs it.
+    """
     # The findings are ranked, so the worst one of each name is the last to be entered.
     down_states = {
         finding.object: _DOWN_STATES.get(finding.impact, "warn") for finding in reversed(findings)
@@ -210,6 +219,7 @@ def _rated_by_findings(channels: Iterable[Row], findings: Sequence[Finding]) -> 
 def _members_by_group(
     objects: Inventory, group_of: Mapping[str, _Group], states: Mapping[str, str]
 ) -> dict[_Group, list[Row]]:
+    """Return the JSON rows of each group's queue managers, with their state and repository role."""
     # A cluster gets a group even if all its members are gateways.
     members: dict[_Group, list[Row]] = {
         _Group("cluster", (cluster,)): [] for cluster in objects.members
@@ -295,7 +305,11 @@ def _worst_state_by_qmgr(
 
 
 def _marks_of_finding(finding: Finding) -> list[tuple[str, str]]:
-    """Return (queue manager, state) for those with a fault, and for senders whose puts it fails."""
+    """Return the (queue manager, state) pairs with which a diagnosed problem marks the map.
+
+    The queue managers that have the fault get a state that matches its impact. If it stops
+    messages, their senders are marked `affected`.
+    """
     # A lower impact is worse. Those after UNCLEAR are over, harmless or unused.
     if finding.impact > Impact.UNCLEAR:
         return []
@@ -337,7 +351,11 @@ def _link_row(groups: frozenset[_Group], channels: Sequence[Row]) -> Row:
 
 
 def _linked_groups(group_of: Mapping[str, _Group], channel: Row) -> frozenset[_Group]:
-    """Return the two groups that a channel is drawn between, or the one whose box counts it."""
+    """Return the groups of queue managers under which the map shows a channel.
+
+    Two groups mean that the channel is part of the line between them. One group means that it is
+    only counted in that group's box.
+    """
     source = group_of[channel[c.QMGR]]
     target = group_of.get(channel[c.DEST_QMGR], source)
     # SDR and SVR channels are drawn as lines.
@@ -365,8 +383,14 @@ def sender_channels(network: Network) -> list[Row]:
 
 
 def _sender_row(network: Network, qmgr: str, name: str, kind: str, xmitq: str) -> Row:
+    """Return the map's row for one SDR or SVR channel: its destination, status, backlog and state.
+
+    `name` and `kind` are the channel's name and CHLTYPE. The state is `warn` if it is down or would
+    stop a message, and `unknown` if its status was not ingested.
+    """
     dest = network.other_end(qmgr, xmitq, "") or ""  # blank if the snapshot does not have it
-    crossing = sender_crossing(network, qmgr, xmitq, dest, 0)  # The length 0 means unknown.
+    # Predict what happens to a message on this channel. The 0 is its length, and means unknown.
+    crossing = sender_crossing(network, qmgr, xmitq, dest, 0)
     status_row = network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, name)
     # A channel that a complete DISPLAY CHSTATUS does not list is inactive. Without that output, its
     # status is unknown.

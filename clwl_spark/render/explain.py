@@ -64,13 +64,20 @@ def render_explanation(explanation: Explanation) -> RenderableType:
 
 
 def _other_warnings(explanation: Explanation) -> list[str]:
-    """Return the warnings, except those on a harmful ending, which is listed as a problem."""
+    """Return an explanation's warnings, without those that would repeat a listed problem.
+
+    The faults that stop messages are printed separately. A warning about one ends with the fault's
+    `detail`, by which it is recognized.
+    """
     details = tuple(ending.detail for ending in explanation.flow.endings if ending.is_harm)
     return [warning for warning in explanation.warnings if not warning.endswith(details)]
 
 
 def _ends_elsewhere(explanation: Explanation) -> bool:
-    """Return whether a put's messages hit a fault, or travel beyond their first destination."""
+    """Return whether the final results of a put's messages add anything to its table of routes.
+
+    They do if the messages meet a problem, or end beyond their first destination.
+    """
     flow = explanation.flow
     # The headline already says that the put fails. Only an unknown ending adds to that.
     if explanation.plan[c.REASON]:

@@ -92,7 +92,11 @@ def all_flows(paths: Paths, traffic: Mapping[Put, float]) -> Selection:
 
 
 def flows_of_cause(paths: Paths, traffic: Mapping[Put, float], cause: Finding) -> Selection:
-    """Return the paths of the puts that a diagnosed problem affects, with their message counts."""
+    """Return the paths of the puts that a diagnosed problem affects, for a diagram.
+
+    Recorded puts are preferred, because they have real options and message counts. If `traffic` has
+    none of them, the puts that the diagnosis itself lists are drawn.
+    """
     names = {flow.names for flow in cause.flows}
     puts = [put for put in traffic if put_names(put) in names]
     return Selection.of(paths.flows(puts or [flow.put for flow in cause.flows]), traffic)

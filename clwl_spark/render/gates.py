@@ -296,25 +296,27 @@ def _headline(report: ValidationReport) -> Text:
 
 
 def _traffic_lines(report: ValidationReport) -> Iterator[str]:
-    """Yield the period that was checked, and how many of its messages did not arrive."""
+    """Yield lines on the period that was checked, and how many of its messages do not arrive."""
     if report.period:
         yield report.period.text
     arrivals = report.arrivals
     # There is nothing to say about arrivals if the end of every message is unknown.
     if arrivals and arrivals.messages > arrivals.unknown:
-        verb = (
+        prediction = (
             "are not expected to arrive" if arrivals.is_expected else "are predicted not to arrive"
         )
-        text = (
+        not_arrived = (
             f"{format_amount(arrivals.not_arrived)} of {format_amount(arrivals.messages)} messages"
         )
         unknown = f" It is unknown where {format_amount(arrivals.unknown)} others end."
         if arrivals.waiting:
-            parts = describe_undelivered(arrivals.waiting, arrivals.not_arrived - arrivals.waiting)
-            verb += f" so far: {parts}"
+            breakdown = describe_undelivered(
+                arrivals.waiting, arrivals.not_arrived - arrivals.waiting
+            )
+            prediction += f" so far: {breakdown}"
         if arrivals.arrived_late:
-            verb += f". {format_amount(arrivals.arrived_late)} arrive late"
-        yield f"{text} {verb}.{unknown if arrivals.unknown else ''}"
+            prediction += f". {format_amount(arrivals.arrived_late)} arrive late"
+        yield f"{not_arrived} {prediction}.{unknown if arrivals.unknown else ''}"
 
 
 def _notes(report: ValidationReport) -> Iterator[Text]:

@@ -44,7 +44,10 @@ def share_parts(shares: HostShares, limit: int) -> Iterator[Text | Listing]:
 
 
 def _only_forwards(stretches: Stretches) -> bool:
-    """Return whether all messages went to one gateway, whose own table says the rest."""
+    """Return whether a chooser always had one host, which forwarded all messages without delay.
+
+    That host is a gateway, and makes the real choice. It gets a table, so this chooser needs none.
+    """
     first, *others = (row for stretch in stretches for row in stretch)
     return not others and first.forwarded == first.messages and not first.delayed
 
@@ -66,7 +69,11 @@ def _most_eventful_first(group: Sequence[Stretches]) -> tuple[int, int]:
 
 
 def _group_parts(group: Sequence[Stretches], limit: int) -> Iterator[Text | Listing]:
-    """Yield one table for a group of choosers, with its last `limit` stretches."""
+    """Yield a table of how some queue managers divided their messages among the hosts over time.
+
+    `group` has the history of each queue manager. These have the same periods and hosts, so their
+    counts are summed. Only the last `limit` periods are shown.
+    """
     first_stretch = group[0][0]
     first = first_stretch[0]
     choosers = join_names(stretches[0][0].qmgr for stretches in group)

@@ -54,9 +54,10 @@ def render_incident(study: Incident, limit: int, diff_command: str) -> list[Rend
 
 
 def _causes_without_projections(study: Incident) -> Sequence[Finding]:
-    """Return the causes, without message counts if the shares have the real ones.
+    """Return an incident's causes, without their estimated message counts if real ones exist.
 
-    A cause counts the period's puts as if all had been made under its last snapshot.
+    A cause's count assumes that all the period's puts were made under its last snapshot. That could
+    contradict `study.shares`, which counts the messages as they were really routed.
     """
     if not study.shares.rows:
         return study.causes
@@ -125,7 +126,11 @@ def _failure_clause(study: Incident) -> str:
 
 
 def _losses_and_waits(study: Incident, lost: int) -> list[str]:
-    """Return phrases on the changed choices, or else the `lost` routes, and on waiting messages."""
+    """Return the headline's phrases on what an incident changed, and on the messages that wait.
+
+    If routed messages show changes in the choice of hosts, those are counted. Otherwise the phrase
+    gives `lost`, the number of routes that the puts can no longer take.
+    """
     facts = []
     changes = _changes_of_choice(study)
     if changes:
@@ -171,9 +176,10 @@ def _choice_changes(study: Incident, limit: int) -> list[Text]:
 
 
 def _puts_without_final_shares(study: Incident) -> list[IncidentPut]:
-    """Return the puts for which the shares do not show the routes at the end of the period.
+    """Return the puts whose routes at the end of the period are missing from the tables of shares.
 
-    No message was put under those routes, so they need a table of their own.
+    Those tables come from routed messages. If no message was put after the last change of routes,
+    they cannot show that change, so the put needs a table of its own.
     """
     until = datetime.fromisoformat(study.until)
     shown = {
@@ -195,9 +201,10 @@ def _snapshots_note(study: Incident) -> str:
 def _changed_routes(
     puts: Sequence[IncidentPut], limit: int, *, with_counts: bool
 ) -> Iterator[RenderableType]:
-    """Render a table of routes for each group of puts that an incident changed in the same way.
+    """Render the routes before and after an incident, in one table for puts that changed alike.
 
-    The routes' counts are from before any reallocation, so they must not stand beside the shares.
+    `with_counts` adds each route's messages. These counts ignore reallocation, so the caller turns
+    them off if it also prints the hosts' shares, which could disagree with them.
     """
     changed = list(filter(_has_changed, puts))
     groups = _group_alike_puts(changed)[:limit]
@@ -275,7 +282,7 @@ def _route_row(of_each_put: Sequence[IncidentWay], *, with_counts: bool) -> tupl
 
 
 def _route_change_text(route: IncidentWay) -> str:
-    """Return text on why a route is no longer used, or that it is new; "" if always in use."""
+    """Say why a route is unused after an incident, or that it is new; "" if always in use."""
     if route.verdict_after:
         return (
             route.verdict_after if not route.verdict_before else f"as before: {route.verdict_after}"

@@ -36,17 +36,22 @@ LOOK_BACK: Final = 32 * DAY
 def lasting_failures(
     lake: Lake, snapshot_id: str | None, rule_set: RuleSet, paths_of: OpenPaths, *, is_recent: bool
 ) -> DispositionCounts:
-    """Return the failures of a lake's period whose fault a later snapshot still has.
+    """Return the failures of a lake's period that a later snapshot does not show as repaired.
+
+    The alert on failed puts uses them, so that it lasts for as long as the fault does.
 
     Args:
-        snapshot_id: None if it is no longer valid, so that it proves no repair.
-        is_recent: also keep the failures whose repair is only unproven. They have to expire,
-            because no snapshot shows that an application was corrected.
+        snapshot_id: the later snapshot. None if it is no longer valid, and so proves no repair.
+        paths_of: returns the path engine of a snapshot.
+        is_recent: the period is recent, so also keep the failures whose repair is only unproven.
+            Older ones are dropped, because no snapshot shows that an application was corrected.
     """
     completed = complete_hops(read_counts(lake), paths_of)
     ends = sum_completed(completed)
     has_harm = any(ending.is_harm for ending, _ in ends.endings)
-    # Without a snapshot to check against, every repair is unproven.
+    # Without a snapshot, every repair is unproven, so only a recent period keeps its failures.
+    # Without failures, there is nothing to check. `ends` also has the arrivals, which the caller
+    # ignores.
     if not snapshot_id or not has_harm:
         return ends if is_recent else DispositionCounts()
     paths = paths_of(snapshot_id)
@@ -63,10 +68,10 @@ def lasting_failures(
 def _with_status(
     lake: Lake, paths: Paths, ends: DispositionCounts, *, has_stopped: bool
 ) -> Iterator[tuple[Status, list[EndingCount]]]:
-    """Yield the failures of each cause, with whether the snapshot of `paths` shows it repaired.
+    """Yield (status, failures) for each root cause: broken, unproven or repaired.
 
-    The failed puts are followed again under that snapshot. `has_stopped` means that later traffic
-    did not meet these causes.
+    The status comes from following the failed puts again under the snapshot of `paths`.
+    `has_stopped` means that later traffic did not meet these causes.
     """
     by_cause = _failures_by_cause(ends)
     variants = _variants_by_name(lake, paths)
@@ -92,7 +97,11 @@ def _failures_by_cause(ends: DispositionCounts) -> dict[StoredCause, list[Ending
 
 
 def _variants_by_name(lake: Lake, paths: Paths) -> dict[PutNames, list[Put]]:
-    """Return the lake's puts, once for each bind option, length and persistence that they had."""
+    """Group the lake's puts by sender and target.
+
+    A group has one put for each combination of bind option, length and persistence that occurred,
+    because any of these can decide whether a put fails.
+    """
     variants: dict[PutNames, list[Put]] = defaultdict(list)
     for put in count_puts(lake, paths, by_persistence=True):
         variants[put_names(put)].append(put)
@@ -102,6 +111,7 @@ def _variants_by_name(lake: Lake, paths: Paths) -> dict[PutNames, list[Put]]:
 def _puts_to_retry(
     failures: list[EndingCount], variants: Mapping[PutNames, list[Put]]
 ) -> list[Put]:
+    """Return the puts behind some failures, once for each set of options in `variants`."""
     puts: set[Put] = set()
     for count in failures:
         if count.put:

@@ -109,7 +109,9 @@ def _table_notes(summary: LoadSummary) -> Iterator[str]:
 
 
 def _unused_field_notes(summary: LoadSummary) -> Iterator[str]:
-    # Of the files with the same unused fields, the first stands for all.
+    """Yield notes on the input fields that have values, but were not loaded into any column."""
+    # Name only the first of the files with the same unused fields. Reversing makes it win in the
+    # dict, and the next line reverses the result again.
     files = {tuple(fields): file for file, fields in reversed(list(summary.unused.items()))}
     listed = list(reversed(files.items()))[:MAX_LISTED_FILES]
     for fields, file in listed:
@@ -159,7 +161,11 @@ def _trace_notes(notes: TraceNotes) -> Iterator[str]:
 
 
 def _link_notes(links: LinkCounts) -> Iterator[str]:
-    """Yield notes on the puts of receiving channels."""
+    """Yield notes on how a load matched the puts of receiving channels with their messages.
+
+    MQ's records show a forwarded message again on each queue manager that receives it. A load
+    *links* such a put to the application's original one, so that the message counts once.
+    """
     if links.unlinked:
         yield (
             f"{links.unlinked:,} puts of receiving channels count as messages, because their "

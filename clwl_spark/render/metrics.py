@@ -2,6 +2,10 @@
 
 Names and units follow Prometheus' conventions: seconds, bytes, and `_total` for counters.
 
+A *doubt* is a reason to distrust the counts, such as a missing dump. A period's *account* has its
+verdict and doubts, and an `Inquiry` caches what is read for one. The inquiry's `tolerance` has the
+failures that the user has *accepted* with --accept.
+
 Source: Prometheus, "Exposition formats"; OpenTelemetry, "OTLP/JSON", ExportMetricsServiceRequest.
 """
 
@@ -124,6 +128,8 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
     by_engine = _totals_by_engine(done)
     outcomes = _outcomes_by_reason(done)
     rejected = _rejects_by_error(lake)
+    # A lake with messages but no `runs` table is only new. If it has neither, `newest_run` fails on
+    # the missing table.
     is_never_routed = not lake.exists(RUNS.name) and lake.exists(MESSAGES.name)
     last_run = None if is_never_routed else newest_run(lake)
 
@@ -244,10 +250,10 @@ class _CurrentPuts(NamedTuple):
 
 
 def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]:
-    """Return the gauges of how messages end, and the period that they cover.
+    """Return the period that the traffic gauges cover, and those gauges: arrivals and failures.
 
-    Unless the lake is opened for a period, they cover the puts under the latest put's snapshot, and
-    under the earlier ones with the same definitions. That keeps a frequent scrape affordable.
+    If the lake is opened for a period, they cover that. Otherwise they cover only the puts since
+    the MQ definitions last changed, which keeps a frequent scrape affordable.
     """
     lake = context.lake
     rule_set = context.rule_set()
@@ -256,10 +262,10 @@ def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]
     if puts is None:
         return CoveredPeriod(lake.span), _metrics_without_puts(context, counts)
 
-    covered = counts if lake.span else puts.counts_from(lake, puts.since)
+    covered_counts = counts if lake.span else puts.counts_from(lake, puts.since)
     inquiry = Inquiry(context)
-    ends = _count_endings(covered, rule_set, inquiry)
-    failures = _lasting_harm(inquiry, rule_set, puts, ends)
+    ends = _count_endings(covered_counts, rule_set, inquiry)
+    unrepaired_failures = _lasting_harm(inquiry, rule_set, puts, ends)
     account = _account_of_puts(inquiry, puts, ends)
     last_day = TimeSpan(from_epoch_micros(puts.last - DAY))
     recent_doubts = [doubt for doubt in account.doubts if doubt.span.overlaps(last_day)]
@@ -268,14 +274,18 @@ def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]
         *_arrival_metrics(ends),
         *_verdict_metrics(account),
         _earlier_waiting_metric(lake, period),
-        *_failure_metrics(recent_doubts, failures, inquiry.tolerance),
+        *_failure_metrics(recent_doubts, unrepaired_failures, inquiry.tolerance),
         _put_time_metric("first", puts.first),
         _put_time_metric("last", puts.last),
     ]
 
 
 def _current_puts(lake: Lake, counts: Counts) -> _CurrentPuts | None:
-    """Find the puts that the gauges cover; None if nothing was routed."""
+    """Find the puts that were routed since the MQ definitions last changed; None if there are none.
+
+    These are the puts under the last put's snapshot, and under earlier snapshots that differ from
+    it only in status.
+    """
     bounds = (F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT)))
     by_snapshot = counts.outcomes.groupBy(c.SNAPSHOT_ID).agg(*bounds)
     spans = list(map(_PutSpan._make, by_snapshot.collect()))
@@ -287,20 +297,30 @@ def _current_puts(lake: Lake, counts: Counts) -> _CurrentPuts | None:
     if lake.exists(SNAPSHOTS.name):
         snapshots = snapshot_catalog(lake).with_same_definitions(newest.snapshot_id)
     since = min(span.first for span in spans if span.snapshot_id in snapshots)
+    # If the user asked for a period, the gauges cover all of it, even across changed definitions.
     first = min(span.first for span in spans) if lake.span else since
     return _CurrentPuts(spans, newest.snapshot_id, snapshots, since, first, newest.last)
 
 
 def _metrics_without_puts(context: Context, counts: Counts) -> list[LakeMetric]:
-    """Return the gauges of a period in which nothing was routed. It can still have doubts."""
-    # A period that was asked for also gets its zero counts.
+    """Return the traffic gauges for a period in which no message was routed.
+
+    The verdict and the doubts are still reported, because missing traffic can itself be a doubt.
+    """
+    # Report counts of zero only if the user asked for this period. Otherwise nothing was ever
+    # routed.
     arrivals = _arrival_metrics(DispositionCounts()) if context.lake.span else []
+    # `counts=False` reads only the doubts.
     account = read_account(Inquiry(context, known_counts=counts), counts=False)
     return [*arrivals, *_verdict_metrics(account)]
 
 
 def _count_endings(counts: Counts, rule_set: RuleSet, inquiry: Inquiry) -> DispositionCounts:
-    """Count how messages end: by put if the user has accepted failures, which name their puts."""
+    """Sum routed messages by how they end, such as delivered or dead-lettered.
+
+    If the user has accepted some failures, the sums are also split by put, because --accept can
+    name the put's target.
+    """
     by_put = inquiry.by_put if inquiry.tolerance.values else None
     return sum_dispositions(counts, rule_set, by_put=by_put)
 
@@ -308,11 +328,13 @@ def _count_endings(counts: Counts, rule_set: RuleSet, inquiry: Inquiry) -> Dispo
 def _lasting_harm(
     inquiry: Inquiry, rule_set: RuleSet, puts: _CurrentPuts, ends: DispositionCounts
 ) -> Sequence[EndingCount]:
-    """Return all failures of the last day of current puts, and the earlier ones not repaired.
+    """Return the failures that the alert on failed puts should still report.
 
-    `ends` has the endings of all puts that the gauges cover.
+    These are all failures of the last day of `puts`, and the earlier ones whose cause is not
+    repaired. `ends` has the endings of all puts that the gauges cover.
     """
     lake = inquiry.context.lake
+    # `ends` can be reused if the covered puts are all from that last day.
     recent = ends
     if puts.recent_since != puts.first:
         recent = _count_endings(puts.counts_from(lake, puts.recent_since), rule_set, inquiry)
@@ -320,16 +342,22 @@ def _lasting_harm(
     failures = [
         count for part in (recent, *earlier) for count in part.counts if count.ending.is_harm
     ]
+    # `failures_among` adds each failure's fault, which is needed only to match it with --accept.
     return inquiry.failures_among(failures) if inquiry.tolerance.values else failures
 
 
 def _account_of_puts(inquiry: Inquiry, puts: _CurrentPuts, ends: DispositionCounts) -> Account:
-    """Return the account of the covered puts: their `ends`, doubts and accepted failures."""
+    """Return the verdict, doubts and accepted failures for the puts that the gauges cover.
+
+    `ends` says how those puts end, so only the doubts are read here (`counts=False`).
+    """
     context = inquiry.context
-    # A new snapshot settles no doubt, so they are looked for in at least a day of puts.
+    # Look for doubts in at least the last day of puts. Otherwise a new snapshot would shorten the
+    # period, and hide a doubt that it did not resolve.
     doubts_since = min(puts.first, puts.last - DAY)
     doubt_period = context.lake.span or TimeSpan(from_epoch_micros(doubts_since))
     account = read_account(Inquiry(context.during(doubt_period)), counts=False).with_counts(ends)
+    # The user has accepted no failures.
     if not inquiry.tolerance.values:
         return account
     failures = inquiry.failures_among(ends.counts)
@@ -337,7 +365,8 @@ def _account_of_puts(inquiry: Inquiry, puts: _CurrentPuts, ends: DispositionCoun
 
 
 def _earlier_waiting_metric(lake: Lake, period: CoveredPeriod) -> LakeMetric:
-    # Messages from before the period can still be waiting only if the lake has ever held any.
+    """Return a gauge of the messages from before a period that still wait for a channel."""
+    # `read_basis` counts them. Skip its queries if no message in the whole lake ever had to wait.
     basis = read_basis(lake, period) if has_held(replace(lake, span=ALL_TIME)) else None
     return _gauge(
         "clwl_earlier_messages_waiting",
@@ -375,17 +404,20 @@ def _verdict_metrics(account: Account) -> list[LakeMetric]:
 def _earlier_failures(
     lake: Lake, rule_set: RuleSet, newest: str, until: int, spans: Sequence[_PutSpan]
 ) -> Iterator[DispositionCounts]:
-    """Yield the failures before the time `until` whose cause is not repaired.
+    """Yield the failures of the puts before the time `until`, unless their cause is repaired.
 
-    If the snapshot `newest` has less than a day of puts, the last day of earlier puts is *recent*,
-    and its failures count even if their repair is only unproven. Older ones, back to LOOK_BACK,
-    count only if that snapshot still has their fault.
+    Each cause is checked against the snapshot `newest`. A failure counts if that snapshot still has
+    its fault, for up to LOOK_BACK.
+
+    A snapshot cannot always prove a repair. A day of puts without the failure is then taken as
+    proof. Until there is such a day after `until`, the failures of the last day of earlier puts
+    count too.
 
     Times are in microseconds since 1970. `spans` has the first and last put under each snapshot.
     """
     first = min(span.first for span in spans)
     last = max(span.last for span in spans)
-    if first >= until:
+    if first >= until:  # There are no earlier puts.
         return
     recent_since = until
     if last - until < DAY:  # The latest snapshot has less than a day of puts as evidence.
@@ -405,6 +437,7 @@ def _earlier_failures(
 
 
 def _last_put_before(until: int, spans: Sequence[_PutSpan]) -> int:
+    """Return the time of the last put before `until`; `until` itself if a span extends past it."""
     return max(min(span.last, until) for span in spans if span.first < until)
 
 
@@ -458,9 +491,10 @@ def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
 def _failure_metrics(
     doubts: Sequence[Doubt], failures: Sequence[EndingCount], tolerance: Tolerance
 ) -> list[LakeMetric]:
-    """Return two gauges of the failures by root cause: the current ones, and the accepted ones.
+    """Return two gauges of failed messages by root cause: those not accepted, and those accepted.
 
-    The alert reads only the first.
+    The alert on failed puts reads only the first. That one also has the failures that only MQ's
+    records show, which are among the `doubts`.
     """
     current: dict[StoredCause, float] = defaultdict(float)
     accepted: dict[StoredCause, float] = defaultdict(float)

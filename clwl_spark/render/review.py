@@ -75,7 +75,10 @@ def review_lines(review: Review, limit: int = LIMIT) -> Iterator[Text]:
 
 
 def _is_crowded(review: Review, sections: Sequence[tuple[str, list[str]]], limit: int) -> bool:
-    """Return whether a report must be shortened to fit the screen. A raised limit prevents that."""
+    """Return whether a review has too many findings for one screen, and must be shortened.
+
+    It never is if the user has raised `limit` above the default, to ask for more detail.
+    """
     has_many = limit <= LIMIT < len(review.concerns)
     height = sum(len(lines) + 2 for _, lines in sections)  # with a blank line and a heading
     return has_many and height > _SCREEN
@@ -186,9 +189,15 @@ def _terminal_sections(
 def _finding_sections(
     review: Review, limit: int, *, is_crowded: bool
 ) -> Iterator[tuple[str, list[str]]]:
-    """Yield the details of the worst finding, and then a section for each kind of the others."""
+    """Yield (heading, lines) for a review's findings: the worst one first, then the others by kind.
+
+    The worst one has no heading or summary, because the verdict above it states it. In the other
+    sections, the first findings are described in full and the rest get one line. If the report
+    `is_crowded`, all of them get one line.
+    """
     worst = review.worst
-    # Across all sections, these record the safe orders that were shown and the commands cited.
+    # These prevent repetition across sections: `printed` has the safe orders that were shown, and
+    # `mentioned` the commands that were cited.
     printed: set[object] = set()
     mentioned = {*worst.causes} if worst else set()
     yield "", [*_detail_lines(worst, limit, printed)] if worst else []
@@ -250,17 +259,18 @@ def back_out_lines(undo: BackOut, limit: int) -> list[str]:
 
 
 def _failing_keys(review: Review) -> list[str]:
-    """Return the keys that together let a failed review pass."""
+    """Return the keys of the findings that fail the review. With --accept for each, it passes."""
     return [
         *dict.fromkeys(concern.key for concern in review.concerns if review.fails(concern.verdict))
     ]
 
 
 def _one_line_each(concerns: Sequence[Finding], mentioned: set[Cause]) -> list[str]:
-    """Return a short line for each finding of an MQSC change review, citing its command.
+    """Return a one-line summary of each finding, which cites the MQSC command behind it.
 
-    Commands not in `mentioned` are preferred, and are added to it. Harmless findings with no new
-    command share a line.
+    `mentioned` has the commands that the report has cited so far, and is updated. A line cites a
+    new command if its finding has one. Harmless findings without a new command add little, so they
+    share the last line.
     """
     lines = []
     repeats = []
@@ -280,7 +290,11 @@ def _one_line_each(concerns: Sequence[Finding], mentioned: set[Cause]) -> list[s
 
 
 def _brief_line(concern: Finding, commands: Sequence[Cause]) -> str:
-    """Return a finding as the `commands` that affect its flows, or else as its located summary."""
+    """Return one line for a review finding.
+
+    If the finding affects puts, the line names the first of `commands` and counts the affected
+    flows. Otherwise it is the finding's summary, after its file and line if they are known.
+    """
     if concern.flows and commands:
         first, *others = _cause_lines(commands)
         more = f" and {len(others):,} more" if others else ""
@@ -298,9 +312,10 @@ def _detail_lines(concern: Finding, limit: int, printed: set[object]) -> Iterato
     `printed` records the safe orders that were already shown, so that each appears only once.
     """
     yield from first_lines(_cause_lines(concern.causes), limit)
-    is_new = ("order", concern.safe_order) not in printed
+    # Check this before calling `finding_facts`, which adds the order to `printed`.
+    is_new_order = ("order", concern.safe_order) not in printed
     yield from (f"{label}: {text}" for label, text in finding_facts(concern, printed))
-    if is_new and concern.verdict != Verdict.OK:
+    if is_new_order and concern.verdict != Verdict.OK:
         steps = [
             f"{number}. {_cause_line(cause)}" for number, cause in enumerate(concern.safe_order, 1)
         ]
@@ -308,11 +323,13 @@ def _detail_lines(concern: Finding, limit: int, printed: set[object]) -> Iterato
 
 
 def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str, str]]:
-    """Yield (label, text) pairs to display for a review finding: affected puts, path and fix.
+    """Yield (label, text) pairs that describe a review finding: its affected puts, path and fix.
 
-    `printed` records the safe command orders that findings share, so that each fix appears once.
+    Several findings can have the same safe order of commands, and so the same fix. `printed` has
+    the orders that were shown so far, and is updated, so that such a fix appears only once.
     """
-    # The sentence of a shift names only one of its flows.
+    # List the puts for every problem. Also list them for shifted shares, which can be harmless, but
+    # whose summary names only one put.
     needs_flows = concern.verdict != Verdict.OK or concern.kind == Kind.SHIFTED
     if concern.flows and needs_flows:
         yield from _flow_facts(concern)
@@ -325,7 +342,11 @@ def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str,
 
 
 def _flow_facts(concern: Finding) -> Iterator[tuple[str, str]]:
-    """Yield a finding's puts if they are several or have messages, and its path if it has hops."""
+    """Yield (label, text) for the puts that a finding affects, and for their path.
+
+    The puts are left out if there is only one and it has no messages. The path is left out if it
+    has only one hop.
+    """
     if len(concern.flows) > 1 or concern.messages:
         names = join_names(opened_name(flow.put) for flow in concern.flows)
         sizes = ", ".join(concern.sizes)
@@ -451,7 +472,10 @@ def _markdown_without_problems(
 
 
 def _markdown_keys(keys: Sequence[str], most: int) -> Iterator[str]:
-    """Yield the advice to accept a failed review, with at most `most` of the keys that do so."""
+    """Yield Markdown that tells the reader how to accept a failed review's findings.
+
+    `keys` identify those findings, and at most `most` are listed. A review that passes has none.
+    """
     if not keys:
         return
     more = " The other keys are in the output of `--json`." if len(keys) > most else ""

@@ -170,8 +170,9 @@ def group_changes_by_object(changes: Iterable[Change]) -> list[list[Change]]:
 def _merge_cluster_move(rows: list[list[Change]]) -> list[list[Change]]:
     """Merge an MQ object's removal from one cluster and addition to another into one change.
 
+    The cluster is part of a row's key, so altering CLUSTER looks like a removal and an addition.
     `rows` has the changes of one object, with a list for each cluster. It is returned unchanged
-    unless it is exactly one removal and one addition.
+    unless it is exactly such a pair.
     """
     if sorted(changes[0][diff.CHANGE] for changes in rows) != [diff.ADDED, diff.REMOVED]:
         return rows

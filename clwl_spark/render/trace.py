@@ -45,8 +45,9 @@ def trace_headline(trace: Trace) -> str:
 
 
 def _subscribing_qmgrs(trace: Trace) -> set[str]:
-    # A copy is sent to another queue manager only if that one asked for it. A copy that stays may
-    # have no subscriber.
+    """Return the queue managers that have a subscriber for a traced publication."""
+    # MQ sends a copy to another queue manager only if that one has a subscriber, even if the
+    # snapshot does not list it. A copy that stays on its queue manager proves no such thing.
     sent_to = {
         ending.qmgr
         for hop in trace.hops
@@ -61,6 +62,7 @@ def _ends_text(trace: Trace) -> str:
     queues = {(ending.qmgr, ending.object_name) for ending in trace.ends if ending.end == End.QUEUE}
     qmgrs = _subscribing_qmgrs(trace)
     parts = []
+    # For a plain put, even "no final queues" is worth saying. For a publication, it is normal.
     if queues or not _is_published(trace):
         parts.append(counted_or_no(len(queues), "final queue"))
     if not parts or qmgrs:

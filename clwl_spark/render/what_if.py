@@ -204,7 +204,11 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
 
 
 def _findings_beyond_harm(answer: WhatIf) -> list[Finding]:
-    """Return the findings, except those on puts to an object that "New harm" or "Unknown" lists."""
+    """Return a what-if's findings, without those that its lists of failing puts already cover.
+
+    "New harm" and "Unknown" are printed separately. A finding about puts is dropped if one of those
+    lists has the same faulty object.
+    """
     harms = (*answer.flows.new_harm, *answer.flows.unknowns)
     harmed = {(harm.ending.owner, harm.ending.object) for harm in harms}
     return [
@@ -388,7 +392,11 @@ def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
 
 
 def _rows_by_route(moves: Moves) -> list[_TableLine]:
-    """Return a row for each cluster channel, then one for what reaches each host without one."""
+    """Return before-and-after rows of the messages by destination and cluster channel.
+
+    Each destination also gets a row for the rest of its messages, which use no cluster channel,
+    such as local puts.
+    """
     channels = _comparison_rows(moves.by_channel, (c.DEST_QMGR, c.CHANNEL))
     rows = [*channels]
     for total in _comparison_rows(moves.by_qmgr, (c.DEST_QMGR,)):
@@ -399,7 +407,10 @@ def _rows_by_route(moves: Moves) -> list[_TableLine]:
 
 
 def _not_put_row(answer: WhatIf) -> _TableLine:
-    """Return the row of the puts that are not made, as the change ends their queue manager."""
+    """Return a table row for the puts that no longer happen, because their queue manager is down.
+
+    They count on the "after" side, so that both columns add up to the same total.
+    """
     lost = max(answer.moves.before - answer.moves.after, 0) if answer.down else 0
     return _TableLine((f"(not put: {join_names(answer.down)} down)", ""), 0, lost)
 
@@ -419,19 +430,23 @@ def _mqsc_lines(answer: WhatIf, limit: int) -> list[str]:
 def _busiest_channel_note(
     sides: tuple[dict[str, Any] | None, dict[str, Any] | None],
 ) -> Iterator[str]:
-    """Yield a line on the busiest channel before and after a change, unless it is the same.
+    """Yield a line on how a change affects the busiest channel; nothing if it has no effect.
 
-    `sides` has the busiest channel before the change, and that after it. Each has its messages on
-    both sides, and is None if no channel is used.
+    `sides` has the row of the busiest channel before the change, and that of the busiest after it.
+    A row has its channel's messages both before and after, and is None if no channel is used.
     """
     text_before, text_after = [
         f"{busiest[c.CHANNEL]} with {_messages_text(busiest[side])}" if busiest else "none"
         for busiest, side in zip(sides, (BEFORE, AFTER), strict=True)
     ]
-    then, now = sides
-    if then and then == now and now[BEFORE] != now[AFTER]:
-        change = _change_text((now[BEFORE], now[AFTER]))
-        yield f"Busiest channel: {now[c.CHANNEL]}, {change} messages"
+    busiest_before, busiest_after = sides
+    if (
+        busiest_before
+        and busiest_before == busiest_after
+        and busiest_after[BEFORE] != busiest_after[AFTER]
+    ):
+        change = _change_text((busiest_after[BEFORE], busiest_after[AFTER]))
+        yield f"Busiest channel: {busiest_after[c.CHANNEL]}, {change} messages"
     elif text_before != text_after:
         yield f"Busiest channel: {text_before} -> {text_after}"
 
@@ -528,6 +543,7 @@ class _Precision(NamedTuple):
 
     @classmethod
     def needed_for(cls, rows: Sequence[_TableLine]) -> "_Precision":
+        """Choose two decimals if any count is small and fractional, and otherwise none."""
         counts = [count for row in rows for count in (row.before, row.after)]
         has_small_fraction = any(count < _WHOLE_FROM and round(count, 2) % 1 for count in counts)
         return cls(2 if has_small_fraction else 0)
@@ -544,14 +560,19 @@ class _Precision(NamedTuple):
 def _rounded_with_total(
     rows: Sequence[_TableLine], precision: _Precision, label_count: int
 ) -> list[_TableLine]:
-    """Return the rows in whole units, and a row of totals that they add up to exactly.
+    """Round a table's rows so that they add up exactly to its total, and append that total.
 
-    Each row gets the step between two rounded running sums.
+    Rounding each row by itself could give 33 + 33 + 33 = 100. So the running sum is rounded
+    instead, and each row gets the amount by which it grows: 33 + 34 + 33.
+
+    The results are in units of the last printed digit. `label_count` is the number of label
+    columns.
     """
     units = precision.units
     rounded = list(rows)
     total = _Totals(0.0, 0.0)
-    # Unchanged rows go first, so that they stay unchanged.
+    # Take the unchanged rows first. Both running sums are still equal then, so rounding cannot make
+    # such a row look changed.
     for index in sorted(range(len(rows)), key=lambda at: rows[at].before != rows[at].after):
         row = rows[index]
         previous = total

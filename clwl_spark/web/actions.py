@@ -52,7 +52,11 @@ def _object_row(title: str, actions: _Actions) -> Row:
 
 
 def _weight_rows(query: Changeable, receivers: Sequence[Row]) -> list[Row]:
-    """Offer a weight for the selected CLUSRCVR, or for all. By default it is the current one."""
+    """Return a what-if command that sets CLWLWGHT, for each of a queue manager's CLUSRCVRs.
+
+    If the query names a channel, only that one is listed. If it gives no weight, each command has
+    the channel's current one.
+    """
     weights = {
         receiver[c.CHANNEL]: query.weight or receiver[c.CLWLWGHT]
         for receiver in receivers

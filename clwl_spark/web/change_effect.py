@@ -46,7 +46,11 @@ class _Loss:
 
     @classmethod
     def of(cls, change: FlowChange) -> "_Loss":
-        """Count lost arrivals as rerouted if other hosts gain them, or as stopped if they fail."""
+        """Work out how many of a put's messages no longer reach their old queues, and why.
+
+        They count as rerouted up to the number that other queues gain. The rest count as stopped,
+        up to the number that newly fail.
+        """
         shifts = _arrival_shifts(change)
         lost = -sum(shift for shift in shifts.values() if shift < 0)
         gained = sum(shift for shift in shifts.values() if shift > 0)
@@ -57,7 +61,10 @@ class _Loss:
         return cls(shifts, lost, rerouted, stopped=min(lost - rerouted, newly_failing))
 
     def divide_among(self, queues: Mapping[str, _QueueEffect]) -> None:
-        """Add the rerouted and stopped messages to the queues, by what each one loses."""
+        """Add this put's rerouted and stopped messages to the totals in `queues`, by queue name.
+
+        They are divided among the queues that lose messages, in proportion to each one's loss.
+        """
         gainers = {host for (_, host), shift in self.shifts.items() if shift > 0 and self.rerouted}
         for (queue, host), shift in self.shifts.items():
             if shift < 0:

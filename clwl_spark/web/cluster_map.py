@@ -178,7 +178,10 @@ def _sender_statuses(objects: Inventory, qmgrs: set[str]) -> dict[_Link, Row]:
 
 
 def _defined_links(objects: Inventory, destinations: set[str]) -> list[_Link]:
-    """Return the defined CLUSSDRs to some queue managers. Each leads to its namesake CLUSRCVR."""
+    """Return (sender, channel, destination) for each defined CLUSSDR that leads to `destinations`.
+
+    A CLUSSDR leads to the queue manager that has a CLUSRCVR of the same name.
+    """
     owners = {
         receiver[c.CHANNEL]: qmgr
         for qmgr in sorted(destinations)

@@ -109,16 +109,18 @@ class PutPath:
 def put_path(context: Context, options: TraceOptions, changes: Sequence[str] = ()) -> PutPath:
     """Follow a put and its replies for the web page's path diagram, after any what-if changes."""
     put = options.put()
-    stored = snapshot_paths(context, options.snapshot)
-    paths = snapshot_paths(context, options.snapshot, changes) if changes else stored
+    unchanged_paths = snapshot_paths(context, options.snapshot)
+    paths = snapshot_paths(context, options.snapshot, changes) if changes else unchanged_paths
     check_qmgr(put.qmgr, paths.network.defined, paths.network.snapshot_id)
     flows = paths.flows([put, *_recorded_variants(context, put)])
     flow = flows[put]
-    reply_queues = _reply_queues(context, stored, put.qmgr, flow)
+    reply_queues = _reply_queues(context, unchanged_paths, put.qmgr, flow)
+    # The same put can fail with another length or bind option. Keep the variants that have a
+    # problem which this put does not have.
     failing = [
         variant for variant in flows.values() if variant.problems.keys() - flow.problems.keys()
     ]
-    before = stored.flow(put) if changes else None
+    before = unchanged_paths.flow(put) if changes else None
     replies: Sequence[tuple[Flow, float]] = []
     if options.reply_to:
         replies = paths.replies(flow, options.reply_to, options.reply_to_qmgr)
@@ -135,7 +137,11 @@ def _recorded_variants(context: Context, put: Put) -> list[Put]:
 
 
 def _reply_queues(context: Context, paths: Paths, sender: str, flow: Flow) -> list[tuple[str, str]]:
-    """Return the targets of the recorded puts that go from a flow's hosts back to its sender."""
+    """Guess the reply queues of a request, as (queue, queue manager), for the page to suggest.
+
+    They are the targets of the recorded puts that go from the request's destinations back to its
+    `sender`. `flow` is the request's path.
+    """
     hosts = {
         ending.qmgr for ending in flow.eventual if ending.has_arrived and not flow.is_publication
     }
@@ -268,7 +274,9 @@ def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> 
 
 
 def _worst_effect(change: FlowChange) -> str:
-    # A flow stops only if some of its messages arrived before.
+    """Return the worst effect of an outage on one put; "rerouted" if nothing worse applies."""
+    # The effects are in order, worst first. "stops" needs some messages to have arrived before the
+    # outage. Otherwise the put is "failing" already.
     applies = {
         "stops": change.new_harm and change.before.share(*ARRIVED),
         "unread": change.newly_unread,
@@ -279,7 +287,10 @@ def _worst_effect(change: FlowChange) -> str:
 
 
 def _flow_row(paths: Paths, flow: Flow) -> Row:
-    """Return a JSON row for a put: the queue managers it passes through, and its worst fate."""
+    """Return a JSON row for a put: the queue managers that relay it, and its worst result.
+
+    `share` is the fraction of its messages, or of its copies, that have this result.
+    """
     endings = [ending for ending, _ in rank_endings({**flow.endings, **flow.problems})]
     # Take the highest-ranked ending that is not ok, or else the first.
     worst = min(endings, key=lambda ending: ending_state(ending) == "ok")
@@ -290,8 +301,9 @@ def _flow_row(paths: Paths, flow: Flow) -> Row:
         for step in later
         if any(transfer.crossing for transfer in step.transfers)
     }
-    # A doubt is not among the endings, so its share would be 0. It is shown as 1 instead. `assumed`
-    # means that some channel is only assumed to run.
+    # The worst result can be a mere doubt about the path, which has no share among the endings. It
+    # is then shown as 1. `assumed` means that a channel's status is missing, so that even a
+    # delivery is unconfirmed.
     return _put_json(flow.put) | {
         "through": sorted(relays),
         "disposition": worst.disposition.value,
@@ -388,10 +400,15 @@ def _draw_snapshot(context: Context, request: _MapRequest) -> FlowMap:
 
 
 def _draw_change(context: Context, request: _MapRequest, change: Sequence[str]) -> FlowMap:
-    """Draw the selected flows before and after a change, or without a selection those it alters."""
+    """Build the diagram of flows after a what-if change, with their amounts before it.
+
+    If the request selects an object or a cause, its flows are drawn. Otherwise the diagram has only
+    the flows that the change alters.
+    """
     paths = snapshot_paths(context, request.snapshot_id)
     _, effect = apply_proposal(context, Proposal(change, snapshot=request.snapshot_id))
-    # Merge the recorded puts that are routed alike, except for names that the change tells apart.
+    # To follow fewer puts, merge those that are routed alike, such as the puts to dynamic queues.
+    # Names that the changed snapshot treats differently stay apart.
     named = recorded_puts(context, by_persistence=True)
     traffic = paths.merged_by_persistence(merged_by_class(named, paths, effect.changed.snapshot))
 
@@ -401,6 +418,7 @@ def _draw_change(context: Context, request: _MapRequest, change: Sequence[str]) 
         changes = effect.comparison(weights).changes
     else:
         changes, left_out = _altered_flows(effect, traffic)
+        # The selection's flows are filled in below.
         selection = Selection((), is_recorded=bool(traffic), not_followed=left_out)
 
     before = [(compared.before, compared.messages) for compared in changes]

@@ -105,7 +105,8 @@ def lake_contents(context: Context) -> LakeContents:
         [table.name for table in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES, HOPS, HELD_COUNTS)],
     )
     ordered = _cached_snapshot_catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
-    # This makes the response warn of the latest snapshots if they failed validation.
+    # Report the latest snapshots to the request's handler if they failed validation. It adds a
+    # warning to the response.
     SnapshotCatalog(lake.root, ordered).note_skipped()
     # A head is a snapshot's name, start and status.
     heads = [head for head in ordered if not head.being_written]
@@ -194,12 +195,15 @@ def _unhealthy_channels(context: Context, objects: Inventory) -> list[Row]:
 
 
 def _cluster_queues_without_reader(objects: Inventory) -> list[Row]:
-    unread = objects.rows(QUEUE_STATUS, pc.field(c.IPPROCS) == 0)
-    names = pa.array({status[c.QUEUE] for status in unread}, pa.string())
-    shared = objects.rows(QUEUES, (pc.field(c.CLUSTER) != "") & pc.field(c.QUEUE).isin(names))
-    # IPPROCS(0) only makes a queue a candidate, since it may be triggered. `readers_at` decides,
-    # and takes a share for each queue, which does not matter here.
-    queues = {(queue[c.QMGR], queue[c.QUEUE], 1.0) for queue in shared}
+    """Return the instances of cluster queues that no application reads, each with its depth."""
+    not_open = objects.rows(QUEUE_STATUS, pc.field(c.IPPROCS) == 0)
+    names = pa.array({status[c.QUEUE] for status in not_open}, pa.string())
+    cluster_queues = objects.rows(
+        QUEUES, (pc.field(c.CLUSTER) != "") & pc.field(c.QUEUE).isin(names)
+    )
+    # A queue with IPPROCS(0) may still be read through triggering, so `readers_at` decides. It
+    # wants each queue's share of some messages, and any positive number will do here.
+    queues = {(queue[c.QMGR], queue[c.QUEUE], 1.0) for queue in cluster_queues}
     readers = readers_at(objects.index, queues) if queues else []
     return [
         {c.QMGR: reader.qmgr, c.QUEUE: reader.queue, c.CURDEPTH: reader.curdepth}
@@ -261,6 +265,7 @@ def describe_object(context: Context, name: str, snapshot: str | None = None) ->
     queues = objects.with_status(objects.rows(QUEUES, pc.field(c.QUEUE) == name))
     topics = objects.rows(TOPICS, pc.field(c.TOPICSTR) == name)
     senders = _messages_by_sender(context, name)
+    # Add the queue managers that could put to it. Adding 0 keeps the counts of those that did.
     senders.update(dict.fromkeys(_possible_senders(objects, [*queues, *topics]), 0))
     likely = [
         {c.QMGR: qmgr, "messages": messages} for qmgr, messages in senders.most_common(_MAX_MATCHES)

@@ -120,9 +120,10 @@ def _completed_hops(context: Context, counts: Counts) -> CompletedHops:
 
 
 def _with_ends(hops: DataFrame, completed: CompletedHops) -> DataFrame:
-    """Return a row for each end on some hops, with the names that the application put to.
+    """Join hops with their ends, giving one row for each way in which messages finally end.
 
-    `hops` are rows of `completed.hops`. A hop on which no message ends gives no row.
+    `hops` are rows of `completed.hops`. A hop on which no message ends gives no row. The object
+    names in the result are those that the application put to, and not those of the last hop.
     """
     # A hop repeats some columns of its worst end (FINAL), and has the names of its own put. Both
     # are dropped, to be replaced by those of each end and of the first put.
@@ -141,26 +142,27 @@ def _with_ends(hops: DataFrame, completed: CompletedHops) -> DataFrame:
 
 
 def _ends_of_subject(completed: CompletedHops, subject: Subject) -> DataFrame:
-    """Return the ends of the messages that use a subject on their way or at their end.
+    """Return the ends of the messages that use a subject, such as a channel, at any hop.
 
-    An end counts if its own hop uses the subject, or if it follows from a hop that does.
+    An end counts if the subject is used at its own hop, at a hop that led to it, or in the end
+    itself, as its queue or reason code.
     """
     # The hops of one path share these columns.
     path = F.xxhash64(c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID, FIRST_PLAN_ID)
     hops = completed.hops.withColumns({_PATH: path, _IS_MATCH: subject.on_hop})
 
-    # For each path, find where the hops that follow from the subject begin. For a queue, these are
-    # all hops from the first match on. A publication has a hop for each copy, so of the next hops
-    # only the one at that copy's destination follows (`next_places`). All hops after the next one
-    # count.
-    is_copied = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
-    from_hop = F.min(F.col(HOP) + F.when(is_copied, 2).otherwise(0)).alias("from_hop")
+    # For each path, work out which hops come after the subject. An ordinary message takes one
+    # route, so these are all hops from the first match on (`from_hop`). A publication branches, so
+    # at the next hop only the matching copy's destination counts (`next_places`), and `from_hop` is
+    # two hops later. From there on, the branches are not told apart.
+    is_publication = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
+    from_hop = F.min(F.col(HOP) + F.when(is_publication, 2).otherwise(0)).alias("from_hop")
     next_places = F.collect_list(_place(F.col(HOP) + 1, c.DEST_QMGR)).alias("next_places")
-    uses = hops.where(F.col(_IS_MATCH)).groupBy(_PATH).agg(from_hop, next_places)
+    first_uses = hops.where(F.col(_IS_MATCH)).groupBy(_PATH).agg(from_hop, next_places)
 
     follows = F.col(HOP) >= F.col("from_hop")
     follows |= F.array_contains("next_places", _place(F.col(HOP), AT_QMGR))
-    ends = _with_ends(hops, completed).join(uses, _PATH, "left")
+    ends = _with_ends(hops, completed).join(first_uses, _PATH, "left")
     return ends.where(F.col(_IS_MATCH) | follows | subject.at_end)
 
 
@@ -200,8 +202,8 @@ def _sum_ends(context: Context, history: History, subject: Subject) -> list[Row]
     # of which has COPIES copies with this end.
     groups = ends.groupBy(c.QMGR, *_NAMES, *_END, F.isnotnull(DELAYED_UNTIL).alias(_IS_LATE))
     sums = groups.agg(F.sum(F.col(WEIGHT) * F.col(COPIES)).alias(COUNT))
-    # `present` is the latest valid snapshot. It merges the many names of one class, such as AMQ.*,
-    # as it did for the period's flows.
+    # Merge names that are routed alike, such as AMQ.*, by the latest valid snapshot (`present`).
+    # The period's flows were merged in the same way, so the names in both match.
     collect: Collect = to_arrow
     if history.present:
         collect = by_class(history.present.paths.network.snapshot, context.rule_set())
@@ -233,9 +235,10 @@ def _as_flow(row: Row, unconfirmed: set[tuple[str, str, str, str]]) -> RoutedFlo
 
 
 def _sums(rows: Sequence[Row], flows: Sequence[RoutedFlow], columns: Sequence[str]) -> list[Row]:
-    """Sum the messages by some columns and their result, failures first and then the largest.
+    """Return JSON rows of message counts by `columns` and result, failures first, then by size.
 
-    `rows` are those of `_sum_ends`, and `flows` has the flow of each, in the same order.
+    `rows` are those of `_sum_ends`, and `flows` has the flow of each, in the same order. With no
+    `columns`, the rows are the totals by result.
     """
     messages = Counter[tuple[str, ...]]()
     late = Counter[tuple[str, ...]]()
@@ -284,9 +287,11 @@ def list_messages(context: Context, cause_id: str, limit: int) -> CauseMessages:
     if not flows:
         return CauseMessages([], is_complete=True, kept_columns=kept_columns)
 
-    # Single messages are read, so narrow the period to the puts that met the cause.
+    # Reading single messages is slow, so narrow the period to the puts that met the cause. That is
+    # safe only if no later hop was estimated, because an estimate depends on the period's
+    # snapshots.
     lake = context.lake
-    if not history.routed.counts.is_expected:  # An estimate depends on the period's snapshots.
+    if not history.routed.counts.is_expected:
         lake = lake.during(_span_of_puts(flows))
     completed = _completed_hops(context, Counts.of_detail(lake))
     rows = _first_ends_like(flows, completed, limit + 1)
@@ -306,7 +311,11 @@ def _span_of_puts(flows: Sequence[RoutedFlow]) -> TimeSpan:
 def _first_ends_like(
     flows: Sequence[RoutedFlow], completed: CompletedHops, limit: int
 ) -> list[Row]:
-    """Return the first ends that have the disposition and root cause of one of `flows`."""
+    """Return the earliest `limit` single messages that ended like one of `flows`.
+
+    They must have the same disposition and root cause. A message with several such ends has a row
+    for each.
+    """
     endings = {(flow.disposition, *flow.cause.stored) for flow in flows}
     has_met = reduce(Column.__or__, map(_ends_with, endings))
     put = (c.PUT_TIME, c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)

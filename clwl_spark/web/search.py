@@ -43,7 +43,8 @@ def search(context: Context, text: str, snapshot: str | None = None, kind: str =
     upper = text.upper()
     rows = (*_searchable_names(context, objects), *_searchable_codes(upper))
     matches = [row for row in rows if kind in ("", row["kind"]) and upper in row["name"].upper()]
-    # Looking for a value reads the messages, so it is not done while the text is part of a name.
+    # Searching the stored messages for a value is slow, so it is skipped if the text matches a
+    # name.
     has_name = any(row["kind"] != "code" for row in matches)
     if kind in ("", "message") and _is_message(context, objects, text, reads_puts=not has_name):
         matches.append({"kind": "message", "name": text})
@@ -62,8 +63,12 @@ def _rank_match(row: Row, upper: str) -> tuple[object, ...]:
 
 
 def _searchable_codes(upper: str) -> list[Row]:
-    """Return the catalog's codes, or only the search text if it is the ID of a log message."""
-    # Applications log AMQ9202E, and the catalog has no severity letters.
+    """Return search entries for the reason codes and log message IDs that clwl knows.
+
+    `upper` is the search text in capitals. If it has the form of a log message's ID, it is the only
+    entry.
+    """
+    # Logs show AMQ9202E, but the catalog omits the last letter, so a search in it would not match.
     codes = [upper] if _LOG_ID.fullmatch(upper) else catalog.searchable_codes().values()
     return [{"kind": "code", "name": code} for code in codes]
 

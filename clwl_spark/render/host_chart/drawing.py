@@ -137,7 +137,11 @@ def _wrapped(text: str, width: float, lines: int) -> list[str]:
 
 
 def _label_lines(text: str, width: float, lines: int) -> list[str]:
-    """Wrap an episode's label. The result is empty if too little of it fits to be of use."""
+    """Wrap a label into at most `lines` lines that are `width` pixels wide.
+
+    The result is empty if the label would be cut, and the space is too narrow for the rest to be of
+    use.
+    """
     wrapped = _wrapped(text, width, lines)
     is_whole = " ".join(wrapped) == text
     return wrapped if is_whole or width >= _LEAST_LABEL else []
@@ -157,7 +161,7 @@ def _time(at: datetime) -> str:
 
 
 def _length(width: timedelta) -> str:
-    """Describe an interval's length in days, hours or minutes, whichever divides it first."""
+    """Describe a duration in the largest unit that divides it, as in "day" or "90 minutes"."""
     for unit, size in (("day", timedelta(days=1)), ("hour", timedelta(hours=1))):
         if not width % size:
             return _in_units(width, unit, size)
@@ -299,17 +303,20 @@ class _Chart:
     def _episode_tracks(
         self, tracks: Sequence[Sequence[Episode]], top: float, bottom: float
     ) -> Iterator[Element]:
+        """Draw a lane's episodes, one track per row, between the heights `top` and `bottom`."""
         for number, track in enumerate(tracks):
             track_top = top + number * _TRACK_HEIGHT
             for episode in track:
-                # Where no queue manager chose the host, its bars leave room for more text.
+                # A host with no share has no bars here, so the label can use the lane's full
+                # height.
                 is_empty = len(tracks) == 1 and not episode.share
                 lines = int((bottom - track_top) / _LINE) if is_empty else 2
                 yield self._episode(episode, track_top, bottom, lines)
 
     def _lane_names(self, lane: _Lane) -> list[Element | str]:
-        """Return the lines at a lane's left: its name, and its totals as `traffic` has them."""
+        """Return the lines at a lane's left: the host's name in bold, then its totals by result."""
         totals = results_of(lane.intervals)
+        # Late messages count as arrived here, so that the totals match the view `traffic`.
         totals["arrived"] += totals.pop("delayed")
         amounts = [
             f"{format_amount(count)} {_WORDS[result]}" for result, count in totals.items() if count
@@ -408,7 +415,11 @@ class _Chart:
             yield _text(indent, self.top, note, opacity=0.75)
 
     def _change_lines(self, change: Change, width: float) -> list[Element | str]:
-        """Return a change's heading and effect. Its choosers are named unless all saw it."""
+        """Return the lines that describe a change below the chart: a bold heading, then its effect.
+
+        If only some of the chart's choosing queue managers saw the change, the heading says which,
+        or how many.
+        """
         choosers = {row.qmgr for row in change.after}
         where = "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
         heading = _wrapped(f"{_time(change.at)} · {change.text}{where}", _WIDTH - 80, 2)
@@ -508,7 +519,11 @@ def _effect(change: Change) -> str:
 
 
 def _notable_moves(change: Change) -> list[Move]:
-    """Return a change's first moves. If there are too many, those that hardly moved are dropped."""
+    """Return the few hosts' share changes that are worth quoting for a change, the main one first.
+
+    The main one is always kept. If there are too many others, those whose share hardly moved are
+    dropped first.
+    """
     first, *others = change.moves()
     if len(others) >= _MAX_MOVES:
         others = [move for move in others if move.distance >= _LEAST_MOVE]

@@ -70,9 +70,10 @@ class Episode:
 
     @property
     def main(self) -> HostShare:
-        """The row whose reason is shown for the episode: that with most harm, or most messages.
+        """The row whose reason is shown as the label of the whole episode.
 
-        The reasons of the other rows can cite different numbers.
+        The rows' reasons can cite different numbers, so one must be picked. It is the row with most
+        failed or waiting messages, and then the busiest.
         """
         return max(self.rows, key=lambda row: (row.failed + row.waiting, row.messages))
 
@@ -220,11 +221,16 @@ def summarize_queue(name: str, shares: HostShares, width: timedelta) -> QueueHis
 
 
 def _is_put_to(row: HostShare, name: str) -> bool:
+    """Return whether `name` is the application's target, this hop's target, or its queue."""
     return name in (row.object_name, row.at_object_name, row.queue)
 
 
 def _charted_choosers(stretches: Sequence[Stretch], name: str) -> set[Chooser]:
-    """Return the choosers that put to a queue itself, and earlier ones that held messages up."""
+    """Return the choosers whose messages belong in the chart of the queue `name`.
+
+    These are the ones that put to the queue, unless they only pass everything to one gateway.
+    Choosers at earlier hops are added if their messages failed or waited on the way.
+    """
     choosers = {
         stretch[0].chooser
         for stretch in stretches
@@ -236,6 +242,7 @@ def _charted_choosers(stretches: Sequence[Stretch], name: str) -> set[Chooser]:
 def _axis_bounds(
     intervals: Sequence[HostInterval], width: timedelta, changes: Sequence[Change]
 ) -> tuple[datetime, datetime]:
+    """Return the start and end of a chart's time axis, which covers all bars of length `width`."""
     starts = [interval.starts_at for interval in intervals]
     start = min(starts)
     end = max(starts) + width
@@ -247,26 +254,32 @@ def _axis_bounds(
 
 
 def _troubled_feeders(stretches: Sequence[Stretch], choosers: set[Chooser]) -> set[Chooser]:
-    """Return the earlier choosers whose messages were held up on their way to a gateway.
+    """Return the choosers at earlier hops whose messages failed or waited on the way to the queue.
 
-    They put to another name, but without them the queue's arrivals would stop for no reason.
+    For example, a sender puts to a gateway's alias, and its channel to the gateway is down. Without
+    that sender, the chart would show a gap in the arrivals and no reason for it.
 
     `choosers` are those that the chart already has.
     """
     rows = [row for stretch in stretches for row in stretch]
-    reached = {(row.object_name, row.hop, row.qmgr) for row in rows if row.chooser in choosers}
+    leads_to_queue = {
+        (row.object_name, row.hop, row.qmgr) for row in rows if row.chooser in choosers
+    }
     troubled = set()
-    # Work backwards from the last hop, to the choosers that sent to one that is already reached.
+    # Work backwards from the last hop, to the choosers that sent to one that leads to the queue.
     for row in sorted(rows, key=lambda row: -row.hop):
-        if (row.object_name, row.hop + 1, row.host) in reached:
-            reached.add((row.object_name, row.hop, row.qmgr))
+        if (row.object_name, row.hop + 1, row.host) in leads_to_queue:
+            leads_to_queue.add((row.object_name, row.hop, row.qmgr))
             if _is_troubled(row):
                 troubled.add(row.chooser)
     return troubled
 
 
 def _only_passes_on(stretch: Stretch) -> bool:
-    """Return whether all messages went to the only gateway, which explains nothing."""
+    """Return whether a chooser had one host, which forwarded all its messages without trouble.
+
+    That host is a gateway, and makes the real choice. The chart shows the gateway's choice instead.
+    """
     first, *others = stretch
     return not others and first.forwarded == first.messages and not _is_troubled(first)
 
@@ -297,7 +310,8 @@ def _episodes(stretches: Sequence[Stretch], start: datetime, end: datetime) -> l
 
 
 def _episode_key(row: HostShare) -> tuple[object, ...]:
-    # Later clauses of the reason can cite a queue manager's own counts.
+    """Return a key that is equal for rows that give one host the same share for the same reason."""
+    # Compare only the first clause, because later ones can cite one queue manager's own counts.
     first_clause, _, _ = row.reason.partition(";")
     return row.host, row.reason_kind, first_clause, row.expected_share, _is_troubled(row)
 

@@ -91,21 +91,26 @@ def run_questions(context: Context, questions: Sequence[Question], limit: int) -
         raise UsageError(f"the row limit must be at least 1, got {limit}")
     context.lake.expect(OUTCOMES.name)  # A missing table is an error, not an empty result.
     period = covered_period(context.lake)
-    counts = _open_sources(context.lake, questions)
-    # Only the doubts are needed, so `counts=False` skips the account's own counts.
-    doubts = read_account(Inquiry(context, known_counts=counts.get(True)), counts=False).doubts
+    sources = _open_sources(context.lake, questions)
+    # `sources` is keyed by `uses_counts`, so the key True has the stored counts, if a query needs
+    # them. They are reused to find the doubts. `counts=False` reads nothing but the doubts.
+    doubts = read_account(Inquiry(context, known_counts=sources.get(True)), counts=False).doubts
     results = {}
     context.progress("questions", 0, len(questions))
-    for uses_counts, source in counts.items():
-        alike = [question for question in questions if question.uses_counts == uses_counts]
-        for result in _answers(context, source, alike, limit):
+    for uses_counts, source in sources.items():
+        of_source = [question for question in questions if question.uses_counts == uses_counts]
+        for result in _answers(context, source, of_source, limit):
             results[result.question] = _with_doubts(replace(result, period=period), doubts)
             context.progress("questions", len(results), len(questions))
     return [results[question] for question in questions]
 
 
 def _open_sources(lake: Lake, questions: Sequence[Question]) -> dict[bool, Counts]:
-    """Open what the queries need, by `uses_counts`: the stored counts, or the single messages."""
+    """Open the routed messages in the forms that some queries need, keyed by their `uses_counts`.
+
+    The key True has the stored counts, summed by hour. False has the single messages, which are
+    slower to read.
+    """
     sources = {}
     for uses_counts in {question.uses_counts for question in questions}:
         sources[uses_counts] = read_counts(lake, HOUR) if uses_counts else Counts.of_detail(lake)
@@ -134,7 +139,11 @@ def answer_from_account(
 def _answers(
     context: Context, counts: Counts, questions: Sequence[Question], limit: int
 ) -> Iterator[QueryResult]:
-    """Run queries on the same views, and note what each one's rows leave out."""
+    """Yield the result of each query on `counts`, with notes on the messages that it may miss.
+
+    The notes cover messages whose later hops were not routed, whose end is unknown, or whose queue
+    has no status that would show a reader.
+    """
     reading_hops = [question for question in questions if running.reads_hops(question.sql)]
     get_rule_set = context.routed_rule_set
     with running.question_sources(context.lake, questions, get_rule_set, counts) as frames:
@@ -145,10 +154,11 @@ def _answers(
                 notes.append(running.unconfirmed_note(frames))
             if question.name == running.UNREAD_QUEUES:
                 notes.append(running.readers_note(frames))
-            # The query runs with the user's kept columns, but the result names the original
-            # question, by which the caller looks it up.
-            complete = with_kept_columns(question, lambda: read_kept_types(context.lake))
-            result = running.run_question(frames, complete, limit)
+            # Kept columns are the user's own fields, loaded with the messages. The query that runs
+            # selects them too. The result must name the original query, by which the caller finds
+            # it.
+            with_kept = with_kept_columns(question, lambda: read_kept_types(context.lake))
+            result = running.run_question(frames, with_kept, limit)
             yield replace(result, question=question, note=" ".join(filter(None, notes)))
 
 
@@ -166,7 +176,9 @@ def _with_doubts(result: QueryResult, doubts: Sequence[Doubt]) -> QueryResult:
 
 def open_view(context: Context, name: str) -> DataFrame:
     """Return a built-in SQL view as a DataFrame, which is valid for as long as its session."""
-    if name == "doubts":  # The stored ones are only as of the last job.
+    # Find the doubts now, because the stored ones are only as of the last daily job.
+    # `counts=False` reads nothing else.
+    if name == "doubts":
         account = read_account(Inquiry(context), counts=False)
         return doubts_frame(context.lake.spark, account.doubts)
     # With `is_lasting`, the DataFrame carries its inputs in its own plan, so it stays valid.
@@ -175,7 +187,11 @@ def open_view(context: Context, name: str) -> DataFrame:
 
 
 def require_lake(lake: Lake) -> None:
-    """Raise MissingLakeError for a wrong path, whose empty views would show no failures."""
+    """Raise `MissingLakeError` if the lake's path has no messages, outcomes or snapshots.
+
+    Such a path is probably mistyped. Its views would be empty, and seem to show that nothing
+    failed.
+    """
     has_traffic = lake.exists(MESSAGES.name) or lake.exists(OUTCOMES.name)
     # A lake in memory has no path that could be wrong.
     if lake.memory is None and not has_traffic:

@@ -64,7 +64,11 @@ def _checked_arguments(
 
 
 def _register_sources(context: Context, query: str) -> tuple[NamedFrames, list[str]]:
-    """Return the lake's views and tables that a query names, and the names left to the session."""
+    """Open the lake's views and tables that a user's query names.
+
+    Returns those frames, and the query's other table names, which Spark looks up in its session.
+    """
+    # With `is_lasting`, the query's DataFrame stays valid for as long as the session.
     sources = NamedFrames(context.lake.spark, is_lasting=True)
     other_names = []
     for name in sorted(table_names(query)):

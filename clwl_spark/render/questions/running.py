@@ -66,8 +66,11 @@ class QueryResult:
     doubts: tuple[Doubt, ...] = ()
 
     def for_readers(self) -> "QueryResult":
-        """Return a query's rows for display, without the marker columns that mark no row."""
-        # A marker column, such as `is_expected`, is hidden if every row has its usual value.
+        """Return this result for display, without the columns that would tell a reader nothing.
+
+        Some columns only flag exceptions. For example, `is_expected` is dropped if it is false in
+        every row.
+        """
         shown = []
         for index, column in enumerate(self.columns):
             is_usual = column in _USUAL and all(row[index] == _USUAL[column] for row in self.rows)
@@ -143,7 +146,10 @@ def hops_note(sources: NamedFrames) -> str:
 
 
 def unconfirmed_note(sources: NamedFrames) -> str:
-    """Return a warning of the messages that a list of problems cannot include, or ""."""
+    """Return a note on how many messages were rejected or have an unknown end; "" if none.
+
+    Queries do not count these as failures, so an empty result would otherwise look like success.
+    """
     ((messages,),) = sources.query(_UNCONFIRMED).collect()
     if not messages:
         return ""
@@ -154,7 +160,10 @@ def unconfirmed_note(sources: NamedFrames) -> str:
 
 
 def readers_note(sources: NamedFrames) -> str:
-    """Return a warning of the messages whose queues have no status of readers, or ""."""
+    """Return a note on how many messages went to queues whose IPPROCS is not known; "" if none.
+
+    The query on unread queues cannot tell whether an application reads those messages.
+    """
     ((messages,),) = sources.query(_WITHOUT_STATUS).collect()
     if not messages:
         return ""

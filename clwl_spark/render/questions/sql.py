@@ -116,8 +116,8 @@ def with_parameters(question: Question, object_name: str | None, span: TimeSpan)
             f"the query {question.name} does not accept --object. Remove the option, or use a "
             f"query that does: {others}"
         )
-    # The view host_shares reads only the stored counts, so single messages would add nothing.
-    # A query for one name needs the single messages, because the stored counts merge some names.
+    # A query for one name must read the single messages, because the stored counts merge names such
+    # as AMQ.*. The exception is the view host_shares, which reads only the stored counts anyway.
     is_literal = "host_shares" not in sources_of(sql)
     sql = _OBJECT.sub(_name_condition(object_name), sql)
     return replace(question, sql=sql, has_literal_name=is_literal)

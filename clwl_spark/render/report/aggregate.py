@@ -191,20 +191,27 @@ def _successes_over_time(timed: DataFrame) -> dict[TimeBucket, int]:
 
 
 def _sum_by_time(counts: Counts, width: int) -> DataFrame:
-    """Sum the choices by route and by time bucket, with the query `_SUMS`.
+    """Count the routing choices of all hops, by put, route and time bucket of `width` microseconds.
 
-    If a gateway's own trace was loaded as messages, it has the same puts as the later hops that are
-    predicted there. Those hops are left out, so that no put counts twice.
+    A gateway's put can appear twice: as the predicted later hop of a sender's message, and as a
+    message of its own if the gateway's activity trace was loaded. On such gateways the predicted
+    hops are left out, so that each put counts once.
     """
     with open_views(counts, [_SUMS]) as views:
         sums = checkpoint(views.query(_SUMS.replace("WIDTH", str(width))))
     # A first hop that came over a cluster channel is a put from such a trace.
     traced = counts.hops.where((F.col(HOP) == 1) & (F.col(c.VIA) == Via.CLUSTER.value))
-    if counts.lake.exists(SIGHTINGS.name):  # Linked records repeat no put.
+    # `sightings` lists the traced puts that a load matched with their senders' messages. Nothing
+    # counts twice on those queue managers, so they keep their later hops.
+    if counts.lake.exists(SIGHTINGS.name):
         linked = counts.lake.read(SIGHTINGS.name).select(c.QMGR).distinct()
         traced = traced if traced.isEmpty() else traced.join(linked, c.QMGR, "left_anti")
-    qmgrs = [qmgr for (qmgr,) in traced.select(c.QMGR).distinct().collect()]
-    return sums.where(F.col(_IS_FIRST) | ~F.col(c.QMGR).isin(qmgrs)) if qmgrs else sums
+    traced_gateways = [qmgr for (qmgr,) in traced.select(c.QMGR).distinct().collect()]
+    return (
+        sums.where(F.col(_IS_FIRST) | ~F.col(c.QMGR).isin(traced_gateways))
+        if traced_gateways
+        else sums
+    )
 
 
 def chart_width(lake: Lake, period: CoveredPeriod, most: int) -> int:
@@ -251,27 +258,30 @@ PAIR: Final = (c.QMGR, c.OBJECT_NAME)
 def expected_route_shares(lake: TableSource, aggregate: OutcomeSums) -> DataFrame:
     """Return the long-run share of messages that each route of the routed puts should get.
 
-    Each plan is taken by itself, and an object's plans are weighted by their outcomes.
+    A sender's puts to one object can have several plans (sets of routes), as under different
+    snapshots. The shares are computed for each plan, and averaged by the plans' message counts.
 
     Grain: one row per sender, object, destination and channel (null = local): (qmgr, object_name,
     dest_qmgr, channel, expected). `expected` sums to 1 for each sender and object.
     """
-    used = aggregate.rows.groupBy(c.PLAN_ID).agg(F.sum(COUNT).alias(COUNT))
-    plans = aggregate.keep(lake.read_or_empty(ROUTE_PLANS.name).join(used, c.PLAN_ID))
+    outcomes_by_plan = aggregate.rows.groupBy(c.PLAN_ID).agg(F.sum(COUNT).alias(COUNT))
+    plans = aggregate.keep(lake.read_or_empty(ROUTE_PLANS.name).join(outcomes_by_plan, c.PLAN_ID))
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name)
-    ids = [row[c.SNAPSHOT_ID] for row in plans.select(c.SNAPSHOT_ID).distinct().collect()]
+    snapshot_ids = [row[c.SNAPSHOT_ID] for row in plans.select(c.SNAPSHOT_ID).distinct().collect()]
     # This gives each plan's routes, with their long-run SHARE of its messages.
-    ends = route_shares(
+    plan_routes = route_shares(
         plans,
         candidates.join(plans.select(c.PLAN_ID), c.PLAN_ID, "left_semi"),
-        read_checked_topology(lake, ids),
+        read_checked_topology(lake, snapshot_ids),
     )
     # A publication has one outcome for each of its choices, so divide by those to get messages.
-    outcomes = F.col(COUNT) / F.col("choices") * F.col(SHARE)
+    expected_messages = F.col(COUNT) / F.col("choices") * F.col(SHARE)
     arrives = (F.col(c.REASON) == 0) & F.col(c.DEST_QMGR).isNotNull()
-    by_route = ends.where(arrives & (F.col(SHARE) > 0)).groupBy(*PAIR, c.DEST_QMGR, taken_channel())
+    by_route = plan_routes.where(arrives & (F.col(SHARE) > 0)).groupBy(
+        *PAIR, c.DEST_QMGR, taken_channel()
+    )
     total = F.sum(EXPECTED).over(Window.partitionBy(*PAIR))
-    return by_route.agg(F.sum(outcomes).alias(EXPECTED)).withColumn(
+    return by_route.agg(F.sum(expected_messages).alias(EXPECTED)).withColumn(
         EXPECTED, F.col(EXPECTED) / total
     )
 
@@ -418,7 +428,7 @@ def _copies(
     """
     qmgr = step.hop.place.qmgr
     # These are the topic hosts, each with the step at which it forwards the publication.
-    hosts = {
+    topic_hosts = {
         transfer.to.qmgr: paths.steps[transfer.to]
         for transfer in step.transfers
         if transfer.to and not transfer.subscription
@@ -426,13 +436,15 @@ def _copies(
     copies = []
     received = Counter[str]()
     for dest, channel, count in routes:
-        served = _subscriptions_on(hosts.get(dest, step), dest) if dest != qmgr else ()
-        copies.append(Copies(qmgr, dest, channel, count, dest in hosts, served))
+        # A topic host's subscriptions are in its own step. The publisher's are reported separately,
+        # as `Publication.own`.
+        subscriptions = _subscriptions_on(topic_hosts.get(dest, step), dest) if dest != qmgr else ()
+        copies.append(Copies(qmgr, dest, channel, count, dest in topic_hosts, subscriptions))
         received[dest] += count
 
     for host, count in received.items():
-        if host in hosts:
-            copies += _forwarded_copies(host, hosts[host], count)
+        if host in topic_hosts:
+            copies += _forwarded_copies(host, topic_hosts[host], count)
     return tuple(copies)
 
 

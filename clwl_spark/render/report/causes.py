@@ -80,7 +80,7 @@ class ListedCause:
 
     @property
     def group(self) -> str:
-        """Its status, or `minor` for a finding despite which messages arrive and are read."""
+        """Its section in the list: its status, or `minor` if messages arrive and are read."""
         is_minor = self.finding.impact in (Impact.DIVERTED, Impact.RISK)
         return "minor" if is_minor else self.standing.status.value
 
@@ -117,17 +117,20 @@ class _MergedCauses(NamedTuple):
 
 
 def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCause]:
-    """Return the causes in the order of `GROUPS`, and the worst of each group first.
+    """Return the causes of a period's delivery problems, each with whether it is still broken.
+
+    The list also has the faults that only the latest snapshot or later traffic shows. It is in the
+    order of `GROUPS`, with the worst cause of each group first.
 
     `present` is None if the lake has no valid snapshot, so that no repair can be proven.
     `present.later` has the lake's latest traffic, if the period ends before that.
     """
     in_period = _problems_by_cause(routed.flows)
     later = _problems_by_cause(present.later if present else ())
-    met = later | in_period
-    standings = _standings(met, routed, present) if present else {}
+    flows_by_cause = later | in_period
+    standings = _standings(flows_by_cause, routed, present) if present else {}
     findings = present.diagnosis.causes if present else []
-    merged_causes = _merge_causes(met, standings, findings)
+    merged_causes = _merge_causes(flows_by_cause, standings, findings)
 
     totals = _messages_by_put(routed.flows)
     listed = []
@@ -151,20 +154,29 @@ def _merge_causes(
     standings: Mapping[RootCause, Standing],
     findings: Sequence[Finding],
 ) -> list[_MergedCauses]:
-    """Merge the causes of one status that share a finding, or differ only in queue manager."""
-    diagnosed = {
+    """Group the stored causes that the report lists as one entry.
+
+    Causes belong together if the latest diagnosis covers them with one finding. Causes without a
+    finding do if they differ only in queue manager. Causes whose repair status differs always stay
+    apart.
+    """
+    finding_by_cause = {
         (finding.impact, *root_cause): finding
         for finding in findings
         for root_cause in finding.root_causes
     }
     merged: dict[tuple[Hashable, Status], _MergedCauses] = {}
     for cause in causes:
+        # There are no standings if the lake has no valid snapshot.
         standing = standings.get(cause, _UNCHECKED)
-        finding = diagnosed.get((_IMPACTS[cause.state], *cause.stored))
+        finding = finding_by_cause.get((_IMPACTS[cause.state], *cause.stored))
+        # The puts that failed would now succeed, but the diagnosis shows that others still fail.
         if finding and standing.status == Status.REPAIRED:
             standing = _STILL_DIAGNOSED
-        fault = id(finding) if finding else cause._replace(qmgr="")
-        entry = merged.setdefault((fault, standing.status), _MergedCauses([], standing, finding))
+        group_key = id(finding) if finding else cause._replace(qmgr="")
+        entry = merged.setdefault(
+            (group_key, standing.status), _MergedCauses([], standing, finding)
+        )
         entry.causes.append(cause)
     return list(merged.values())
 
@@ -179,9 +191,11 @@ def _counted_in_period(
     routed: RoutedEndings,
     totals: Mapping[PutNames, float],
 ) -> Finding:
-    """Return the causes' finding, with the counts of the period's `flows` in place of its own.
+    """Return a finding that describes some causes, with the period's affected puts and messages.
 
-    `totals` has the number of all messages of each put.
+    The latest snapshot's finding supplies the text, if there is one. Its own counts (`counted`,
+    `recorded`) are cleared, so that only the routed `flows` count. `totals` has the number of all
+    messages of each put.
     """
     return replace(
         merged.finding or _describe(flows),
@@ -247,7 +261,11 @@ def _grouped(items: Iterable[_Item], key: Callable[[_Item], _Key]) -> dict[_Key,
 def _standings(
     by_cause: _FlowsByCause, routed: RoutedEndings, present: Present
 ) -> dict[RootCause, Standing]:
-    """Check each cause against the latest snapshot, following all their puts in one batch."""
+    """Decide for each cause whether the latest snapshot shows it as broken, unproven or repaired.
+
+    A cause is broken if messages met it under the current definitions. For most others, the puts
+    that failed are followed again under the latest snapshot.
+    """
     catalog = present.catalog
     oldest_first = sorted((*routed.flows, *present.later), key=lambda flow: flow.last_put)
     last_met = {flow.cause: flow.last_put for flow in oldest_first}
@@ -276,9 +294,12 @@ def _standings(
 def _met_under_latest_definitions(
     last_met: Mapping[RootCause, int], catalog: SnapshotCatalog
 ) -> dict[RootCause, Standing]:
-    """Mark as broken the causes that a put met after the latest definitions took effect.
+    """Return the standing `broken` for each cause that puts met under the current definitions.
 
-    Routing knows the open handles, so its result counts even where a new open would succeed.
+    These need no further check. Following the put again could even be misleading: it simulates a
+    new MQOPEN, whereas the routed messages include handles that are still bound to the fault.
+
+    `last_met` has the time of the last put that met each cause.
     """
     latest_id = catalog.refs[-1].snapshot_id
     unchanged_snapshots = len(catalog.with_same_definitions(latest_id))
@@ -289,7 +310,11 @@ def _met_under_latest_definitions(
 
 
 def _retry_puts(by_cause: _FlowsByCause, present: Present) -> dict[RootCause, list[Flow]]:
-    """Follow each cause's puts under the latest snapshot, with each set of options they had."""
+    """Return, for each cause, the paths that its failed puts would take under the latest snapshot.
+
+    A put is followed once for each set of options that it was made with, such as bind option and
+    length, because the fault may depend on them.
+    """
     variants = _grouped(present.puts, put_names)
 
     def with_options(flows: Sequence[RoutedFlow]) -> list[Put]:
@@ -321,7 +346,11 @@ def _describe(flows: Sequence[RoutedFlow]) -> Finding:
 
 
 def _describe_effect(last: RoutedFlow, flows: Sequence[RoutedFlow]) -> str:
-    """Say how the `last` flow ended, and where `flows` ended like it; "" if that is not known."""
+    """Return a sentence such as "Messages were dead-lettered on QM2"; "" if unknown.
+
+    The result and the reason code are those of `last`, the most recent of `flows`. The queue
+    managers are those of all flows with that result.
+    """
     if last.cause.state == "unknown":
         return ""
     result = last.disposition.replace("no_reader", "not read").replace("_", "-")

@@ -181,9 +181,11 @@ def read_endings(lake: Lake, rule_set: RuleSet, paths_of: OpenPaths | None = Non
 
 
 def _collect_by_latest_classes(lake: Lake, rule_set: RuleSet) -> Collect:
-    """Return a function that collects counts, merging the many names of a class such as AMQ.*.
+    """Return a function that collects a DataFrame of counts by put into an Arrow table.
 
-    The flows are followed again under the latest snapshot, so its classes apply.
+    It merges names that are routed alike, such as the dynamic queues AMQ.*, because there can be
+    very many. The latest valid snapshot decides which names are alike, since the failed puts are
+    later followed again under it. Without a snapshot, nothing is merged.
     """
     refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
     if not refs:
@@ -192,7 +194,10 @@ def _collect_by_latest_classes(lake: Lake, rule_set: RuleSet) -> Collect:
 
 
 def _flow_query(counts: DispositionCounts) -> str:
-    """Return the SQL that sums by flow. It joins the doubted puts only if there are any."""
+    """Return the SQL that sums messages by put and ending, and flags the puts that have a doubt.
+
+    The flag needs a join, which is left out if `counts` show no doubt.
+    """
     has_doubts = any(not count.messages for count in counts.counts)  # A doubt has 0 messages.
     return _WITH_DOUBTS if has_doubts else _WITHOUT_DOUBTS
 
@@ -211,9 +216,10 @@ def _as_bar(row: Sequence[Any]) -> Bar:
 
 
 def _doubted_puts(completed: CompletedHops) -> DataFrame:
-    """Return the puts, by snapshot, whose paths have a doubt such as a missing channel status.
+    """Return the snapshot, sender and target of each put whose path has a doubt.
 
-    A doubt is stored as an ending without copies.
+    A doubt, such as a missing channel status, is stored as an ending with 0 copies. The hops that
+    refer to such an ending lead to the application's put, through the plan of their first hop.
     """
     doubts = completed.endings().where(f"{COPIES} = 0").select(ENDING_ID)
     hops = doubts.join(completed.hops, ENDING_ID).select(c.SNAPSHOT_ID, FIRST_PLAN_ID).distinct()

@@ -78,11 +78,11 @@ class History:
         return round(sum(flow.messages for flow in self.routed.flows), 6)
 
     def now(self, overall: Assessment) -> Assessment:
-        """Return the verdict on the present, as the latest snapshot shows it.
+        """Return the verdict on whether messages would arrive now, under the latest snapshot.
 
-        `overall` is the verdict on the period's messages. It is returned unchanged unless a cause
-        is repaired or unproven, or the latest snapshot has harm although all those messages
-        arrived.
+        `overall` is the verdict on the period's messages, and usually holds for the present too. It
+        is replaced in two cases: a fault of the period may have been repaired since, or the latest
+        snapshot has a new fault although all the period's messages arrived.
         """
         faults = self._faults()
         harms = [fault for fault in faults if fault.finding.impact == Impact.HARM]
@@ -99,7 +99,7 @@ class History:
         return self._verdict_now(harms, diagnosis.assessment, text)
 
     def _faults(self) -> list[ListedCause]:
-        """Return the unaccepted causes for which messages do not arrive or are not read."""
+        """Return the causes that stop messages or leave them unread, except the accepted ones."""
         return [
             cause
             for cause in self.causes
@@ -120,7 +120,12 @@ class History:
     def _verdict_now(
         self, harms: Sequence[ListedCause], diagnosed: Assessment, text: str
     ) -> Assessment:
-        """Judge by the harm that is not repaired, and then by the latest snapshot's diagnosis."""
+        """Return the verdict on the present, with `text` as the start of its summary.
+
+        `harms` are the causes that stop messages. One that is still broken means harm, and one that
+        is not proven repaired means unknown. If all are repaired, the verdict is `diagnosed`, which
+        is that of the latest snapshot's diagnosis. Remaining doubts can still turn ok into unknown.
+        """
         statuses = {harm.standing.status for harm in harms}
         if Status.BROKEN in statuses:
             return Assessment(Verdict.HARM, text)
@@ -133,9 +138,10 @@ class History:
         return assess(Assessment(Verdict.OK, text, diagnosed.assumption), self._current_doubts())
 
     def _current_doubts(self) -> list[Doubt]:
-        """Return the doubts of the last day of puts, and those about rejected puts.
+        """Return the doubts that still matter for the verdict on the present.
 
-        A day of later puts shows the present, whatever was doubtful before.
+        These are the doubts about the last day of puts, since a day without a doubt supersedes
+        earlier ones. Doubts about rejected puts are kept whatever their age.
         """
         last_put = self.routed.period.last_put
         day_before = from_epoch_micros(to_epoch_micros(last_put) - DAY) if last_put else None
@@ -263,16 +269,22 @@ def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -
 def _read_present(
     context: Context, routed: RoutedEndings, paths: Paths, accepted: _AcceptedFlows
 ) -> Present:
-    """Diagnose the latest valid snapshot, and mark the findings that the user has accepted."""
+    """Gather the evidence on the present: the latest valid snapshot, its diagnosis and later puts.
+
+    `routed` has the period's messages, and `paths` is that snapshot's path engine. Findings that
+    the user has accepted are marked.
+    """
     catalog = snapshot_catalog(context.lake)
     latest = catalog.refs[-1]
-    # If the period ends before the lake's last put, the diagnosis uses the latest day of traffic.
-    recent = _latest_traffic(context, latest.valid_from, is_empty=not routed.flows)
-    current = recent or context
-    later = routed_endings(recent) if recent else RoutedEndings()
-    # A server keeps its engine, which must not grow by every flow that a diagnosis follows.
-    shared = None if context.is_long_lived else paths
-    diagnosis = diagnose_snapshot(current, latest.snapshot_id, paths=shared)
+    # An old period says little about the present. If the lake has later puts, the diagnosis uses
+    # their last day instead. Otherwise `after_period` is None.
+    after_period = _latest_traffic(context, latest.valid_from, is_empty=not routed.flows)
+    diagnosed_period = after_period or context
+    later = routed_endings(after_period) if after_period else RoutedEndings()
+    # A server caches `paths`, so there the diagnosis gets its own engine. The cached one would grow
+    # with every put that the diagnosis follows.
+    reusable_paths = None if context.is_long_lived else paths
+    diagnosis = diagnose_snapshot(diagnosed_period, latest.snapshot_id, paths=reusable_paths)
     findings = [_marked(finding, finding.root_causes, accepted) for finding in diagnosis.findings]
     diagnosis = replace(diagnosis, findings=findings)
     puts = recorded_puts(context, paths, by_persistence=True)
@@ -280,16 +292,24 @@ def _read_present(
 
 
 def _accepted_flows(inquiry: Inquiry) -> _AcceptedFlows:
-    """Return the puts of each cause whose failures the user has all accepted."""
+    """Map each fully accepted cause to the senders and targets of the puts that it fails.
+
+    A cause is fully accepted if --accept covers all its failures. One with any other failure is
+    left out, so that it is still reported.
+    """
     accepted = set(inquiry.accepted)
     if not accepted:
         return {}
-    flows: dict[tuple[str, ...], set[tuple[str, ...]]] = defaultdict(set)
+    puts_by_cause: dict[tuple[str, ...], set[tuple[str, ...]]] = defaultdict(set)
     for count in accepted:
         if count.put:
-            flows[count.ending.stored_cause].add(put_names(count.put))
-    others = {count.ending.stored_cause for count in inquiry.failures if count not in accepted}
-    return {cause: names for cause, names in flows.items() if cause not in others}
+            puts_by_cause[count.ending.stored_cause].add(put_names(count.put))
+    causes_not_accepted = {
+        count.ending.stored_cause for count in inquiry.failures if count not in accepted
+    }
+    return {
+        cause: names for cause, names in puts_by_cause.items() if cause not in causes_not_accepted
+    }
 
 
 def _marked(
@@ -322,25 +342,26 @@ def _list_marked(
 
 
 def _latest_traffic(context: Context, valid_from: int, *, is_empty: bool) -> Context | None:
-    """Return the lake during its last day of traffic; None if the period has the last put.
+    """Return a context for the lake's last day of puts, or None if no put is later than the period.
 
-    An earlier period cannot show what is broken now. The day is cut at `valid_from`, the start of
-    the latest snapshot, if there are puts after that.
+    A report on an old period needs this traffic to say what is broken now. If the latest snapshot
+    took effect during that day, at `valid_from`, the result starts there.
 
-    `is_empty` means that the period has no routed messages, so that the last put can be at any
-    time.
+    `is_empty` means that the period has no routed messages. A put at any time is then of use, even
+    an earlier one.
     """
     until = None if is_empty else context.lake.span.until
+    # A period that has messages and no end already includes the lake's last put.
     if not (until or is_empty):
         return None
-    whole = context.for_all_time()
+    all_time = context.for_all_time()
     snapshot_start = from_epoch_micros(valid_from)
     # Look for the last put under the latest snapshot first, and then for any after the period.
     under_latest = max(snapshot_start, until or snapshot_start)
     for since in dict.fromkeys((under_latest, until)):
-        last_put = covered_period(whole.lake.during(TimeSpan(since))).last_put
+        last_put = covered_period(all_time.lake.during(TimeSpan(since))).last_put
         if last_put:
             day_start = from_epoch_micros(to_epoch_micros(last_put) - DAY)
-            is_cut = day_start < snapshot_start <= last_put
-            return whole.during(TimeSpan(snapshot_start if is_cut else day_start))
+            starts_with_snapshot = day_start < snapshot_start <= last_put
+            return all_time.during(TimeSpan(snapshot_start if starts_with_snapshot else day_start))
     return None

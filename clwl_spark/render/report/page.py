@@ -118,7 +118,11 @@ def _all_findings(data: ReportData) -> Iterator[Finding]:
 
 
 def _with_via_option(finding: Finding, record: _OnPut, data: ReportData) -> Finding:
-    """Add --via to a finding's command, if the puts of its record come from cluster channels."""
+    """Add `--via CLUSTER` to a finding's `clwl explain` command, if its puts need that option.
+
+    They do if they mostly arrive over cluster channels, as on a gateway, where MQ can route them
+    differently from local puts. `record` is the data that the finding describes.
+    """
     reason = record.reason if isinstance(record, FailedPuts) else 0
     is_received = (record.qmgr, record.object_name, reason) in data.received
     if finding.confirm and is_received:

@@ -309,15 +309,16 @@ def _received_puts(
 
     `fields` are the report's fields by name, among them its lists of findings.
     """
-    kinds = ("failed_choices", "deviations", "moves", "held", "avoided", "idle")
-    names = {finding.object_name for kind in kinds for finding in fields[kind]}
+    finding_lists = ("failed_choices", "deviations", "moves", "held", "avoided", "idle")
+    names = {finding.object_name for kind in finding_lists for finding in fields[kind]}
     if not names:
         return frozenset()
     vias = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.VIA)
     puts = aggregate.rows.where(F.col(c.OBJECT_NAME).isin(*names)).join(vias, c.PLAN_ID)
-    # This is positive if more puts came from cluster channels than from applications.
-    lead = F.sum(F.when(F.col(c.VIA) == Via.CLUSTER.value, F.col(COUNT)).otherwise(-F.col(COUNT)))
-    sums = puts.groupBy(c.QMGR, c.OBJECT_NAME, c.REASON).agg(lead.alias(COUNT))
+    cluster_minus_local = F.sum(
+        F.when(F.col(c.VIA) == Via.CLUSTER.value, F.col(COUNT)).otherwise(-F.col(COUNT))
+    )
+    sums = puts.groupBy(c.QMGR, c.OBJECT_NAME, c.REASON).agg(cluster_minus_local.alias(COUNT))
     received = sums.where(F.col(COUNT) > 0).collect()
     return frozenset((qmgr, object_name, reason) for qmgr, object_name, reason, _ in received)
 

@@ -66,18 +66,20 @@ def check_repair(
     *,
     has_stopped: bool,
 ) -> Standing:
-    """Check one cause against a later snapshot.
+    """Decide whether a later snapshot shows one cause of failures as broken, repaired or unproven.
 
     Args:
-        failed: the flows that met the cause.
-        endings: their stored endings, which also name the channels.
-        retried: the same puts, followed under `network`.
+        network: the later snapshot.
+        failed: the routed messages that met the cause.
+        endings: their stored endings, which also name the channels that they waited for.
+        retried: the paths of the same puts under the later snapshot.
         has_stopped: a later snapshot has routed messages, and none of them met the cause.
     """
     cause = failed[0].cause
     snapshot_id = network.snapshot_id
     if _is_met_again(network, cause, retried):
-        # The repair may be in the application, which no snapshot shows.
+        # An application that used a wrong name may have been corrected since. No snapshot shows
+        # that, and its old puts would still fail.
         if has_stopped and _is_misnamed_by_application(failed):
             return Standing(
                 Status.UNPROVEN,
@@ -97,8 +99,10 @@ def check_repair(
 
 
 def _is_met_again(network: Network, cause: RootCause, retried: Sequence[Flow]) -> bool:
+    """Return whether any of the retried puts still ends with this cause."""
     faults = {ending for flow in retried for ending in flow.endings if ending.cause}
-    # Earlier releases stored the symptom instead of the root cause.
+    # Match both an ending's immediate cause and its root cause (`at_root`), because earlier
+    # releases stored the immediate one.
     return any(
         cause.stored in (ending.stored_cause, at_root(network, ending).stored_cause)
         for ending in faults
@@ -163,9 +167,14 @@ def _channel_doubts(network: Network, endings: Sequence[Ending]) -> Iterator[str
 
 
 def _avoided_qmgrs(failed: Sequence[RoutedFlow], retried: Sequence[Flow]) -> list[str]:
-    """Return the queue managers where puts failed, and that workload balancing now avoids."""
+    """Return the queue managers where the puts failed, and that they no longer reach when retried.
+
+    Workload balancing may only be steering new opens around the fault, so their success proves no
+    repair.
+    """
     hops = [hop for flow in retried for hop in flow.hops]
     chooses_instance = any(hop.plan[c.KIND] == PlanKind.QUEUE for hop in hops)
+    # Without a choice among a cluster queue's instances, balancing cannot be what avoids them.
     if not chooses_instance:
         return []
     failed_on = {flow.final_qmgr for flow in failed}
@@ -207,9 +216,10 @@ def _still_has_fault(network: Network, queue: Row, failed: Sequence[RoutedFlow])
 
 
 def _is_served(network: Network, xmitq: Row) -> bool:
-    """Return whether the channel status has senders for a transmission queue, and they all run.
+    """Return whether the channel status proves that a transmission queue is being emptied.
 
-    A channel that only may be serving the queue is no proof, but it must not be down either.
+    At least one running channel must be known to use the queue. Every other channel that might use
+    it must be running too.
     """
     senders = [
         row
@@ -222,10 +232,14 @@ def _is_served(network: Network, xmitq: Row) -> bool:
 
 
 def _may_serve(network: Network, status: Row, xmitq: Row) -> bool:
-    """Return whether a sending channel's status can be that of a transmission queue's channel."""
+    """Return whether a sending channel, given by its status row, might use this transmission queue.
+
+    A channel whose transmission queue is not known might use any.
+    """
     name = xmitq[c.QUEUE]
     if status[c.CHLTYPE] == ChannelType.CLUSSDR and not status[c.XMITQ]:
-        # It may not have switched yet to the cluster transmission queue that it is defined to use.
+        # The status does not name the queue, and a switch to the defined one may still be pending.
+        # So the channel could be using any cluster transmission queue.
         return bool(xmitq[c.CLCHNAME] or name.startswith(f"{SYSTEM_CLUSTER_TRANSMIT}."))
     return _xmitq_of(network, status) in (name, "")
 

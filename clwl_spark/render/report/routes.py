@@ -89,7 +89,11 @@ class PlanTraffic:
 
 
 def join_plan_traffic(lake: TableSource, aggregate: OutcomeSums) -> PlanTraffic:
-    """Join each put's candidate destinations with its message count, and sum these by channel."""
+    """Return the candidates of the plans in use with their message counts, and sums by channel.
+
+    The report uses them to count what each workload rule eliminated, and to find the channels that
+    were idle or avoided.
+    """
     weights = aggregate.keep(_messages_per_plan(lake, aggregate))
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name)
     weighted = aggregate.keep(candidates.join(weights, c.PLAN_ID))
@@ -97,7 +101,8 @@ def join_plan_traffic(lake: TableSource, aggregate: OutcomeSums) -> PlanTraffic:
     remote = aggregate.rows.where(F.col(c.DEST_QMGR).isNotNull() & ~F.col(c.IS_LOCAL))
     carried = remote.groupBy(*_LINK).agg(F.sum(COUNT).alias(_CARRIED))
     usage = _channel_usage(weighted, remote).withColumn(_CARRIED, F.lit(0).cast("bigint"))
-    # Not a join: both come from the same sums, and a channel may be null.
+    # Combine them by a union and `max`, instead of a join. Both frames derive from the same one,
+    # and a join would not match the rows whose channel is null.
     both = usage.unionByName(carried, allowMissingColumns=True)
     channels = both.groupBy(*_LINK).agg(
         *(F.max(column).alias(column) for column in usage.columns if column not in _LINK)
@@ -145,13 +150,15 @@ def avoided_channels(traffic: PlanTraffic) -> tuple[ChannelFinding, ...]:
 def holding_channels(
     ends: DispositionCounts, counts: Counts
 ) -> tuple[tuple[ChannelFinding, ...], int]:
-    """Return the channels for which messages wait, and how many wait on their sender.
+    """Return findings on the channels that messages wait for, and the number waiting at senders.
 
-    `ends` shows the messages that wait where they were put, and `counts` is needed for those that
-    wait on a gateway. The findings include both.
+    A message can wait on the queue manager where it was put, or on a gateway. The findings cover
+    both, but the number only the first kind. `ends` supplies the first kind, and `counts` is
+    queried for the second.
     """
     held = _held_on_senders(ends)
     on_senders = sum(puts.total() for puts in held.values())
+    # The query for the gateways is needed only if some message waits at all.
     if any(count.ending.disposition == Disposition.WAITING for count in ends.counts):
         _add_held_on_gateways(held, counts)
 
@@ -292,12 +299,15 @@ def _with_rule_15(lake: TableSource, weighted: DataFrame) -> DataFrame:
 
 
 def _channel_usage(weighted: DataFrame, remote: DataFrame) -> DataFrame:
-    """Return each channel's latest status, and the messages that could use it or avoided it.
+    """Return each channel's latest status, and how many messages could use it or had to avoid it.
 
-    `remote` has the sums of the outcomes that leave their sender. It is needed because bound
-    messages take a channel even if it is no longer a route.
+    `route_for` counts the messages for which the channel was a valid route. `avoided` counts those
+    that a rule on current state kept from it, such as a bad status or a suspension. Each count
+    comes with an example put.
 
-    `weighted` has the candidates of the plans in use, each with its plan's messages.
+    `weighted` has the candidates of the plans in use, each with its plan's messages. `remote` has
+    the sums of the messages that left their sender. It is needed because bound messages take a
+    channel even if it is no longer a route.
 
     Grain: from one row per candidate to one per sender, destination and channel.
     """
@@ -454,7 +464,7 @@ def find_deviations(route_shares: DataFrame) -> tuple[Deviation, ...]:
     `route_shares` has each route's outcomes and EXPECTED share, and the `total` of its pair.
     """
     # The sum of the positive differences is the share of the messages that are misplaced.
-    off = F.col(_SHARE) - F.col(EXPECTED)
+    excess_share = F.col(_SHARE) - F.col(EXPECTED)
     rows = (
         route_shares.where(F.col(EXPECTED).isNotNull() & (F.col(_TOTAL) >= MIN_MESSAGES))
         .withColumn(_SHARE, F.col(COUNT) / F.col(_TOTAL))
@@ -462,8 +472,8 @@ def find_deviations(route_shares: DataFrame) -> tuple[Deviation, ...]:
         .agg(
             _object_type(),
             F.first(_TOTAL).alias(_TOTAL),
-            F.sum(F.greatest(off, F.lit(0.0))).alias(_OFF),
-            _most_changed_route(_SHARE, EXPECTED, off).alias(_WORST),
+            F.sum(F.greatest(excess_share, F.lit(0.0))).alias(_OFF),
+            _most_changed_route(_SHARE, EXPECTED, excess_share).alias(_WORST),
         )
         .where(F.col(_OFF) >= MIN_DEVIATION)
         .orderBy(F.desc(F.col(_OFF) * F.col(_TOTAL)), *PAIR)

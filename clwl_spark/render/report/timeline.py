@@ -42,6 +42,7 @@ def timeline_json(
 
 
 def _result_of(bar: Bar) -> str:
+    """Return the timeline's category for a bar's messages, such as "arrived" or "unread"."""
     # The state `warn` covers both messages that arrive but are not read, and publications without a
     # subscriber.
     warning_result = "unread" if bar.progress.startswith("arrived") else "no_subscriber"
@@ -50,9 +51,11 @@ def _result_of(bar: Bar) -> str:
 
 
 def _marks(routed: RoutedEndings, snapshots: Sequence[SnapshotRef]) -> list[Row]:
-    """Mark the snapshots from the one in effect at the first put to the one after the last.
+    """Return the timeline's marks for the times at which snapshots took effect.
 
-    Those of one time bucket share a mark. Its `base` is the snapshot before them.
+    They run from the snapshot in force at the first put to the first one after the last put.
+    Snapshots in the same time bucket share one mark, which names the last of them. A mark's `base`
+    is the snapshot that was in force before it, or None.
     """
     bar_starts = [bar.start for bar in routed.bars]
     snapshot_starts = [snapshot.valid_from for snapshot in snapshots]

@@ -129,10 +129,14 @@ class WholePaths:
 
     @property
     def _ranked(self) -> DispositionCounts:
-        """Routed message counts by final fate, with observed backlogs added to rank the faults."""
+        """The counts of how messages end, with extra data that puts the worst causes first.
+
+        The extra data is the backlog that the diagnosis saw at each faulty object. It changes only
+        the order of the causes, and no count.
+        """
         causes = self.diagnosis.causes if self.diagnosis else []
-        # `held` counts the messages that were seen undelivered. In reverse order, the
-        # highest-ranking cause of each object wins.
+        # `held` counts the messages that were seen waiting or dead-lettered. Reversing makes the
+        # highest-ranking cause of each object win in the dict.
         return replace(
             self.dispositions, backlogs={cause.object: cause.held for cause in reversed(causes)}
         )
