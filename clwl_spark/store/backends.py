@@ -147,8 +147,9 @@ class SparkBackend:
     def streams_from_start(self, table: str, *, is_early: bool) -> bool:
         """Return whether a stream can read the table commit by commit, from version 0.
 
-        That needs a history of nothing but appends. It takes Spark a job to find out, so it only
-        does for the first batches (`is_early`).
+        That starts faster than reading the table's current state, but needs a history of nothing
+        but appends. Finding out can take a Spark job, so it is done only while the stream may still
+        read its first batch (`is_early`).
         """
         if not is_early:
             return False
@@ -158,7 +159,11 @@ class SparkBackend:
         return is_only_appended_by_spark(self.lake.spark, self.lake.sql_name(table))
 
     def newest_transaction(self, table: str, application: str) -> int:
-        """Return NO_TRANSACTION, because Spark cannot show a Delta table's txnVersion."""
+        """Return NO_TRANSACTION, because Spark cannot show a Delta table's txnVersion.
+
+        A repeated write is still safe, because Delta itself skips a transaction that it has. Use
+        `probe_transaction` if the answer must be certain.
+        """
         return NO_TRANSACTION
 
     def probe_transaction(self, table: str, transaction: Transaction) -> bool:
@@ -184,7 +189,10 @@ class SparkBackend:
         return not is_embedded(self.lake.spark) or self.lake.path(table) in access.written
 
     def appended_files(self, table: str, after: int, upto: int) -> list[tuple[str, int]]:
-        """List the (path, row count) of files appended between two versions; Spark lists none."""
+        """Return an empty list, because Spark cannot list the files that commits appended.
+
+        The list is only used to detect files that VACUUM has deleted, so Spark skips that check.
+        """
         return []
 
     def takes_files(self, table: str) -> bool:

@@ -156,10 +156,10 @@ def _comparable(properties: Mapping[str, str], ignoring: Container[str]) -> dict
 
 
 def outdated_checks(actual: Mapping[str, str], table: Table) -> dict[str, str]:
-    """Return the declared CHECKs, by name, that differ from those in the properties `actual`.
+    """Return the CHECKs that a stored table needs to have replaced: the new condition, by name.
 
-    Blanks are ignored, because Spark stores a CHECK token by token. A CHECK whose replacement was
-    interrupted is included.
+    Those are the CHECKs that differ from the declared ones, and any whose replacement was
+    interrupted. Blanks are ignored, because Spark stores a CHECK token by token.
     """
     outdated = {}
     for name, declared in declared_properties(table).items():

@@ -216,10 +216,14 @@ def logged_transactions(folder: str, application: str) -> Iterator[tuple[int, in
 
 
 def undone_by_restore(folder: str, application: str) -> set[int]:
-    """Return a txnAppId's txnVersions that a Delta RESTORE undid since its last normal write.
+    """Return the txnVersions of a txnAppId whose rows a RESTORE has removed from a table.
 
-    RESTORE removes the rows but leaves the transaction. It may name its target by a timestamp in
-    the writer's zone, so the target is found by going back until the same files are active.
+    RESTORE removes the rows but leaves the transaction, so Delta would skip writing them again.
+    Writes that have been repeated since are left out. Only the commits since the txnAppId's last
+    normal write are searched for a RESTORE.
+
+    A RESTORE may name its target by a timestamp in the writer's zone. The target is therefore found
+    by going back through the log until the same files are active.
     """
     undone: set[int] = set()
     repaired: set[int] = set()  # Written again after the RESTORE.

@@ -79,10 +79,11 @@ def is_committed_after(lake: Lake, table: str, version: int, time: datetime) -> 
 
 
 def _actions_if_newer(lake: Lake, table: str, version: int, time: datetime) -> list[dict[str, Any]]:
-    """Read a commit's actions with Spark; none unless the history dates it after `time`.
+    """Return a commit's actions if it may be newer than `time`; otherwise an empty list.
 
-    The history alone cannot prove that a commit is newer. It shows when the log file was written,
-    which in a copy of the table is later than the commit.
+    DESCRIBE HISTORY shows when the log file was written, which in a copy of the table is later than
+    the commit. So it can only rule a commit out, and the caller needs the timestamp in the actions.
+    The list is also empty if the file cannot be read.
     """
     name = lake.sql_name(table)
     rows = history_rows(lake.spark, name, range(version, version + 1), limit=_FIRST_LOOK)

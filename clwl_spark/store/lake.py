@@ -397,7 +397,10 @@ class Lake(WritableSource):
         return with_rows(selected, at_hand.filter(times.arrow_condition))
 
     def _load_around(self, table: str, times: TimeRanges) -> DataFrame | None:
-        """Return at least a table's rows with some put times. A missing table may give None."""
+        """Return a frame with a table's rows at the put `times`, and possibly others.
+
+        Files outside those times are skipped if possible. A missing table gives None or no rows.
+        """
         # The hull runs from the first range to the last. Without a start it includes null times,
         # which any file can have. Skipping files also needs this process to see their statistics.
         can_skip_files = times.hull.since and (self.uses_delta_rs or self._has_mirror(table))
@@ -452,7 +455,10 @@ class Lake(WritableSource):
         return timeline_steps(step_rows.to_pylist())
 
     def _selected_steps(self, table: str, column: str, values: Sequence[Any]) -> list[StoredChange]:
-        """Return the topology snapshots that a filtered read must rebuild from stored changes."""
+        """Return the steps whose rows can have one of `values` in `column`.
+
+        A read must rebuild those, because their rows are stored only as changes.
+        """
         if table not in _SNAPSHOT_TABLES:
             return []
         steps = self.steps()
@@ -791,7 +797,11 @@ class Lake(WritableSource):
         return size is not None and is_small_size(size.files, size.total_bytes)
 
     def has_transaction(self, table: str, transaction: Transaction) -> bool:
-        """Return whether a table has recorded a transaction. Without delta-rs, always False."""
+        """Return whether a table is known to have recorded a transaction.
+
+        Without delta-rs, it is always False. Writing again is then still safe, because Delta skips
+        a transaction that it has.
+        """
         return self.newest_transaction(table, transaction.application) >= transaction.version
 
     def newest_transaction(self, table: str, application: str) -> int:
@@ -827,7 +837,11 @@ class Lake(WritableSource):
     def _widen_filter_for_steps(
         self, table: str, column: str, values: Sequence[str] | Sequence[int]
     ) -> tuple[str, Sequence[str] | Sequence[int]]:
-        """Return a column and values that also select the rows from which steps are rebuilt."""
+        """Widen a filter so that it also reads the stored rows from which steps are rebuilt.
+
+        A step has no rows of its own in the table. The result is a column and its values, where a
+        blank column selects all rows.
+        """
         steps = self._selected_steps(table, column, values)
         if not steps:
             return column, values
@@ -838,7 +852,10 @@ class Lake(WritableSource):
         return column, [*map(str, values), *roots]
 
     def _load_files(self, table: str, mirror: Mirror, files: pa.Table) -> DataFrame | None:
-        """Return the rows of some of a table's files, or else of the whole table."""
+        """Return a frame with at least the rows of these `files`; None if the table is missing.
+
+        It uses the cheapest reader that can do the work. The last resort reads the whole table.
+        """
         # Few rows are read on the driver. `files` are rows of the mirror's list of data files.
         rows = mirror.rows(TABLES[table], files, SMALL_ROWS)
         if rows is not None:
@@ -1077,7 +1094,8 @@ class Lake(WritableSource):
         # `renew_checks` returns False if delta-rs cannot alter this table.
         if self.uses_delta_rs and renew_checks(self.path(table.name), table):
             return
-        if self.is_embedded:  # The statements below need Apache Spark.
+        # The statements below need Apache Spark. Without it, the table keeps its old CHECKs.
+        if self.is_embedded:
             return
         name = self.sql_name(table.name)
         for statement in renewal_statements(name, self.properties(table.name), table):
@@ -1178,10 +1196,11 @@ class Lake(WritableSource):
         write: Callable[[str, Table, Any], bool],
         max_rows: int | None = None,
     ) -> bool:
-        """Write rows with delta-rs. Return False if Spark must write them instead.
+        """Write rows with delta-rs, even if they do not fit in memory; False if Spark must write.
 
-        The embedded engine first puts a large frame in temporary files, so that it need not fit in
-        memory. `write` and `max_rows` are as in `_write_by_delta_rs`.
+        The embedded engine first puts a large frame in temporary files. `write` takes the table's
+        folder, its declaration and the rows. `max_rows` is an upper bound of a frame's rows, if
+        known.
         """
         if self.is_embedded and isinstance(rows, DataFrame) and not _are_few(rows, max_rows):
             with rows_in_files(rows, self.declared_schema(table)) as staged:
@@ -1218,12 +1237,14 @@ class Lake(WritableSource):
     def _append_new_snapshots(
         self, table: str, frame: DataFrame, snapshot_ids: Sequence[Any]
     ) -> bool:
-        """Append the rows of snapshots that have none yet, which is cheaper than replacing them.
+        """Try to write new snapshots' rows by an append, and return whether the work is done.
 
-        An append takes a third as many Spark jobs. Return False if the caller must still replace
-        the rows. That is also so if another writer committed in between, because it may have added
-        the same rows. Nobody reads such duplicates: a snapshot is only used once it has its row in
-        `snapshots`, which is written last.
+        If the table has no rows of these snapshots yet, an append has the same result as a
+        replacement, and takes a third as many Spark jobs.
+
+        The result is also False if another writer committed in between. It may have added the same
+        rows, so the caller must replace them after all. Nobody reads the duplicates meanwhile: a
+        snapshot is only used once it has its row in `snapshots`, which is written last.
         """
         rows = rows_at_hand(frame)
         if table not in _SNAPSHOT_TABLES or rows is None or not rows.num_rows:

@@ -193,7 +193,11 @@ def _read_matching(
 
 
 def files_with_hashes(source: FileSystemDataset, column: str, values: pa.Array) -> set[str]:
-    """Return the files that have one of the values. That column is read once for each file."""
+    """Return the files of a dataset that have one of the `values` in a column of hashed IDs.
+
+    Minimum and maximum statistics cannot skip files by a hash. So each file's values are read once,
+    and cached for later searches.
+    """
     if not len(values):
         return set()
 
@@ -388,7 +392,11 @@ def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
 
 
 def is_only_appended(folder: str) -> bool:
-    """Return whether a Delta log is complete, has at most about 100 commits, and only appends."""
+    """Return whether a table's log is short and complete, and has nothing but appends.
+
+    A stream can then read the table commit by commit from version 0, which starts faster. False is
+    always safe: the stream then starts from the table's current state.
+    """
     newest = newest_version(folder)
     if newest is None or newest > _FEW_COMMITS:
         return False

@@ -108,7 +108,10 @@ class _Attempts:
         return _has_commit(self.folder, self.base_version, self.token)
 
     def require_none_in_flight(self) -> None:
-        """Raise if an attempt has timed out. If Spark took over, it might write the rows twice."""
+        """Raise if an earlier attempt timed out, because its commit may still arrive.
+
+        This is called before the write is left to Spark, which could then write the rows twice.
+        """
         if self.timeouts:
             timeout = TimeoutError("a Delta commit timed out and may still complete")
             raise store_error(self.folder, timeout)

@@ -609,8 +609,8 @@ def _expired_log_files(
 ) -> list[FileEntry]:
     """Return the Delta log files that neither a version within `keep` nor a stream needs.
 
-    Any version can be rebuilt from a checkpoint, so the commits before one that is older than
-    `keep` may go. So may the temporary commit files of killed writers.
+    A checkpoint replaces all commits before it. So those may go once the checkpoint is older than
+    `keep`. Old temporary commit files of killed writers may go too.
 
     `log_from` is the first version that a stream still needs; None if no stream does.
     """

@@ -188,7 +188,11 @@ def _continues_from(folder: str, delta: DeltaTable, old: Version) -> bool:
 
 
 def _changed_files(table: Table, commits: Sequence[Actions], first_version: int) -> dict[str, int]:
-    """Map each file whose rows some commits added or removed to a version that lists the file."""
+    """Return the files that some commits added or removed, each with a version that has it.
+
+    That version's log has the file's statistics, which show the put times that have changed.
+    `first_version` is the version of the first of `commits`.
+    """
     # In a lookup table, which has no put times, only removals matter.
     kinds = ("add", "remove") if c.PUT_TIME in table.names else ("remove",)
     version_by_file = {}
@@ -206,10 +210,10 @@ def _changed_files(table: Table, commits: Sequence[Actions], first_version: int)
 def _times_of_listed_files(
     folder: str, version_by_file: Mapping[str, int], newest_version: int
 ) -> TimeRanges:
-    """Return the put times in some files, each of which comes with a version that lists it.
+    """Return the put times in some files, from their statistics; ALWAYS if any are unavailable.
 
-    A file's statistics are read from any version that lists it. The search starts at the newest
-    version, and only opens older ones for the files that it has not found yet.
+    `version_by_file` has a table version that contains each file. Opening a version is slow, so the
+    newest is tried first, and older ones only for the files that it lacks.
     """
     times = NEVER
     version = newest_version
@@ -263,9 +267,10 @@ def _epoch_micros(timestamps: pa.ChunkedArray) -> list[int]:
 
 
 def outermost_times(lake: Lake, table: str) -> list[TimeRanges]:
-    """Return put times that include a table's first and last put, to read only their files.
+    """Return short time ranges around a table's first and last put, from its files' statistics.
 
-    The result has two ranges, for the first put and for the last, or else only ALWAYS.
+    A caller can then find those puts without reading the whole table. If the statistics do not show
+    them, the result is [ALWAYS].
     """
     delta = lake.backend.open_log(table)
     if delta is None or unreadable_features(delta):
@@ -300,7 +305,10 @@ def _changes_by_spark(lake: Lake, table: str, old: Version) -> TimeRanges:
 
 
 def _appended_times(lake: Lake, table: str, old: Version, now: Version) -> TimeRanges:
-    """Find the put times of appended rows through the catalog, without access to the files."""
+    """Return the put times of the rows appended between two versions; ALWAYS if unknown.
+
+    It is for tables whose files cannot be read directly, and compares the two versions by query.
+    """
     try:
         commits = commits_after(lake, table, old.number, now.number)
         # Counting rows explains only appends. After any other change, all times are out of date.

@@ -266,7 +266,10 @@ class _TableFolder:
 
 
 def _require_plain(mirror: Mirror) -> Mirror:
-    """Return the mirror, or raise if reading its Parquet files may not give the table's rows."""
+    """Return the mirror, or raise if the table's rows are not simply those of its Parquet files.
+
+    The error makes the caller leave the table to Spark.
+    """
     # Writer features count too: with some, a coordinator has commits that the log still lacks.
     delta = mirror.delta
     if unknown_features(delta) or delta.metadata().partition_columns or has_absolute_paths(delta):

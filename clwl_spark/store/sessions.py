@@ -263,7 +263,8 @@ def _survey_tables(
         # Marks do not limit what is read of the observed routes.
         times = ALWAYS if name == OBSERVED_ROUTES.name else unmarked_times
         survey = _survey_table(join_path(settings.lake, name), times & TimeRanges.during(span))
-        # For a part of the traffic, only its plans are looked up, so their total does not count.
+        # If only part of the traffic is read, only the plans of that part are looked up. The size
+        # of the plan tables then does not count.
         is_looked_up = unmarked_times != ALWAYS and name in _PLAN_TABLES
         return replace(survey, rows=0) if is_looked_up else survey
 
@@ -275,7 +276,11 @@ def _survey_tables(
 
 
 def _times_not_covered_by_marks(lake_folder: str, tables: Sequence[str]) -> TimeRanges:
-    """Return the put times that any table of marks among `tables` leaves open; all if none is."""
+    """Return the put times for which a command that uses these `tables` must read traffic.
+
+    If `tables` has marks, stored results serve for the times that those cover, and only the other
+    times are returned. Without marks, the result is ALWAYS.
+    """
     mark_tables = [name for name in tables if name in (COUNT_MARKS.name, GATE_MARKS.name)]
     if not mark_tables:
         return ALWAYS

@@ -128,7 +128,10 @@ def compact_by_spark(spark: SparkSession, name: str) -> None:
 
 
 def is_only_appended_by_spark(spark: SparkSession, name: str) -> bool:
-    """Return whether a Delta table has at most 16 commits: its creation, then only appends."""
+    """Return whether a Delta table has at most 16 commits: its creation, then only appends.
+
+    A stream can then read it commit by commit from version 0, which starts faster.
+    """
     *later_commits, oldest = table_history(spark, name, RECENT_COMMITS)  # The newest comes first.
     starts_with_creation = oldest.version == 0 and oldest.operation == "CREATE TABLE"
     return starts_with_creation and all(

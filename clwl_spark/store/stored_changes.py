@@ -83,9 +83,9 @@ def with_steps(
     changes: pa.Table,
     line: Iterable[StoredChange],
 ) -> DataFrame:
-    """Return a topology table plus the rows of `selected` snapshots, rebuilt from their changes.
+    """Return a table's `stored` rows, plus the rebuilt rows of the `selected` steps.
 
-    `line` has the series of change-only snapshots up to the last of them, and `changes` its rows of
+    `line` has those steps and all the earlier ones that they build on. `changes` has their rows of
     `snapshot_changes`.
 
     Grain: that of the table, before and after.
@@ -129,7 +129,10 @@ def _changed_rows(table: Table, changes: pa.Table, line: Iterable[StoredChange])
 
 
 def _with_validity(root: str, history: Iterable[_RowChange]) -> list[dict[str, Any]]:
-    """Return each change of one row with the places at which it holds: until the next change."""
+    """Return a row for each change of one table row, with the range of steps in which it holds.
+
+    A change holds from its own place until the next change of that row.
+    """
     in_order = sorted(history, key=lambda change: change.place)
     ends = [change.place for change in in_order[1:]] + [_NEVER]
     return [

@@ -133,7 +133,10 @@ class TableCopy:
         return self.remember(_ROWS, read)
 
     def refresh_spark_cache(self, spark: SparkSession) -> None:
-        """Call this before reading rows to keep. A user's `cache()` can hold an older version."""
+        """Make Spark's next read of the table see its newest version.
+
+        A user's `cache()` can hold an older one, whose rows must not be kept under this version.
+        """
         # A serverless session forbids this, but it has no such cache either.
         with suppress(PySparkException, Py4JJavaError):
             spark.catalog.refreshTable(self.name)
@@ -344,14 +347,16 @@ def writing_through(
     *,
     may_be_skipped: bool = False,
 ) -> Iterator[None]:
-    """Apply a write to a table's copy, if the `with` block's commit is the only new one.
+    """Apply the `with` block's write to the table's copy too, to save reading it again.
 
-    In every other case, such as after an error, the table is read again if it has changed.
+    The copy is updated only if that write is the only new commit. In every other case, such as
+    after an error, the table is read again if it has changed.
 
     Args:
         frame: the written rows. Nothing is applied unless they are in memory.
-        remaining: what the write does to the old rows.
-        may_be_skipped: the write has a transaction, so the next version may be a rival's.
+        remaining: returns the old rows that the write leaves in the table.
+        may_be_skipped: the write has a transaction, so Delta may skip it. The next version
+            would then be another writer's.
     """
     write = _pending_write(spark, name, frame, may_be_skipped=may_be_skipped)
     if write is None:
@@ -398,7 +403,10 @@ def _pending_write(
 def _fill_next_copy(
     spark: SparkSession, name: str, write: _PendingWrite, remaining: Remaining
 ) -> None:
-    """Store the rows after a write in the table's new copy, unless another commit came too."""
+    """Keep the table's rows as they are after our own write, so that Spark need not read them.
+
+    Nothing is kept if another commit came too, because its rows are not known.
+    """
     rows = _rows_after(write.old_rows, write.written_rows, remaining)
     if rows is None:
         return

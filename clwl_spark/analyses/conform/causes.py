@@ -1,4 +1,10 @@
-"""Describe the differences that MQ's records prove, and the causes that they leave possible."""
+"""Describe the differences that MQ's records prove, and the causes that they leave possible.
+
+A *record* is MQ's own account of where a message went. A *difference* is something in the records
+that the rules exclude. A *disagreement* is a sender's first message that did not go where
+predicted, even if its route is valid. A *split* is how one put's choices are divided among its
+hosts.
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -50,21 +56,21 @@ _CAUSES_BY_RULE: Final = {
 def route_differences(
     invalid: Sequence[Row], plans: Mapping[int, Plan], algorithm: Algorithm
 ) -> Iterator[Difference]:
-    """Yield a difference for each put and each way in which its records break the rules.
+    """Yield one difference for each put and each way in which its messages broke the rules.
 
-    `invalid` has the counted records that no balancing history allows.
-
-    Each is a row for RECORD_COUNT records, of which FIRST_SEQ is the first put_seq. Rows with the
-    same put and description are added up.
+    Each row of `invalid` stands for RECORD_COUNT messages whose recorded result is impossible, and
+    FIRST_SEQ is the put_seq of the first. Rows with the same put and description are added up.
     """
     differences: dict[object, Difference] = {}
     for record in sorted(invalid, key=lambda record: record[FIRST_SEQ]):
         plan = plans[record[c.PLAN_ID]]
         kind, text, causes = _describe_record(record, plan, algorithm)
         names = (record[c.QMGR], record[c.OBJECT_NAME])
-        new = Difference(kind, *names, 0, text, causes, _advice(*names, causes), record[FIRST_SEQ])
-        old = differences.get((names, text), new)
-        differences[names, text] = replace(old, messages=old.messages + record[RECORD_COUNT])
+        empty = Difference(
+            kind, *names, 0, text, causes, _advice(*names, causes), record[FIRST_SEQ]
+        )
+        so_far = differences.get((names, text), empty)
+        differences[names, text] = replace(so_far, messages=so_far.messages + record[RECORD_COUNT])
     yield from differences.values()
 
 
@@ -102,7 +108,11 @@ def _describe_record(
 def _last_elimination(
     eliminated: Sequence[Row], plan: Plan, algorithm: Algorithm
 ) -> tuple[int, str]:
-    """Return the rule and the reason that eliminated the candidate that survived the longest."""
+    """Return the number of the rule that excludes a recorded route, and its reason in words.
+
+    Several `eliminated` candidates can fit one record. The one that passed the most rules came
+    closest to being chosen, so its rule is reported.
+    """
     order = rule_numbers_in_order(algorithm)
     last = max(eliminated, key=lambda candidate: order.index(candidate[c.ELIMINATED_BY]))
     whys = elimination_reasons(plan.candidates, plan.put.qmgr, plan.put.via, algorithm)
@@ -173,6 +183,7 @@ def share_difference(split: Split, ruled_out: Collection[str] = ()) -> Differenc
 
 
 def _causes_of_shares(split: Split, ruled_out: Collection[str]) -> tuple[str, ...]:
+    """Return the keys of CAUSES that can explain uneven shares, except those ruled out."""
     causes = ["WEIGHT", "STATUS_KNOWN_LATE", "BINDING", "OTHER_PUTTERS"]
     # The sender may not know a host that got no message at all.
     if any(not split.recorded[host] for host in split.weights):
@@ -181,7 +192,10 @@ def _causes_of_shares(split: Split, ruled_out: Collection[str]) -> tuple[str, ..
 
 
 def _surplus(split: Split) -> int:
-    """Count the choices that hosts got beyond their simulated shares."""
+    """Count the choices that would have to move for the recorded shares to match the simulation.
+
+    If the simulation gives 50:50 and MQ recorded 70 and 30, the result is 20.
+    """
     shares = as_shares(split.routed)
     total = split.recorded.total()
     excess = (max(count - total * shares.get(host, 0), 0) for host, count in split.recorded.items())
@@ -368,9 +382,10 @@ def _taken_channel() -> Column:
 
 
 def _choices_before(lake: TableSource, firsts: Sequence[tuple[str, int]]) -> DataFrame:
-    """Return the unbound puts before each pair of a sender and a put_seq.
+    """Return the balancing choices that each sender made before a given message.
 
-    `is_current` marks those that were made after the last reset of the balancing history.
+    `firsts` has the sender and the put_seq of each such message. A bound put makes no choice, and
+    is left out. `is_current` marks the choices since the sender's counters were last reset.
     """
     bounds = F.broadcast(frame_from_rows(lake.spark, firsts, f"{c.QMGR} string, {FIRST_SEQ} long"))
     epochs = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESET_EPOCH)
@@ -386,7 +401,10 @@ def _choices_before(lake: TableSource, firsts: Sequence[tuple[str, int]]) -> Dat
 
 
 def _balanced_routes(lake: TableSource) -> DataFrame:
-    """Return the remaining routes, with their weights, of the plans that have a remote route."""
+    """Return the eligible routes and their weights, for the plans whose puts move the counters.
+
+    A plan with only local routes uses no channel, and is left out.
+    """
     remaining = lake.read_or_empty(ROUTE_CANDIDATES.name).where(F.col(c.ELIMINATED_BY).isNull())
     remote_plans = remaining.where(~F.col(c.IS_LOCAL)).select(c.PLAN_ID)
     return (

@@ -226,7 +226,10 @@ def _plans_with_clwlmruc(lake: Lake, plan_rows: DataFrame) -> dict[int, Plan]:
 
 
 def _complete_from_record(plans: dict[int, Plan], record: Row) -> None:
-    """Add to a record's plan what only the tally shows, and create the plan if it is missing."""
+    """Update a record's plan with the transmission queue of its channel, and its displayed name.
+
+    `record` is a row of the tally. If `plans` lacks its plan, one without candidates is added.
+    """
     plan_id = record[c.PLAN_ID]
     if plan_id not in plans:  # Without its plan, a record can only match its outcome.
         plans[plan_id] = Plan(defaultdict(str, record))
@@ -240,17 +243,19 @@ def _complete_from_record(plans: dict[int, Plan], record: Row) -> None:
 
 
 def first_hop_splits(tally: Sequence[Row], plans: Mapping[int, Plan]) -> list[Split]:
-    """Count the valid choices by put and host. Snapshots with the same routes count together.
+    """Return a split for each put: how many of the sender's valid choices went to each host.
 
-    A split is one put's counts by host.
+    Snapshots in which a put has the same routes share one split, which makes the sample larger.
     """
     splits: dict[object, Split] = {}
     by_plan = {}
     for plan_id, plan in plans.items():
         # A publication with several copies makes several choices, and gets no split.
         if plan.routes and plan.row["choices"] == 1:
-            empty = _empty_split(plan)
-            split = splits.setdefault((empty.put, empty.channels, empty.doubt), empty)
+            empty_split = _empty_split(plan)
+            split = splits.setdefault(
+                (empty_split.put, empty_split.channels, empty_split.doubt), empty_split
+            )
             split.plan_ids.append(plan_id)
             by_plan[plan_id] = split
 

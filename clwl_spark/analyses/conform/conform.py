@@ -226,7 +226,11 @@ class _RouteComparison:
         return [*route_differences(invalid, plans, self._rule_set.algorithm), *selected_later_hops]
 
     def _differing_shares(self, splits: Sequence[Split]) -> list[Difference]:
-        """Return a difference for each split that differs. The first `most` are examined."""
+        """Return a difference for each split whose recorded shares do not fit the prediction.
+
+        Ruling out causes needs more queries, so only the first `most` splits get that. The others
+        list every possible cause.
+        """
         pairs = self._records.pairs
         differences = []
         for at, split in enumerate(splits):
@@ -250,7 +254,11 @@ class _RouteComparison:
     def _with_starts(
         self, disagreements: Sequence[Disagreement], faulty_senders: set[str]
     ) -> list[Disagreement]:
-        """Name the earlier history as the cause where it fits, for the senders without a fault."""
+        """Give a disagreement the cause HISTORY_BEFORE_TRACE if earlier puts can explain it.
+
+        That is tried only for the explained disagreements of senders that are not in
+        `faulty_senders`. The others are returned unchanged.
+        """
         healthy_senders = [
             disagreement.qmgr
             for disagreement in disagreements
@@ -274,7 +282,10 @@ class _RouteComparison:
 
 
 def _count_undecided(splits: Sequence[Split]) -> int:
-    """Count the mismatched messages of the splits that have no verdict and are not suspect."""
+    """Count the messages that took another valid route than predicted, where that proves nothing.
+
+    Their splits have too few choices or cannot be tested. Suspect splits are counted separately.
+    """
     return sum(
         split.mismatched for split in splits if split.verdict in _UNDECIDED and not split.is_suspect
     )

@@ -147,7 +147,7 @@ class _Fault(NamedTuple):
 
 
 def _count_routed(hops: DataFrame) -> dict[tuple[str, ...], Counter[str]]:
-    """Count simulated hops by their values of _PLACE, and then by host."""
+    """Count how often each gateway chose each host in the simulation, keyed by _PLACE and host."""
     routed: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
     for *place, host, count in hops.groupBy(*_PLACE, c.DEST_QMGR).count().dropna().collect():
         routed[tuple(place)][host] = count
@@ -155,12 +155,18 @@ def _count_routed(hops: DataFrame) -> dict[tuple[str, ...], Counter[str]]:
 
 
 def _deciding_splits(gateways: Iterable[_Gateway], first_hops: Sequence[Split]) -> list[Split]:
-    """Return the splits of the gateways that have a choice of hosts, or else of the first hop."""
+    """Return the splits from which the split at the end of a path takes its verdict.
+
+    They are those of the gateways that choose among several hosts. If no gateway does, the sender's
+    choice decides the end, so the first hops are used. A first hop that differs is left out,
+    because it is reported by itself.
+    """
     of_gateways = [gateway.split for gateway in gateways if len(gateway.split.weights) > 1]
     return of_gateways or [split for split in first_hops if split.verdict != ShareVerdict.DIFFERS]
 
 
 def _with_worst_verdict(end_split: Split, deciding: Sequence[Split]) -> Split:
+    """Return the split at the end of a path with the worst verdict of the hops that lead there."""
     worst = min(
         deciding, key=lambda split: (_WORST_FIRST.index(split.verdict), not split.is_suspect)
     )
@@ -302,6 +308,7 @@ class Gateways:
             self._add_passage(_Passage(put, kind, visit, gateway), routed.total())
 
     def _add_passage(self, passage: _Passage, messages: int) -> None:
+        """Note that messages passed a gateway, or count them as unplaced if no host is known."""
         gateway = passage.gateway
         gateway.places.add(passage.place)
         # A visit has no host if the record does not show where the gateway sent the message.
@@ -344,7 +351,9 @@ class Gateways:
             total = split.recorded.total()
             shares = as_shares(counts) if counts.total() >= total else split.weights
             split.routed.update({host: round(share * total) for host, share in shares.items()})
-            if total and not gateway.is_inferred:  # A gap in the gateway's trace favours no host.
+            # Messages with an unknown host cast doubt on the shares only if these were inferred
+            # from arrivals. A gap in the gateway's own trace favours no host, so it is ignored.
+            if total and not gateway.is_inferred:
                 split.unplaced = 0
 
     def ends(self, first_hops: Sequence[Split]) -> Iterator[Split]:
@@ -416,12 +425,17 @@ class Gateways:
         }
 
     def _has_valid_host(self, row: Row) -> bool:
-        """Return whether the host in a row of `_opens` is valid, or was when its handle opened."""
+        """Return whether the rules allow the host to which a gateway sent some messages.
+
+        `row` is a row of `count_opens`. A bound handle keeps its host, so it is enough that the
+        host was valid when the handle was opened.
+        """
         passage = self._passages[row["visit"]]
         # `opener` is the visit whose choice these messages follow.
         opener = self._passages[row["opener"]]
         is_valid = passage.visit.is_valid or opener.visit.is_valid
-        # The real open may have been earlier than the handle's first recorded one.
+        # The handle may have been opened before its first recorded message, under an earlier
+        # snapshot.
         return is_valid or (row["is_first"] and self._was_valid(opener))
 
     def _was_valid(self, passage: _Passage) -> bool:

@@ -1,6 +1,9 @@
 """Count the recorded messages that pass a gateway, and the choices behind them.
 
-A *gateway* is a queue manager that forwards messages, and a *visit* is a message's hop on one.
+A *gateway* is a queue manager that forwards messages, and a *visit* is a message's hop on one. A
+*lane* is the messages that a gateway puts to one name, on one channel's handle if that binds them.
+An *open* is a message for which the gateway chooses a host. Later messages on a bound handle follow
+that choice.
 """
 
 from collections.abc import Collection, Sequence
@@ -88,16 +91,20 @@ def _routes_by_id(lake: Lake) -> DataFrame:
 
 
 def count_opens(messages: DataFrame, hops: DataFrame, visits: Sequence[Row]) -> list[Row]:
-    """Count messages by visit, and by the `opener`: the visit whose choice they follow.
+    """Count each visit's messages, and how many of them were a new choice of the gateway.
 
-    A *lane* is a gateway's put, and the channel's handle if one binds it. A handle is opened again
-    when its host changes, or after a pause in which routing expects that.
+    The shares are tested on choices, because a bound handle sends many messages for one choice. A
+    handle counts as opened again when its host changes, or after a pause at which the simulation
+    makes a new choice too.
 
-    The other counts are `opens`, `switches` of the host, and `moves`: switches of a handle that
-    neither a pause nor a new snapshot explains. `is_first` marks a handle's first recorded open.
+    Args:
+        hops: the simulated hops.
+        visits: a row with the columns of _VISITS for each visit of each KIND of message.
 
-    `visits` has a row with the columns of _VISITS for each visit of each KIND of message. `hops`
-    are the simulated ones.
+    Returns:
+        One row for each `visit`, `opener` (the visit whose choice the messages follow) and
+        `is_first` (that choice is the handle's first recorded one). It counts the messages, the
+        `opens`, the `switches` of host, and the `moves`: switches of a handle that stayed open.
     """
     rows = _message_visits(messages, hops, visits)
     lane = Window.partitionBy("lane", c.GROUP_ID).orderBy(c.PUT_TIME, c.QMGR, c.PUT_SEQ)
@@ -141,18 +148,28 @@ def _is_bound() -> Column:
 
 
 def _with_opens_and_moves(rows: DataFrame, lane: WindowSpec) -> DataFrame:
-    """Mark the messages that make a choice, and those that change the host of an open handle."""
+    """Add the flags `opens` (a new choice of host) and `moves` (an open handle changed its host).
+
+    A move is a sign that the gateway does not bind as predicted. `gap` is the time since the lane's
+    previous message, and `chooses` means that the simulation made a new choice for this one.
+    """
     gap = F.col("gap")
     switches = F.col("switches")
     is_pause = (gap > _PAUSE * F.lag(gap).over(lane)) & (gap > _PAUSE * F.lead(gap).over(lane))
     opens = ~_is_bound() | gap.isNull() | switches | (F.col("chooses") & is_pause)
+    # A channel stops after it has been idle for too long, which closes its handle. Under a new
+    # snapshot, it may have been restarted.
     channel_kept_running = (gap <= F.col("idle")) & ~F.col("is_new_snapshot")
     stayed_open = F.isnotnull(c.GROUP_ID) | channel_kept_running
     return rows.withColumns({"opens": opens, "moves": switches & _is_bound() & stayed_open})
 
 
 def _with_opener(rows: DataFrame, lane: WindowSpec) -> DataFrame:
-    """Add the visit of the last open in each message's lane, and whether that was the first."""
+    """Add `opener`, the visit whose choice of host a message follows, and the flag `is_first`.
+
+    `is_first` marks the messages that follow a bound handle's first recorded choice. That choice
+    may really have been made before the records begin.
+    """
     so_far = lane.rowsBetween(Window.unboundedPreceding, Window.currentRow)
     opener = F.when(F.col("opens"), F.col("visit"))
     return rows.withColumns(

@@ -212,14 +212,15 @@ def _read_records(lake: TableSource, selection: RecordFilter) -> DataFrame:
 def _has_result() -> Column:
     """True where an observed route shows where its message went, or why the put failed."""
     failed = F.coalesce(F.col(SEEN[c.REASON]) != 0, F.lit(False))
-    ends = [F.col(SEEN[name]).isNotNull() for name in _DESTINATION_FIELDS]
-    return reduce(Column.__or__, ends, failed)
+    has_fields = [F.col(SEEN[name]).isNotNull() for name in _DESTINATION_FIELDS]
+    return reduce(Column.__or__, has_fields, failed)
 
 
 def _match_keys_in_use(records: DataFrame) -> Sequence[bool]:
-    """Return the keys by which MQ's recorded routes can be joined to predictions.
+    """Return which joins are needed: True for one by put_seq, and False for one by message_id.
 
-    The list has True if any record has a put_seq, and False if any has only a message_id.
+    The join by message_id is for the records that have no put_seq. A join that no record needs is
+    left out, to save its cost.
     """
     has_seq = F.col(c.PUT_SEQ).isNotNull()
     identified = _comparable_records(records).where(has_seq | F.col(c.MESSAGE_ID).isNotNull())
@@ -303,16 +304,16 @@ def _join_outcomes(records: DataFrame, outcomes: DataFrame, key: str) -> DataFra
 def _agrees() -> Column:
     """True where each field of a route that MQ recorded equals the predicted one."""
     reason = F.coalesce(F.col(SEEN[c.REASON]), F.lit(0))
-    ends = [
+    field_matches = [
         F.col(SEEN[name]).isNull() | F.coalesce(F.col(SEEN[name]) == F.col(name), F.lit(False))
         for name in _DESTINATION_FIELDS
     ]
-    goes = reduce(Column.__and__, ends, F.lit(True))
+    is_same_route = reduce(Column.__and__, field_matches, F.lit(True))
     # IBM documents both reason codes for a queue whose instances are all disabled (P47).
     is_disabled = (F.col(c.REASON) == Reason.CLUSTER_PUT_INHIBITED.value) & (
         reason == Reason.PUT_INHIBITED.value
     )
-    return is_disabled | (F.col(c.REASON) == reason) & ((reason != 0) | goes)
+    return is_disabled | (F.col(c.REASON) == reason) & ((reason != 0) | is_same_route)
 
 
 def _best_copy(pairs: DataFrame, key: str) -> DataFrame:

@@ -45,10 +45,11 @@ def collect_tally(lake: Lake, pairs: DataFrame, selected: str | None) -> list[Ro
 
 
 def shared_plans(lake: Lake, selected: str | None) -> DataFrame:
-    """Map the plan of each undefined name to a plan that stands for all those like it.
+    """Group the plans of undefined names that are routed alike, to count each group as one.
 
-    Plans are alike if they and their candidates differ only in the name. The lowest plan_id stands
-    for them, in the column SHARED_PLAN. The `selected` name is left out.
+    For example, the plans of many dynamic reply queues on one host differ only in the name. The
+    result maps each plan_id to the lowest of its group, in the column SHARED_PLAN. The `selected`
+    name, which the user asked about, is left out.
     """
     # Hash a plan's row, and a candidate's row, without the columns that depend on the name.
     plan_hash, candidate_hash = (

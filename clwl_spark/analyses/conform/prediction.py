@@ -79,7 +79,11 @@ def _is_copied_from_record() -> Column:
 
 
 def _with_simulated_routes(outcomes: DataFrame, first_hops: DataFrame, last_run: Row) -> DataFrame:
-    """Replace the stored route of each outcome with its simulated first hop."""
+    """Replace the stored route of each outcome with its first hop in the new simulation.
+
+    A stored route can be copied from MQ's record, and would then always agree with it. `last_run`
+    is the latest row of `runs`.
+    """
     # A publication with several copies is never bound, and keeps its stored outcomes.
     simulated_route = F.max(F.struct(*ROUTE_FIELDS, c.BOUND, _ROTATES)).alias("own")
     single_copies = (
@@ -105,13 +109,13 @@ def _with_simulated_routes(outcomes: DataFrame, first_hops: DataFrame, last_run:
 
 
 def _with_inferred_binds(messages: DataFrame) -> DataFrame:
-    """Infer from its recorded hosts whether a handle with an unknown bind option is bound.
+    """Infer the binding of each handle without a recorded bind option, from the hosts it used.
 
-    It is not if it changes hosts at least half as often as random choices would. Otherwise each
-    change counts as a new open.
+    A handle that changes host at least half as often as random choices would is taken to be
+    unbound. Its messages get _ROTATES and the option NOT_FIXED.
 
-    An unbound handle gets _ROTATES and the option NOT_FIXED. For a bound one, RUN counts the
-    changes of host so far, and each change gives a new open_id.
+    Any other handle is taken to be bound, and opened again at each change of host. RUN counts those
+    changes so far, and each one gives the messages a new open_id.
     """
     is_unknown = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_QMGR) & F.isnull(c.GROUP_ID)
     names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OPEN_ID)

@@ -166,12 +166,13 @@ class RealDestinations:
         return predicted._replace(messages=messages)
 
     def ends(self, others: Sequence[Split]) -> list[Split]:
-        """Return the splits of the puts whose ways are not known, with their verdicts.
+        """Return a split with a verdict for each put whose ends do not show which gateway was used.
 
-        All puts on the gateways take turns on their channels, so they are tested as one sender's.
+        All puts on those gateways take turns on the same channels. They are therefore tested
+        together, as if one sender made them.
 
         `others` are the splits that were counted for single hops. Those on the gateways join the
-        test.
+        test, but are not returned.
         """
         sharing = [split for split in others if split.put.qmgr in self._gateways]
         pooled = [
@@ -244,17 +245,19 @@ class RealDestinations:
         return _Reading(way[0].dest_qmgr or None, route, is_only_end=len(ways.by_end) == 1)
 
     def _read_other_end(self, put: Put, ways: Ways, count: Row) -> _Reading:
-        """Interpret a real destination to which no valid way leads.
+        """Return the reading of messages that ended on a queue manager to which no valid way leads.
 
-        For a forwarded put, it is noted as invalid, unless a handle can have been bound to it
-        earlier.
+        If a gateway forwarded them, they are also noted for `differences`. The exception is bound
+        messages whose end was valid under an earlier snapshot, when the handle may have been
+        opened.
         """
         end = count[REAL_DESTINATION]
         # Messages that are predicted to be dead-lettered on that queue manager ended as predicted.
         if count[_FAILS_THERE]:
             return _Reading(is_only_end=True)
         if not ways.gateways:
-            return _Reading(end)  # The first hop's rules explain why it is invalid.
+            # Without a gateway, the end is the sender's own choice, and is checked as a first hop.
+            return _Reading(end)
         if not (count[_ANY_BOUND] and self._was_valid(count[c.SNAPSHOT_ID], put, end)):
             self._invalid[_shown(put, count), end].append(count)
         return _Reading()
@@ -333,7 +336,11 @@ def _read_requests(lake: Lake, plan_ids: Sequence[int]) -> dict[int, Request]:
 
 
 def _with_agreement(puts: DataFrame) -> DataFrame:
-    """Add AGREES, which compares the first hop if the end shows it, and otherwise the ends."""
+    """Add AGREES: whether each put went where predicted, or null if it cannot be compared.
+
+    If the real destination shows the sender's choice (`first_host`), that is compared with the
+    predicted first hop. Otherwise it is compared with the simulated end.
+    """
     first_host = F.col("first_host")
     has_same_end = F.col("is_only_end") | F.col(REAL_DESTINATION).eqNullSafe(F.col(FINAL_QMGR))
     has_same_start = (F.col(c.REASON) == 0) & first_host.eqNullSafe(F.col(c.DEST_QMGR))
@@ -363,9 +370,10 @@ def _stated_end(lake: Lake) -> Column:
 
 
 def _stated_ends(lake: Lake, messages: DataFrame) -> DataFrame:
-    """Return the puts that have a real destination."""
+    """Return the puts that have a real destination, each with that and its bind option."""
     stated_end = _stated_end(lake)
-    # If another export has supplied the message, the row with the value is a repeat.
+    # If two exports have the same put, the later one is stored in `repeated_puts`. It may be the
+    # only one with a real destination.
     same_put = [c.QMGR, c.PUT_TIME, c.OBJECT_NAME, c.MESSAGE_ID]
     repeats = lake.read_or_empty(REPEATED_PUTS.name).where(stated_end.isNotNull())
     repeats = repeats.groupBy(*same_put).agg(F.min(stated_end).alias("of_repeat"))

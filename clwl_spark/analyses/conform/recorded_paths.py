@@ -94,7 +94,8 @@ def _has_single_path(hop: Hop) -> bool:
 
 def _is_traced(record: Sequence[RecordedPut], gateway: str, host: str | None) -> bool:
     """Return whether a gateway's own record shows the host, and not only an arrival there."""
-    # Loading adds the host's put only where it derived the gateway's from that.
+    # A record has a put on the host only if loading had to derive the gateway's put from that
+    # arrival. If the host is the gateway itself, that put is the gateway's own.
     return host == gateway or all(recorded.qmgr != host for recorded in record)
 
 

@@ -31,7 +31,11 @@ _TOLERANCE: Final = 0.05
 
 
 def ruled_out_causes(lake: Lake, pairs: DataFrame, split: Split) -> set[str]:
-    """Return the causes, other than a weight, that cannot have led to a split at the first hop."""
+    """Return the causes that cannot explain why a split differs from the prediction.
+
+    This narrows the list of possible causes that the user sees. A wrong weight is never ruled out,
+    and nothing is if the split cannot be examined.
+    """
     is_rare = min(split.recorded[host] for host in split.weights) < _MIN_TURNS
     # The checks below need enough turns of each host, and exactly one channel to each.
     if split.is_end or is_rare or len(split.channels) != len(split.weights):

@@ -112,6 +112,7 @@ def _recorded_choices(
 
 
 def _bits_to_state(counters: Sequence[Row]) -> float:
+    """Return the bits that are needed to write some counters down, as a measure of complexity."""
     return sum(log2(row[c.DEST_SEQ_NUMBER] * (1 + row[c.DEST_SEQ_FACTOR])) for row in counters)
 
 
@@ -174,7 +175,11 @@ def _sequence_numbers(choices: Sequence[_Choice]) -> dict[_Channel, int]:
 def _minimum_leads(
     choices: Sequence[_Choice], numbers: Mapping[_Channel, int], *, by_factor: bool
 ) -> _Leads | None:
-    """Replay the choices, and return the leads that they need; None if one is out of turn.
+    """Return how far apart the initial factors must be for balancing to make these choices.
+
+    For each pair (chosen, other), the result is the least by which the factor of `other` must start
+    above that of `chosen`. It is None if no factors can explain a choice. `numbers` has each
+    channel's initial sequence number.
 
     If all eligible channels have the default weight, MQ takes the least recently used one, unless
     `by_factor` is set. Otherwise it takes the lowest factor, and the least recently used channel

@@ -95,10 +95,11 @@ class Acceptance:
                 yield replace(concern.build(own_parts), accepted=is_accepted)
 
     def by_key(self, review: Review) -> Review:
-        """Accept the findings of a finished review whose keys are listed."""
+        """Return a finished review in which each finding whose key the user listed is accepted."""
 
         def marked(finding: Finding) -> Finding:
-            # A gate that failed before the change has no causes, and is not established.
+            # A key that an earlier change left in the file accepts only a gate that already failed.
+            # Such a finding blames no command, and is not `established` (proven harm).
             is_old = finding.kind == Kind.GATE and not (finding.causes or finding.established)
             keys = (*self.patterns, *(self.inherited if is_old else ()))
             # `accept` is empty for a finding that is only information.

@@ -65,7 +65,7 @@ def build_back_out(
     before = effect.before.network.snapshot
     scripts = _restoring_scripts(effect.changed.snapshot, before)
     # These calls add START, STOP and REFRESH commands to `scripts`. They yield the channels and
-    # listeners whose START and STOP commands need no limit.
+    # listeners for which the change's own START and STOP commands are thereby undone.
     undone = {*_restore_channels(scripts, edits), *_restore_listeners(scripts, edits, changed)}
     undone |= {*_repeat_restarts(scripts, edits, changed)}
     limits = _add_limits(scripts, Network(before), changed, undone)
@@ -84,9 +84,9 @@ def _add_limits(
     changed: Sequence[ScriptStatement],
     undone: set[QmgrObjectKey],
 ) -> list[str]:
-    """Return the limits that the change's commands cause, and note each in its script.
+    """Return a sentence for each effect that the back-out cannot undo, and add it to its script.
 
-    `undone` has the channels and listeners whose START and STOP commands the scripts undo.
+    `undone` has the channels and listeners whose START and STOP commands the scripts do undo.
     """
     limits = []
     for statement in changed:
@@ -103,7 +103,10 @@ def _add_limits(
 def _failures_and_notes(
     scripts: Mapping[str, ChangeScript], limits: Sequence[str], before: Snapshot
 ) -> tuple[list[str], list[str]]:
-    """Return the limits that keep a back-out from counting as verified, and the mere notes."""
+    """Return two lists of sentences: what the back-out fails to restore, and harmless remarks.
+
+    `limits` come from the change's commands, and are all failures. Each script can add its own.
+    """
     failures = list(limits)
     notes = []
     for qmgr, script in scripts.items():
@@ -167,6 +170,8 @@ def _run(
 
     edits = edits_between(start.network.snapshot, run.snapshot, run.statements, is_scripted=True)
     effect = Effect(start, Network(run.snapshot, start.network.stated))
+    # The last argument is the recorded traffic, which a back-out does not use. No finding is
+    # accepted either: `by_name` only turns the concerns into findings.
     steps = StepCheck(effect, run.statements, edits, flows, {})
     return _Attempt(texts, run, list(Acceptance().by_name(steps.concerns())))
 
@@ -198,6 +203,7 @@ def _repeat_restarts(
     A channel or listener that the change restarted keeps the changed definitions until it is
     restarted again. Yields the key of each channel and listener that is handled in this way.
     """
+    # If no object differs, nothing is restored that a restart would have to pick up.
     if not edits:
         return
     for statement in changed:
@@ -230,6 +236,7 @@ def _add_restart(scripts: dict[str, ChangeScript], key: QmgrObjectKey, *, is_add
     qmgr, kind, name = key
     script = scripts.setdefault(qmgr, ChangeScript()).commands
     stop = commands.command("STOP", kind.upper(), name)
+    # The script already stops this object, as when it was stopped before the change.
     if stop in script:
         return
     script.insert(0, stop)
@@ -311,7 +318,8 @@ def _restoring_scripts(current: Snapshot, target: Snapshot) -> dict[str, ChangeS
 
     scripts = change_scripts(rows_of(current), rows_of(target))
     issued: set[tuple[str, str]] = set()
-    # One member issues a command for its whole queue-sharing group.
+    # A command on a shared or group object acts on the whole queue-sharing group, so only the first
+    # member's script keeps it.
     for qmgr in sorted(scripts.keys() & current.groups.keys()):
         own_commands = scripts[qmgr].commands
         group = current.groups[qmgr]

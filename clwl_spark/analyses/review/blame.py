@@ -86,7 +86,10 @@ class Blame:
         return tuple(sorted({edit.cause for edit in edits}))
 
     def _edits_behind_path(self, change: FlowChange, ending: Ending | None) -> list[Edit]:
-        """Return the edits to blame, judging by the hops that a flow has on both sides."""
+        """Return the edits to blame for a put's new path or, if given, for one `ending` of it.
+
+        Only the hops that exist both before and after the change are examined.
+        """
         pairs = _common_hops(change)
         if ending:
             blamed = self._edits_behind_ending(change, ending, pairs)
@@ -139,8 +142,8 @@ class Blame:
     ) -> list[Edit]:
         """Return the edits that cause some of a put's messages to end as `ending`.
 
-        They are the edits of the failing object, and those at one hop on the way to it. That hop is
-        the last one whose outcomes differ and that depends on an edit.
+        The edits of the failing object are always blamed. Going back along the path, so are those
+        of the first hop that both behaves differently and depends on an edit.
 
         `pairs` has each hop that the flow has both before and after the change, by its put.
         """
@@ -190,9 +193,10 @@ class Blame:
         return roots or [edit]
 
     def _edits_behind_retrying(self, channel: str) -> list[Edit]:
-        """Return the edits of a channel's connection, or else all of its RETRYING statuses.
+        """Return the edits to blame for a channel that is now RETRYING.
 
-        All senders of a cluster channel retry for the same reason.
+        They are those that change its CONNAME or SSLCIPH. If there are none, they are its RETRYING
+        statuses on all senders, because those retry for the same reason.
         """
         edits = self._by_name[channel]
         of_connection = [
@@ -284,6 +288,7 @@ def _common_hops(change: FlowChange) -> dict[Put, _StepPair]:
 
 
 def _obstacles_causing(ending: Ending, flow: Flow) -> set[Obstacle]:
+    """Return the problems on a flow's channels that have the same cause and object as an ending."""
     fault = (ending.cause, ending.owner, ending.object)
     return {
         obstacle
@@ -341,7 +346,10 @@ def _is_retrying(edit: Edit) -> bool:
 
 
 def _steers_by_status(edit: Edit) -> bool:
-    """Return whether a channel's status changes other than between RUNNING and INACTIVE."""
+    """Return whether a change of channel status can affect which route is chosen.
+
+    Balancing treats RUNNING and INACTIVE alike, so one side must have another status.
+    """
     return any(side.get("STATUS") not in ("RUNNING", "INACTIVE") for side in edit.sides)
 
 

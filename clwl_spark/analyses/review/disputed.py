@@ -63,7 +63,6 @@ def _may_hide_harm(
     disputed = cached_columns(old).intersection(record.columns) - {c.CLWLWGHT}
     # The change deletes the object, or takes it out of the cluster.
     if not new:
-        # The value looks unchanged, but now comes from the definition and no longer from the cache.
         return any(old[column] is False for column in disputed & {c.PUT_ENABLED, c.PUB_ENABLED})
     stated = {
         keyword
@@ -71,6 +70,7 @@ def _may_hide_harm(
         if not statement.is_removed
         for keyword in statement.keywords
     }
+    # The value looks unchanged, but now comes from the definition and no longer from the cache.
     return any(
         new[column] == old[column]
         and (column not in cached_columns(new) or KEYWORDS[record.table][column] in stated)

@@ -121,10 +121,10 @@ class NewFaults:
         ]
 
     def of_bound_channels(self) -> Iterator[Finding]:
-        """Yield a note for each hop whose split has changed, but is bound by a channel's handle.
+        """Yield a note for each hop whose shares change although a channel's handle binds it.
 
-        The channel that puts there keeps to one host, so the new shares hold only over many starts
-        of that channel.
+        A receiving channel that binds on open keeps to one host. The new shares therefore hold only
+        over many starts of that channel.
         """
         effect = self.effect
         seen = set()
@@ -189,7 +189,11 @@ class NewFaults:
                     yield _concern(Kind.CHANNEL, Verdict.UNKNOWN, fault, [edit])
 
     def _new_dead_letter_denials(self, edit: Edit) -> Iterator[Obstacle]:
-        """Yield what keeps receiving channels from the DEADQ that an edit sets, and not the old."""
+        """Yield the authority that each receiving channel lacks on a queue manager's new DEADQ.
+
+        `edit` changes DEADQ. A channel that could not use the old queue either is skipped, because
+        the change does not make it worse.
+        """
         before = self.effect.before.network
         after = self.effect.after.network
         old_queue = edit.sides[0].get("DEADQ")
@@ -264,7 +268,11 @@ class NewFaults:
         return is_partial and failure.kind.endswith("outside-its-cluster")
 
     def _receiver_may_be_outside(self, channel: str, members: Iterable[Row]) -> bool:
-        """Return whether a CLUSSDR may lead to a full repository that is not among `members`."""
+        """Return whether a CLUSSDR that has no CLUSRCVR in the files may have one outside them.
+
+        `members` are the cluster's CLUSRCVR rows in the files. If none is on a full repository, the
+        channel's other end must be elsewhere.
+        """
         before = self.effect.before.network.snapshot
         if before.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel]):
             return False  # Its receiver was in the files.
@@ -286,7 +294,9 @@ class NewFaults:
         for gate in dict.fromkeys(failures):
             if gate not in earlier:
                 yield self._new_gate_failure(gate)
-            elif gate.kind != "queue_managers.some":  # Lone ALTERs are judged line by line.
+            # This gate fails if the files define no queue manager, as when they have only ALTER
+            # commands. Those are checked one by one, so the failure is not reported.
+            elif gate.kind != "queue_managers.some":
                 yield self._old_gate_failure(gate)
 
     def _new_gate_failure(self, gate: Finding) -> Finding:
@@ -308,7 +318,8 @@ class NewFaults:
         matters = involved & (mentioned or involved)
         verdict = Verdict.UNKNOWN if matters else Verdict.OK
         finding = _as_change(Kind.GATE, verdict, failure, ())
-        # A line left in the accept file cannot hide a later fault here, so it counts too.
+        # `is_removed` lets the lines that earlier changes left in the accept file count too. That
+        # is safe, because this failure is not new.
         return named(finding, Put(failure.qmgr, failure.object), is_removed=True)
 
     @cached_property
@@ -324,11 +335,13 @@ class NewFaults:
         """
         if not self._may_allow_longer_messages():
             return
+        # Puts that differ only in their message length count once, and the first of them is kept.
         changes = {replace(change.put, length=0): change for change in reversed(self.flows)}
         lengths = self._new_lengths(changes)
         unserved = self._unserved_puts(changes, lengths)
         faults = list(length_findings(self.effect.after, lengths.intended))
-        # Of the forgotten queues, only the first fault is reported.
+        # An unserved put's transmission queue was raised, but no queue behind it was. It is not
+        # known which queue was meant, so only one fault is reported.
         faults += islice(length_findings(self.effect.after, unserved), 1)
 
         # A fault is harm only if a put's ends and its transmission queues all allow more.
@@ -355,6 +368,7 @@ class NewFaults:
         return has_edits or (self._reroutes and allows_long_messages(self.effect.changed))
 
     def _new_lengths(self, changes: Mapping[Put, FlowChange]) -> _NewLengths:
+        """Compare the message lengths that each put allows before and after the change."""
         before = self.effect.before.network
         after = self.effect.changed
         lengths = _NewLengths({}, {}, set())
@@ -373,10 +387,10 @@ class NewFaults:
     def _unserved_puts(
         self, changes: Mapping[Put, FlowChange], lengths: _NewLengths
     ) -> dict[Put, int]:
-        """Return the puts whose transmission queue was raised in vain, with its new limit.
+        """Return the puts whose transmission queue got a higher MAXMSGL that no destination uses.
 
-        Such a limit is usually raised for only some of the queues behind it. If none of them allows
-        longer messages, one was forgotten.
+        Each put maps to that new limit. A transmission queue is usually raised for only some of the
+        queues behind it. If none of them allows longer messages, one was probably forgotten.
         """
 
         def is_unserved(change: FlowChange) -> bool:
@@ -481,7 +495,10 @@ def _object_faults(paths: Paths, qmgrs: set[str]) -> Iterator[Finding]:
 
 
 def _obstacle_concern(obstacle: Obstacle, edits: Sequence[Edit]) -> Concern:
-    """Blame an obstacle on some edits. Its object's or an altered queue's name accepts it."""
+    """Build the finding for a new obstacle on a channel, and blame it on `edits`.
+
+    The user can accept it by the name of the obstacle's object, or of a queue that the edits alter.
+    """
     fault = _obstacle_finding(obstacle, obstacle.text)
     finding = _as_change(Kind.CHANNEL, Verdict.UNKNOWN, fault, (edit.cause for edit in edits))
     queues = [

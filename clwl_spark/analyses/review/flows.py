@@ -127,17 +127,17 @@ class FlowReview:
                 yield verdict, group
 
     def _origin(self, cause: Cause) -> Cause:
-        """Return the command by which findings are grouped, without the queue manager that ran it.
+        """Return the key under which findings about the same command are grouped.
 
-        The files of each member of a queue-sharing group may repeat a command, so the group stands
-        for the member.
+        It is the command without the queue manager that ran it. The files of each member of a
+        queue-sharing group may repeat a command, so those copies get one key for the group.
         """
         # A cause has a `difference` if it describes an edit, which is an object that differs.
         group = self.effect.changed.snapshot.groups.get(cause.qmgr)
         return Cause(group, cause.command) if group and cause.difference else cause.origin
 
     def _is_named(self, acceptance: Acceptance, difference: _Difference) -> bool:
-        """Return whether a name pattern covers a put's new path.
+        """Return whether the user's --accept patterns accept one effect of the change on a put.
 
         The name that must match depends on the effect: the channel for a doubt about a channel, the
         put and its new queue for a diversion, and otherwise the put or its lost subscriptions.
@@ -159,7 +159,8 @@ class FlowReview:
         if lost:
             are_named = all(map(partial(self._is_subscription_named, acceptance), lost))
             return is_put_named or are_named
-        # Nobody means a new route to fail, except at an object that is switched off for now.
+        # The change sends the put to a new target, where it fails. That can be intended only if the
+        # target is disabled or stopped for now, so the user must name the target too.
         if ending.is_harm and self.blame.is_redirected(change.after, ending):
             return _is_switched_off_and_named(acceptance, ending) and is_put_named
         return is_put_named
@@ -208,9 +209,10 @@ class FlowReview:
         return harm | self._failed_repairs(change)
 
     def _failed_repairs(self, change: FlowChange) -> dict[Ending, float]:
-        """Return the failures of a put that failed before, and that the change redirects in vain.
+        """Return the failures that remain although the change gives a failing put a new target.
 
-        The change gives a definition on its path a new target, but that name is unknown too.
+        For example, an alias had an unknown TARGET, and the change sets another unknown one. The
+        put failed before too, but this failure is the change's fault.
         """
         # The fault must differ from the earlier one, unless the unknown name is a queue manager's.
         return {
@@ -222,11 +224,11 @@ class FlowReview:
         }
 
     def _is_unused_route(self, change: FlowChange, harm: Iterable[Ending]) -> bool:
-        """Return whether a stopped cluster channel delays only puts that no application makes.
+        """Return whether a put's `harm` is only a stopped cluster channel that nothing needs.
 
-        These are hypothetical puts that name its queue manager, which any stopped channel delays.
-        They still count if that queue manager makes puts, as it may await replies that the recorded
-        traffic lacks.
+        The review tries hypothetical puts to each queue manager by name, and any stopped channel
+        delays those. They are not harm if the recorded traffic has none, unless the destination
+        makes puts itself. It may then await replies that the traffic lacks.
         """
         senders = self.recorded_senders
         snapshot = self.effect.changed.snapshot
@@ -319,7 +321,11 @@ class FlowReview:
         return ending.has_arrived and shift.new > shift.old and gain >= SHARE_TOLERANCE
 
     def _replaces_another(self, change: FlowChange, ending: Ending, shifts: _Shifts) -> bool:
-        """Return whether a new target moves all of another destination's messages to `ending`."""
+        """Return whether the change redirects a put to `ending` and empties an old destination.
+
+        A queue that already got some messages then counts as a diversion, and not as a shift of
+        shares.
+        """
         is_emptied = any(not shift.new for shift in shifts.values())
         return not change.new_harm and is_emptied and self.blame.is_redirected(change.after, ending)
 
@@ -360,6 +366,7 @@ def _is_channel_named(acceptance: Acceptance, ending: Ending) -> bool:
 
 
 def _is_switched_off_and_named(acceptance: Acceptance, ending: Ending) -> bool:
+    """Return whether messages fail at a disabled or stopped object that the user has accepted."""
     is_off = ending.reason in _DISABLED or ending.cause in ("GET_DISABLED", "CHANNEL_DOWN")
     return is_off and acceptance.covers(Put(ending.owner, ending.object))
 
@@ -396,7 +403,11 @@ def _moved_share(change: FlowChange) -> float:
 
 
 def _is_another_instance(change: FlowChange, ending: Ending, lost: set[str]) -> bool:
-    """Return whether balancing, or a streamed copy, leads to a namesake of a `lost` queue."""
+    """Return whether a new destination is only another instance of a queue that loses messages.
+
+    `lost` has the names of those queues. The instance must be chosen by balancing, or get a
+    streaming queue's copies.
+    """
     is_copy = ending not in change.after.eventual
     return ending.queue in lost and (is_copy or _is_balanced(change.after, ending))
 
@@ -408,7 +419,9 @@ def _intercepts(change: FlowChange, ending: Ending, shifts: _Shifts) -> bool:
 
 
 def _interception_verdict(change: FlowChange, ending: Ending) -> Verdict:
-    # Every new host of a cluster queue keeps its own puts, but few hosts make any.
+    """Return the verdict on a new instance that keeps messages which used to pass through it."""
+    # Every new host of a cluster queue keeps its own puts. That is harm only if the recorded
+    # traffic shows that it makes some.
     is_unused_own_put = ending.qmgr == change.put.qmgr and not change.messages
     return Verdict.OK if is_unused_own_put else Verdict.HARM
 
@@ -562,7 +575,10 @@ def _example_rank(effect: Effect, difference: _Difference) -> tuple[object, ...]
 
 
 def _with_whole_share(example: _Difference, group: Sequence[_Difference]) -> _Difference:
-    """Add to an example's share its put's other endings of the same kind, as on several hosts."""
+    """Return an example with the total share of its put's messages that end in the same way.
+
+    If half are dead-lettered on each of two hosts, the finding then reports all of them.
+    """
     share = sum(
         difference.share
         for difference in group

@@ -143,7 +143,8 @@ def _acceptance(
     of_scripts = [pattern for script in inputs.scripts for pattern in _read_accept_file(script)]
     files = {_accept_file(Path(path)).resolve() for path in (inputs.before, inputs.after) if path}
     is_same_file = len(files) == 1 and not inputs.base
-    # All lines of the later accept file are inherited. Those that this change adds count in full.
+    # The lines that this change adds to the accept file can accept anything. The file's other lines
+    # are inherited, and accept only removed names and gates that already failed.
     added = added_lines(before.accepted, after.accepted, is_same_file=is_same_file)
     return Acceptance([*accept, *of_scripts, *added], after.accepted)
 
@@ -262,7 +263,10 @@ def _side_names(inputs: ReviewInputs) -> list[str | Path | None]:
 
 
 def _names_a_snapshot(name: str | Path, snapshots: Sequence[object], inputs: ReviewInputs) -> bool:
-    """Return whether a name is one of the lake's `snapshots`, or at least not an existing path."""
+    """Return whether a command-line argument is to be opened as a snapshot, and not as a path.
+
+    A name that is neither counts as a snapshot, so that the error is about the lake's `snapshots`.
+    """
     if inputs.base or not snapshots:  # With --base, a name is always a path.
         return False
     return name in snapshots or not Path(name).exists()
@@ -293,7 +297,10 @@ def _build_versions(parts: Sequence[EnvironmentFiles]) -> list[Version]:
 
 
 def _check_has_definitions(tree: FileTree, parts: Sequence[EnvironmentFiles]) -> None:
-    """Raise InputError for files without definitions, unless they are those of a git revision."""
+    """Raise InputError if one side's files have no MQ definitions.
+
+    A git revision may have none, because the change can be the one that adds them.
+    """
     # A reading has `states` if it gives definitions, and an `error` if it would but names no queue
     # manager.
     is_used = any(reading.states or reading.error for reading in tree.readings)
@@ -349,9 +356,11 @@ def _read_tree(
 def _project_of_version(
     latest_project: Project, own_project: Project | None, latest: Path, actual: Path
 ) -> Project:
-    """Return the project for the version at `actual`: that of the later version, if it has one.
+    """Return the project settings with which to read one version's files, which are at `actual`.
 
-    `latest` is where the later version is. `own_project` is None for a git revision.
+    If the later version has a project file, it is used for both versions, so that each file has the
+    same queue manager on both sides. `latest` is where the later version is. `own_project` is the
+    project that was found for this version, or None for a git revision.
     """
     if own_project and not latest_project.entries:
         return own_project

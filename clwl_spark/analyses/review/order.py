@@ -107,7 +107,7 @@ class _Reached(NamedTuple):
 def _indexes_by_object(
     statements: Sequence[ScriptStatement], edits: Sequence[Edit]
 ) -> dict[QmgrObjectKey, list[int]]:
-    """Return the indexes of the commands that can affect a put partway through a script."""
+    """Group by object the indexes of the commands that can affect a put midway in a script."""
     by_key: dict[QmgrObjectKey, list[int]] = defaultdict(list)
     for at, statement in enumerate(statements):
         if _can_affect_paths(statement):
@@ -413,13 +413,19 @@ class _Graph:
             self.about[node] |= bits
         self.run_on[here] |= bits
 
-        # All members depend on reaching a full repository.
+        # Every member depends on its full repositories, so a command that affects all puts on one
+        # can affect any put. Queues, suspensions and workload attributes only steer messages, and
+        # cannot cut a repository off.
         is_routing = kind in ("queue", "suspension") or all(map(_only_alters_workload, statements))
         if here in nodes and qmgr in self._repositories and not is_routing:
             self.everywhere |= bits
 
     def _is_used_unnamed(self, key: QmgrObjectKey, statements: Sequence[ScriptStatement]) -> bool:
-        """Return whether a put can depend on an object without naming it."""
+        """Return whether a put can depend on an object without naming it.
+
+        Examples are a SYSTEM object, an object that LIKE copies, and a transmission queue with
+        CLCHNAME.
+        """
         qmgr, kind, name = key
         if name.startswith("SYSTEM.") or (qmgr, name) in self._templates:
             return True
@@ -528,6 +534,7 @@ def _altered_attributes(statement: ScriptStatement) -> Mapping[str, str]:
 
 
 def _limits_among(attributes: Mapping[str, str], keywords: Collection[str]) -> dict[str, int]:
+    """Return the numeric values that a command gives to these keywords, such as MAXDEPTH."""
     return {
         keyword: int(value)
         for keyword, value in attributes.items()
@@ -769,7 +776,10 @@ class StepCheck:
         return dict(unsafe)
 
     def _risky_states(self, order: Sequence[int]) -> Iterator[tuple[int, _State]]:
-        """Yield each command that can take something away from a group of puts, and its result."""
+        """Yield the points in a script at which puts may begin to fail, if it runs in this order.
+
+        Each is the index of a command that can take something away, and the state just after it.
+        """
         position = {index: at for at, index in enumerate(order)}
         for met in self._puts_at_risk:
             done = 0
@@ -864,7 +874,8 @@ class StepCheck:
     ) -> _SafeOrder | None:
         """Find an order of an MQSC script in which no put fails midway; None if none is found.
 
-        Each attempt moves the runs with an unsafe command to the end. A later run with the same
+        A *run* is a group of command indexes that move together: a whole file, or one command. Each
+        attempt moves the runs with an unsafe command to the end. A later run with the same
         `subject`, such as the same object, moves too, so that the two keep their order.
         """
         tried: list[list[int]] = []
@@ -889,7 +900,11 @@ class StepCheck:
     def _split_runs(
         self, runs: _Runs, unsafe: set[int], subject: Callable[[ScriptStatement], object]
     ) -> tuple[_Runs, _Runs]:
-        """Return the runs that stay, and those that move to the end for an unsafe command."""
+        """Return the groups of commands that stay in place, and those that move to the end.
+
+        A group moves if it has an `unsafe` command. Later groups with the same `subject` move with
+        it, so that they keep their order.
+        """
         staying = []
         moving = []
         moved_subjects: set[object] = set()
@@ -905,7 +920,11 @@ class StepCheck:
     def _verified_order(
         self, order: Sequence[int], moved: set[int], involved: Bits
     ) -> _SafeOrder | None:
-        """Describe an order in which no put fails; None if it changes the script's result."""
+        """Return the part of a safe order to show; None if the order changes the script's result.
+
+        That part has the commands that were `moved` to the end, and those that a failing put meets
+        (`involved`).
+        """
         if not self._has_same_result(order, moved):
             return None
         relevant = [at for at in order if at in moved or involved & (1 << at)]

@@ -479,7 +479,11 @@ def _owners_from_other_version(
 
 
 def _sole_owners(other: EnvironmentFiles) -> dict[str, Owner]:
-    """Return the owner of each file that one named queue manager runs whole, by relative name."""
+    """Return the owner of each file that has exactly one, by the file's relative name.
+
+    The other version of the repository can then use the same owners. Owners that are `hidden`, or
+    only a placeholder, are left out.
+    """
     by_file: dict[str, Owner] = {}
     for reading in other.owners.readings:
         if len(reading.qmgrs) != 1:
@@ -516,7 +520,10 @@ def _unplaced_files(
 def _files_with_variable_qmgr(
     part: EnvironmentFiles, earlier_texts: set[str]
 ) -> Iterator[_Problem]:
-    """Yield each new text that gives no definitions only because a variable names its owner."""
+    """Yield the new or edited files that name their queue manager only by a variable.
+
+    Their definitions cannot be placed, and would otherwise be missing from the review.
+    """
     for reading in part.owners.readings:
         if not reading.is_named or reading.states:
             continue
@@ -539,7 +546,11 @@ def _conflicting_scripts(
 
 
 def _doubtful_scripts_by_qmgr(part: EnvironmentFiles) -> dict[str, list[FileReading]]:
-    """Group the scripts with one queue manager that neither the project file nor a guess placed."""
+    """Group by queue manager the scripts that might belong to different environments.
+
+    A script is left out if it is for several queue managers, or if the project file or a guess has
+    already placed it.
+    """
     tree, owners = part
     by_qmgr: dict[str, list[FileReading]] = {}
     for reading in owners.readings:
@@ -555,9 +566,10 @@ def _doubtful_scripts_by_qmgr(part: EnvironmentFiles) -> dict[str, list[FileRead
 def _may_be_variants(
     part: EnvironmentFiles, one: str, two: str, env_by_file: Mapping[str, str]
 ) -> bool:
-    """Return whether two scripts that count as one environment's may be for different ones.
+    """Return whether two scripts may be alternatives, such as a test and a prod copy.
 
-    They must be in different folders, and have the same file name or both have an inferred owner.
+    They must be in different folders that were taken for the same environment. They must also have
+    the same file name, or both have an inferred owner.
     """
     tree, owners = part
     path_one = PurePath(tree.relative(one))
@@ -816,7 +828,11 @@ class Version:
 
 
 def _run_on(statement: ScriptStatement, qmgrs: Sequence[str]) -> Sequence[str]:
-    """Return which of its script's queue managers run a command; a blank name if none does."""
+    """Return the queue managers that run a command, out of the `qmgrs` that run its script.
+
+    If there are none, the result is one blank name, or UNNAMED for a command that names no queue
+    manager and whose object snapshots omit.
+    """
     if statement.qmgr != UNNAMED:
         return [statement.qmgr if statement.qmgr in qmgrs else ""]
     # A command that names no queue manager runs on all of them.
@@ -889,7 +905,8 @@ def new_qmgrs(before: Version, after: Version) -> set[str]:
     """Return the queue managers that only new files describe, and that no earlier file mentions."""
     was = before.states().keys()
     now = after.states().keys()
-    if was - now:  # It may only have been renamed.
+    # If a queue manager has disappeared, a seemingly new one may be the same under another name.
+    if was - now:
         return set()
     old = before.part.tree
     old_texts = old.texts | old.others
@@ -996,7 +1013,11 @@ def _unreadable_commands(
 def _added_rejects(
     old: Sequence[Reject], new: Sequence[Reject], reported: set[_Line]
 ) -> Iterator[Reject]:
-    """Yield the new rejected lines that no old one with the same text accounts for."""
+    """Yield the unreadable lines that the change adds.
+
+    Lines are matched by their text, because their numbers can shift. `reported` has the lines that
+    already have a finding.
+    """
     spare = Counter(reject.text for reject in old)
     # An unchanged line can have the same text as a new one. The lines that are already reported
     # come last, so that the unchanged ones are matched with the earlier rejects.

@@ -145,7 +145,11 @@ def _lifted_inhibits(edit: Edit) -> set[str]:
 
 
 def _only_regains_route(change: FlowChange, lifted: set[str], routing: set[str]) -> bool:
-    """Return whether resetting these inhibits and routing attributes only gives a route back."""
+    """Return whether a reset is harmless for a put, because it only gives the put a route back.
+
+    `lifted` has PUT or PUB if the reset enables it again. `routing` has the other reset attributes
+    that affect routes.
+    """
     # A queue that is enabled again can take all of a put's messages, for example local ones.
     if lifted and _gains_destination(change):
         return True

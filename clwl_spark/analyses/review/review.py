@@ -336,7 +336,10 @@ def _flow_concerns(faults: NewFaults, review: FlowReview) -> list[Concern]:
 
 
 def _new_after_restart(known: Sequence[Finding], later: Iterable[Finding]) -> list[Finding]:
-    """Return the problems among the `later` findings that are not known, marked as such."""
+    """Return the problems that appear only after channels restart, with that in their summary.
+
+    `known` has the findings from before the restart, and `later` has those from after it.
+    """
     keys = {(finding.key, finding.verdict) for finding in known}
     return [
         replace(finding, summary=f"after channels restart, {finding.summary}")
@@ -391,9 +394,9 @@ def _problems_by_cause(findings: Sequence[Finding]) -> dict[Cause, list[Finding]
 
 
 def _says_all_of(other: Finding, finding: Finding, *, is_single: bool) -> bool:
-    """Return whether `other` says all that `finding` says about a command that both blame.
+    """Return whether `other` makes `finding` redundant. Both blame the same command.
 
-    `is_single` means that the command changes only one thing.
+    `is_single` means that the command changes only one thing, so both must be about that.
     """
     # Only a finding of a lower rank, which is more specific, can replace another.
     if _RANKS.get(other.kind, 0) >= _RANKS[finding.kind]:

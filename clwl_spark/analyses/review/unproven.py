@@ -173,7 +173,10 @@ class UnprovenChanges:
             yield from self._joining_doubts(edit, edit.sides[0])
 
     def _earlier_state(self, edit: Edit) -> ObjectState | None:
-        """Return an edited object as it was; without attributes if the input only omitted it."""
+        """Return an edited object's state before the change; None if the object is new.
+
+        An object that existed, but was missing from the input, gets a state without attributes.
+        """
         if edit.new and not edit.old and edit.qmgr not in self.unused and self._is_omitted(edit):
             return ObjectState(edit.new.subtype)
         return edit.old
@@ -182,6 +185,7 @@ class UnprovenChanges:
         """Yield the risks of altering or deleting an object, or replacing it by another type."""
         new = edit.new
         confirm = _WHO_USES.get(old.subtype) or _WHO_USES[edit.kind]
+        # If the review is limited to some flows, no other use of the object matters.
         is_followed = self.only_these_flows or self._is_followed(edit)
         if new and new.subtype == old.subtype:
             risky = {}
@@ -238,7 +242,7 @@ class UnprovenChanges:
         yield from _attribute_doubts(edit, risky, _WHO_USES[edit.kind])
 
     def _is_borrowed_label(self, qmgr: str, label: str) -> bool:
-        """Return whether a CERTLABL has the name of another queue manager, which uses it."""
+        """Return whether a CERTLABL is that of another queue manager, whose name it contains."""
         upper = label.upper()
         if not label or qmgr.upper() in upper:
             return False
@@ -270,16 +274,17 @@ class UnprovenChanges:
         )
 
     def _lacks_manual_senders(self, qmgr: str) -> bool:
-        """Return whether a queue manager needs a CLUSSDR, and no queue manager has one.
+        """Return whether to report here that a new cluster member has no CLUSSDR.
 
-        If any has one, the lint rule receiver-without-sender reports those that do not.
+        A uniform cluster's member needs none. If any queue manager has one, the lint rule
+        receiver-without-sender already reports those that do not.
         """
         snapshot = self._after.snapshot
         is_uniform = snapshot.qmgr(qmgr).get(c.UNIFORM_CLUSTER)
         return not (is_uniform or snapshot.select(CLUSTER_SENDERS.name).num_rows)
 
     def _is_subscribed(self, topic: str) -> bool:
-        """Return whether an earlier subscription can be above, at or below a topic string."""
+        """Return whether a subscription from before the change can overlap with a topic string."""
         strings = self._before.snapshot.names(SUBSCRIPTIONS.name, c.TOPICSTR)
         # Only the text before the first wildcard is compared.
         own, *others = (re.split("[#+*?]", string)[0] for string in (topic, *strings))
@@ -668,7 +673,10 @@ class UnprovenChanges:
         return label if is_risky else ""
 
     def _is_stop_simulated(self, qmgr: str, channel: str) -> bool:
-        """Return whether the flows show the effect of STOP CHANNEL, which needs a script run."""
+        """Return whether the compared flows show the whole effect of a STOP CHANNEL.
+
+        They can only if the change is a script, because only then is the command run.
+        """
         is_followed = self.only_these_flows or self._is_channel_followed(qmgr, channel)
         return self.is_scripted and is_followed
 
@@ -730,7 +738,7 @@ class UnprovenChanges:
     def _differing_keywords(
         self, statement: ScriptStatement, earlier: ScriptStatement | None
     ) -> set[str]:
-        """Return the attributes that a command sets otherwise than its earlier form did."""
+        """Return the attributes whose values differ between a command and its `earlier` version."""
         old = earlier.parameters if earlier else {}
         new = statement.parameters
         # An ALTER in a script keeps the attributes that it does not state.
@@ -936,6 +944,7 @@ def _dropped_keywords(statement: ScriptStatement) -> set[str]:
     kept = {key[1:] for key in command.kept} | {"TRIGGER", *_NO_ATTRIBUTES}
     if command.kind == "topic":
         kept.add("TYPE")  # Its only value is LOCAL.
+    # These are parsed but have no effect: the kind of object as a keyword, and LIKE in an ALTER.
     ignored = {command.kind.upper(), "LIKE" if command.verb == "ALTER" else ""}
     dropped = {keyword for keyword in command.others if keyword.removeprefix("NO") not in kept}
     return dropped | (ignored & command.attributes.keys())

@@ -190,7 +190,7 @@ class _Files:
         return is_template and any(_CONTROL.search(line) for line, _ in edits)
 
     def _unnamed_values_doubt(self, file: str) -> _Doubt | None:
-        """Return the doubt about a values file whose changed keys no template names."""
+        """Return the doubt about a values file if no template uses a changed key by name."""
         why = "has values that MQSC may depend on"
         # A loop or condition can still use such a key under another name.
         if any(template.has_logic for template in self._templates):
@@ -472,14 +472,16 @@ def _other_files(
 def _hidden_objects(
     changed: _FileVersions, other: _FileVersions, unsure: set[str], *, runs_later: bool
 ) -> set[tuple[str, str]]:
-    """Return the objects whose change in one file is hidden by another, which may not really run.
+    """Return the objects whose change in one file has no effect if the `other` file runs too.
 
-    `unsure` has the files whose queue manager is not certain.
+    The review assumed that both files run on the same queue manager. If that is wrong, it has
+    missed these changes. `unsure` has the files whose queue manager is not certain, and
+    `runs_later` means that `other` runs after `changed`.
     """
     is_unsure = changed.file in unsure or other.file in unsure
     is_same_folder = PurePath(other.file).parent == PurePath(changed.file).parent
     if is_same_folder and not is_unsure:
-        return set()  # The two files certainly run together.
+        return set()  # The two files certainly run together, so the review missed nothing.
 
     # A removal has no effect if the other file defines the object too.
     hidden = changed.removed & other.now.keys()

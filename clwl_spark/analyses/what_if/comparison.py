@@ -132,7 +132,10 @@ def compare_by_replay(
 
 
 def on_sides(routes: pa.Table, *sides: str) -> pa.Table:
-    """Move the counts of some routes to the columns `sides`. The other side's count is 0."""
+    """Return some routes with their message counts in the columns `before` and `after`.
+
+    `sides` names the columns that get the counts. Any other one gets 0.
+    """
     counts = {side: pc.multiply(routes[MESSAGES], int(side in sides)) for side in _SIDES}
     return pa.table({column: routes[column] for column in ROUTES.names} | counts)
 

@@ -172,25 +172,26 @@ def compare_plans(
 
     It uses each route's long-run share, and does not route the messages one by one.
     """
-    first = workload.requests
+    first_hops = workload.requests
     later_before, later_after = _later_hops(workload, flows)
-    replanned = list(filter(effect.affects, first))
+    replanned = list(filter(effect.affects, first_hops))
     touched = {*replanned, *_touched_later_hops(effect, later_before, later_after)}
 
-    # The touched requests get separate rows for each side. All others get one row for both.
+    # A request is touched if its routes or its number of messages can change. Those get separate
+    # rows for each side. All others get one row for both.
     old_routes = _routes_before(workload, later_before)
     is_touched = _is_one_of(old_routes, touched)
-    changed = [
+    touched_routes = [
         on_sides(old_routes.filter(is_touched), BEFORE),
-        _routes_after(effect, first, touched, is_first=True),
+        _routes_after(effect, first_hops, touched, is_first=True),
         _routes_after(effect, later_after, touched, is_first=False),
     ]
     unchanged = on_sides(old_routes.filter(pc.invert(is_touched)), BEFORE, AFTER)
 
     networks = (effect.before.network, effect.changed)
-    moves = summarize_moves(pa.concat_tables(changed), networks, flows, unchanged)
-    rows = [row for row in effect.differences if row.table in COMPARED_TABLES]
-    return moves, PlanDetails(workload.basis, len(first), len(replanned), rows)
+    moves = summarize_moves(pa.concat_tables(touched_routes), networks, flows, unchanged)
+    changed_rows = [row for row in effect.differences if row.table in COMPARED_TABLES]
+    return moves, PlanDetails(workload.basis, len(first_hops), len(replanned), changed_rows)
 
 
 def _later_hops(workload: Workload, flows: Sequence[FlowChange]) -> tuple[_Counts, _Counts]:

@@ -171,7 +171,7 @@ def _judge(
 
 def _judged_messages(workload: Workload, sides: Sides) -> dict[Put, float]:
     """Return a workload's messages, without the merely possible puts of an ended queue manager."""
-    # That a stopped queue manager puts nothing is harm only if it is known to have traffic.
+    # A stopped queue manager can make no puts. That is harm only if it is known to have traffic.
     if workload.basis.is_traffic:
         return dict(workload.messages)
     return {put: count for put, count in workload.messages.items() if put.qmgr not in sides.down}
@@ -187,6 +187,7 @@ def _reported_findings(review: Review) -> list[Finding]:
 
 
 def _not_simulated(findings: Sequence[Finding], sides: Sides, workload: Workload) -> list[str]:
+    """Return a phrase for each possible effect of a change that the simulation cannot show."""
     unchecked = [finding.summary for finding in findings if finding.kind == Kind.NOT_CHECKED]
     if sides.down and not workload.basis.is_traffic:
         unchecked.append(
@@ -307,7 +308,10 @@ def _changed_sides(
 
 
 def _require_effect(context: Context, proposal: Proposal, applied: _Applied) -> None:
-    """Raise NothingHitError for commands without effect, unless the review finds fault in them."""
+    """Raise NothingHitError if a proposal's commands change nothing that is simulated.
+
+    There is no error if the review fails them anyway, so that the user sees its findings.
+    """
     sides, effect, run = applied
     is_idle = run and not (run.concerns or has_effect(sides, run))
     if is_idle and not _review_proposal(context, proposal, run, effect, {}, None).failed:
@@ -361,5 +365,6 @@ def _lake_workload(lake: Lake, paths: Paths, limits: tuple[int, ...]) -> Workloa
 def _merged_by_persistence(workload: Workload, paths: Paths, changed: Snapshot) -> Workload:
     """Keep persistent and nonpersistent messages apart only where that matters to their paths."""
     merged = paths.merged_by_persistence(workload.messages, Network(changed))
+    # The workload is cached, with its flows, by the puts that still have a persistence.
     apart = frozenset(put for put in merged if put.persistence)
     return workload.memo.get(("merged", apart), lambda: Workload(workload.basis, merged, paths))

@@ -66,7 +66,8 @@ class TimedChange:
                 stages.append(stage.with_tables(definitions))
                 continue
 
-            # A later snapshot only ends waits, and may have the real fix already.
+            # A snapshot after the last put only decides when waiting messages leave. It may already
+            # have the real fix, so the commands are allowed to fail there.
             must_fit = stage.start <= max(last_put, self.times.start)
             changed, definitions = self._edit(lake, stage, must_fit=must_fit)
             stages.append(_with_backlogs_kept(stages[-1], changed) if stages else changed)
@@ -175,9 +176,10 @@ def _with_channels_started(previous: Stage, stage: Stage) -> Stage:
 
 
 def _with_backlogs_kept(previous: Stage, stage: Stage) -> Stage:
-    """Return a stage in which an ended queue manager's down channels keep their earlier status.
+    """Return a stage in which the channels that were down stay down, on an ended queue manager.
 
-    They cannot recover while the change has their queue manager ended, even if they really did.
+    The real snapshot may show that they recovered and sent their backlog. They cannot do that while
+    the change has their queue manager ended.
     """
     still_down = [
         status for status in _down_channels(previous) if status.row[c.QMGR] in stage.ended

@@ -152,7 +152,8 @@ def _messages_under(reality: Reality, real: Sequence[Stage], changed: Sequence[S
     if not reality.rule_set.semantics.follows_records:
         return reality.messages
 
-    # A day can have hundreds of status events. Routing itself rejects what they rule out.
+    # Only the captures and the change's own start and end are compared, because a day can have
+    # hundreds of status events. Routing itself ignores a recorded route that those rule out.
     times = reality.extent.changed
     stages = [
         stage for stage in changed if stage.is_capture or stage.start in (times.start, times.end)
@@ -171,7 +172,7 @@ def _messages_under(reality: Reality, real: Sequence[Stage], changed: Sequence[S
 def _paths_on_both_sides(
     reality: Reality, real: Sequence[Stage], changed: Stage
 ) -> tuple[Paths, Paths]:
-    """Return the paths under the real stage in force then, and under a changed stage."""
+    """Return the paths without and with the change, at the time when the stage `changed` starts."""
 
     def paths_of(stage: Stage) -> Paths:
         return Paths(open_network(stage.open(reality.lake), stage.name), reality.rule_set)

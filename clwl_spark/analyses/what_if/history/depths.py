@@ -133,7 +133,10 @@ def measure_queues(
 
 
 def _first_full(stays: Sequence[Stay], backlog: Sequence[Stay]) -> int | None:
-    """Return when the first of a queue's stays during a backlog is refused or over the limit."""
+    """Return when a queue first has no room for a message during a backlog; None if never.
+
+    `backlog` gives the period to look at, and `stays` are all of that queue's stays.
+    """
     start = min(stay.since for stay in backlog)
     end = max(stay.until for stay in backlog)
     excess = [stay for stay in stays if stay.is_refused or stay.is_over_limit]
@@ -159,11 +162,15 @@ def _measure_queue(
 
 
 def _backlogs_during(stays: Sequence[Stay], times: TimeRanges) -> list[Stay]:
-    """Select the stays that overlap some times, and the later ones that join their backlog."""
-    later = [stay for stay in stays if stay.until > times.start]
+    """Return the stays of one queue that are part of a backlog during `times`.
+
+    A backlog can outlast `times`. Messages that join it until it clears are included, because they
+    add to the depth that the queue needs.
+    """
+    not_yet_left = [stay for stay in stays if stay.until > times.start]
     # A backlog that begins within the times lasts until its last message has left.
-    end = max([times.end, *(stay.until for stay in later if stay.since < times.end)])
-    return [stay for stay in later if stay.since < end]
+    end = max([times.end, *(stay.until for stay in not_yet_left if stay.since < times.end)])
+    return [stay for stay in not_yet_left if stay.since < end]
 
 
 def _total_depth(
@@ -192,8 +199,10 @@ def _depth(stays: Sequence[Stay], time: int) -> int:
 def with_shifted_depths(stages: Sequence[Stage], real: Stays, other: Stays) -> list[Stage]:
     """Return the stages with each captured CURDEPTH reduced by the messages that no longer wait.
 
-    `real` has the stays of the unchanged period, and `other` those of the replay. A depth is never
-    raised. The stages that follow a capture get the same correction as that capture.
+    A captured depth includes the messages that really waited (`real`). If fewer wait in the replay
+    (`other`), the queue would seem too full. With an empty `other`, all real waits are subtracted.
+
+    A depth is never raised. The stages that follow a capture get the same correction as it does.
     """
     shifted = []
     shifts: dict[tuple[str, str], int] = {}

@@ -218,6 +218,7 @@ def _review_findings(
     affected = {put: count for put, count in workload.messages.items() if effect.affects(put)}
     criteria = Criteria(paths.rule_set, workload.messages, only_verdict=True)
     reviewed = simulated_change(context, effect, run)
+    # The last argument limits the review to the real puts that the change can affect.
     return review_change(reviewed, criteria, effect, effect.comparison(affected)).concerns
 
 

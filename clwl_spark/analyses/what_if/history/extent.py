@@ -115,14 +115,19 @@ def find_extent(lake: Lake, first_put: int, last_put: int, changed: TimeRanges) 
     first, last = _captures_around(catalog.valid, since, until)
     # These captures show a channel that is down with unsent messages.
     stuck = {row[c.SNAPSHOT_ID] for row in captured_backlogs(lake, catalog, until - 1)}
-    if catalog.in_force(last) in stuck:  # That backlog consists of the last puts before it.
+    # A captured backlog consists of the last puts before the capture. To identify those, the replay
+    # must run up to it.
+    if catalog.in_force(last) in stuck:
         until = last
     snapshots = [head for head in catalog.valid if first <= (head.valid_from or 0) <= last]
     return Extent(period, TimeRanges.of([(since, until)]), changed, snapshots)
 
 
 def _settled_at(lake: Lake, last_put: int, period: TimeRanges, changed: TimeRanges) -> int:
-    """Return the time by which the period, its waits and a temporary change have ended."""
+    """Return the time at which a replay can stop without missing an effect on the period.
+
+    By then the period is over, its waiting messages have left, and a temporary change has ended.
+    """
     last_release = pc.max(unsettled_waits(lake, last_put, period.end)[LEFT_AT]).as_py()
     change_end = changed.end if changed.end < END else FIRST
     return max(period.end, last_release or FIRST, change_end)

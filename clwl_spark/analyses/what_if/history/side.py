@@ -170,11 +170,15 @@ class Side:
         return replace(sums, counts=[*sums.counts, *self._not_put(part)])
 
     def unlimited_stays(self) -> Stays:
-        """Return the stays if no backlog makes a queue refuse a message."""
+        """Return the waits that there would be if no transmission queue were ever full.
+
+        They show the MAXDEPTH that each queue would need.
+        """
         has_refusals = any(stay.is_refused for stays in self.stays.values() for stay in stays)
         if not (self._planned and has_refusals):
             return self.stays
-        # A backlog makes a queue refuse messages only while its outage is proven to last.
+        # A backlog makes a queue refuse messages only while its outage is proven to last. An empty
+        # `lasted_until` proves no outage, so nothing is refused.
         plan = replace(self._planned.plan, lasted_until={})
         return list_stays(self.channels, *self._release(self._planned._replace(plan=plan)))
 
