@@ -370,10 +370,15 @@ def _cause_lines(causes: Sequence[Cause]) -> list[str]:
 
 def _cause_line(cause: Cause) -> str:
     """Format the MQSC command behind a finding: its file, line, queue manager and change."""
-    # The queue manager is left out if the file's path has its name.
-    qmgr = "" if cause.qmgr in cause.file else f"on {cause.qmgr}"
+    qmgr = "" if _path_names_qmgr(cause) else f"on {cause.qmgr}"
     location = " ".join(filter(None, (cause.location, qmgr)))
     return ": ".join(filter(None, (location, cause.difference or cause.written)))
+
+
+def _path_names_qmgr(cause: Cause) -> bool:
+    """Return whether a command's file shows its queue manager. QM10.mqsc does not show QM1."""
+    whole_name = rf"(?<![A-Za-z0-9]){re.escape(cause.qmgr)}(?![A-Za-z0-9])"
+    return not cause.qmgr or bool(re.search(whole_name, cause.file))
 
 
 def first_lines(lines: Sequence[str], limit: int) -> list[str]:
@@ -574,8 +579,7 @@ def _markdown_location(cause: Cause, links: SourceLinks) -> str:
     url = location and links.url(cause.file, cause.line, is_removed=cause.removed)
     if url:
         location = f"[{location}]({url})"
-    # The queue manager is left out if the file's path has its name.
-    qmgr = "" if cause.qmgr in cause.file else f"on {_markdown_text(cause.qmgr)}"
+    qmgr = "" if _path_names_qmgr(cause) else f"on {_markdown_text(cause.qmgr)}"
     return " ".join(
         filter(None, (location, "(removed)" if location and cause.removed else "", qmgr))
     )
