@@ -410,7 +410,8 @@ def _draw_change(context: Context, request: _MapRequest, change: Sequence[str]) 
     # To follow fewer puts, merge those that are routed alike, such as the puts to dynamic queues.
     # Names that the changed snapshot treats differently stay apart.
     named = recorded_puts(context, by_persistence=True)
-    traffic = paths.merged_by_persistence(merged_by_class(named, paths, effect.changed.snapshot))
+    by_class = merged_by_class(named, paths, effect.changed.snapshot)
+    traffic = paths.merged_by_persistence(by_class, effect.changed)
 
     if request.kind:
         selection = _select_flows(context, paths, traffic, request.kind, request.name)

@@ -7,6 +7,7 @@ import pytest
 from support.lakes import served_lakes
 from support.mq_output.evidence_texts import attempt
 
+import clwl_spark as cw
 from clwl_spark.mq.evidence.catalog import searchable_codes
 from clwl_spark.web.search import explain_code
 
@@ -94,3 +95,27 @@ def test_an_upload_that_is_not_evidence_gets_no_verdict_and_its_name_is_no_path(
         response = upload(client, files)
         assert response.status_code == 400, response.text
     assert [x.read_text() for x in tmp_path.iterdir()] == [log]
+
+
+def test_a_change_that_removes_the_dead_letter_queue_discards_nonpersistent_messages(
+    spark, tmp_path
+):
+    (tmp_path / "A.mqsc").write_text(
+        "* Queue manager name: A\n"
+        "DEFINE QLOCAL(B) USAGE(XMITQ)\n"
+        "DEFINE CHANNEL(A.B) CHLTYPE(SDR) CONNAME('b(1414)') XMITQ(B)\n"
+        "DEFINE QREMOTE(Q) RNAME(MISSING) RQMNAME(B)\n"
+    )
+    (tmp_path / "B.mqsc").write_text(
+        "* Queue manager name: B\n"
+        "DEFINE QLOCAL(DLQ)\nALTER QMGR DEADQ(DLQ)\nDEFINE CHANNEL(A.B) CHLTYPE(RCVR)\n"
+    )
+    puts = tmp_path / "puts.csv"
+    puts.write_text("qmgr,put_time,object_name,persistence\nA,2026-09-14T09:00Z,Q,NO\n")
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.ingest(sorted(tmp_path.glob("*.mqsc")), "s", valid_from="2026-09-14T06:00:00Z")
+        lake.load(puts)
+        lake.route(hops=8)
+    with served_lakes.serving(spark, tmp_path / "lake") as client:
+        flows = client.get("flows", change="ALTER QMGR DEADQ(' ') ON B")
+    assert {end["disposition"] for end in flows["totals"] if end["amount"]} == {"discarded"}
