@@ -207,6 +207,7 @@ def _difference_paragraphs(conformity: Conformity, limit: int) -> Iterator[Text]
     previous_causes: list[str] = []
     for difference in conformity.differences[:limit]:
         title, text, *causes, advice = difference_lines(difference)
+        # A single line is printed again, since "as above" would save no space.
         is_repeated = len(causes) > 1 and causes == previous_causes
         shown_causes = ["possible causes: as above"] if is_repeated else causes
         yield from (Text(), Text(title, style="bold"))

@@ -48,6 +48,7 @@ def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text | Listi
 def _minor_finding_lines(impact: Impact, findings: Sequence[Finding]) -> Iterator[Text]:
     """Yield a count of findings that are too minor to be causes, with a few examples."""
     heading = f"{_LABELS[impact]}: {len(findings):,}"
+    # An unclear finding may still matter, so it gets its summary and advice, and not only its name.
     if impact == Impact.UNCLEAR:
         yield Text(heading)
         for finding in findings[:_MAX_EXAMPLES]:
@@ -159,6 +160,7 @@ def cause_lines(
 
 
 def _cause_heading(number: int, cause: Finding) -> Text:
+    """Return a cause's numbered title, with its impact, how certain it is, and its size."""
     notes = ["established" if cause.established else "likely", *cause.sizes]
     # `is_estimate` means that no message has met the fault yet.
     is_potential = cause.impact == Impact.HARM and cause.is_estimate

@@ -170,7 +170,7 @@ class _Drawing:
         """Add a share to an edge. Equal edges are drawn once, with the sum of their shares."""
         drawn = self.edges.setdefault(tuple(edge.values()), edge | {"share": 0.0})
         total = (drawn["share"] or 0) + share
-        # A closed loop is taken endlessly, which JSON has no number for.
+        # In a loop that no message leaves, the share is infinite. JSON has no such number.
         drawn["share"] = total if isfinite(share) else None
 
     def _node(self, put: Put) -> Row:
@@ -202,6 +202,7 @@ def _edge(source: int, target: int, transfer: Transfer) -> Row:
 
 
 def _edge_state(transfer: Transfer) -> str:
+    """Return `harm` if messages wait for the route's channel, `unknown` if unsure, else `ok`."""
     if transfer.wait:
         return "harm"
     crossing = transfer.crossing
@@ -379,6 +380,11 @@ class _Column:
     """The JSON rows of one column of a flow map. The nodes of a group share a row."""
 
     def __init__(self, index: int, drawn_as: Mapping[_Node, _Node]) -> None:
+        """Create a row with no messages for each node or group that column number `index` shows.
+
+        `drawn_as` maps each node to itself or its group. A row's `size` is the number of nodes that
+        it stands for.
+        """
         self._drawn_as = drawn_as
         self.rows: dict[_Node, Row] = {}
         for drawn, size in Counter(drawn_as.values()).items():
@@ -477,14 +483,17 @@ def _failed_streamq_copies(flow: Flow) -> list[tuple[Ending, float]]:
 def _cluster_lookup(network: Network, streams: Sequence[Stream]) -> Callable[[_Node], str]:
     """Return a function that gives the MQ cluster to group a diagram's node under.
 
-    A queue manager gets its first cluster by name, and a queue that of its busiest host.
+    A queue manager gets its first cluster by name. A queue gets that of the host to which its
+    largest stream goes.
     """
     # Read the rows of these queue managers at once, instead of one by one on each lookup.
     network.prefetch(
         {node.name for stream in streams for node in (stream.nodes.sender, stream.nodes.host)}
     )
+    # The largest stream of each queue is entered last, so its host wins in the dict.
     busiest_last = sorted(streams, key=lambda stream: (stream.amount, stream.nodes))
     hosts = {stream.nodes.queue: stream.nodes.host for stream in busiest_last}
+    # A node that is not in `hosts` is a queue manager itself.
     return lambda node: min(network.snapshot.clusters(hosts.get(node, node).name), default="")
 
 
@@ -523,6 +532,11 @@ def _sizes_by_state(streams: Sequence[Stream], column: int) -> dict[_Node, list[
 
 
 def _worst_and_busiest_first(sizes: Mapping[_Node, list[float]]) -> list[_Node]:
+    """Rank nodes by their messages in the worst state, then in the next worst, and so on.
+
+    `sizes` has each node's messages in each state, the worst first.
+    """
+
     def rank(node: _Node) -> tuple[list[float], _Node]:
         return [-round(size, _DIGITS) for size in sizes[node]], node
 
@@ -542,9 +556,10 @@ def _with_few_troubled_first(ranked: Sequence[_Node], most: int) -> list[_Node]:
 def _assign_groups(
     nodes: Sequence[_Node], sizes: Mapping[_Node, list[float]], cluster_of: Callable[[_Node], str]
 ) -> dict[_Node, _Node]:
-    """Return the group that each node would be merged into, by its disposition and state.
+    """Return, for each node, the nameless group node that replaces it if it is not drawn singly.
 
-    Healthy nodes are also grouped by cluster, if theirs is among the busiest few.
+    Nodes share a group if they have the same disposition and state. Healthy nodes are also kept
+    apart by cluster, if theirs is among the busiest few. `sizes` has each node's messages by state.
     """
     clusters = {node: "" if node.is_troubled else cluster_of(node) for node in nodes}
     messages: dict[str, float] = defaultdict(float)
@@ -606,6 +621,11 @@ class _Instance:
     eliminated_on: dict[tuple[int, str], set[str]] = field(default_factory=lambda: defaultdict(set))
 
     def to_json(self, host: str, total: float, all_senders: set[str]) -> Row:
+        """Return the row for the instance on `host`: its share of `total`, and the reasons.
+
+        The reasons are the weights of its channels, and the rules that eliminate it. `all_senders`
+        are the queue managers that choose among the instances.
+        """
         channels = [{c.CHANNEL: name, c.CLWLWGHT: weight} for name, weight in sorted(self.weights)]
         return {
             c.QMGR: host,
@@ -745,7 +765,7 @@ def layout_clusters(
 
 
 def _left_to_right(groups: Iterable[_Group], order: list[str]) -> list[_Group]:
-    """Sort groups by the mean position of their clusters in `order`."""
+    """Sort groups by their clusters' mean position in `order`. A group in no cluster is first."""
 
     def mean_position(group: _Group) -> float:
         return fmean(map(order.index, group)) if group else -1
@@ -829,7 +849,11 @@ def _ring(names: Sequence[str], centre: str | None) -> dict[str, tuple[float, fl
 
 
 def _ring_shape(count: int, *, has_hub: bool) -> tuple[float, float]:
-    """Return the radius of a ring of queue managers, and the ratio of its width to its height."""
+    """Return the radius of a ring of queue managers, and the ratio of its width to its height.
+
+    The ring is large enough to keep `count` of them `_SPACING` apart. One with a hub in its middle
+    is made wider, and one with only a few is made narrow.
+    """
     needed_radius = count * _SPACING / (2 * pi)
     if has_hub:
         return max(1.2 * _LEAST_RADIUS, needed_radius), 1.7
@@ -867,7 +891,11 @@ def _adjacent_groups_in(cluster: str, groups: Iterable[_Group]) -> list[list[_Gr
 
 
 def _rectangle(span: _Span, reach: float, level: int) -> Row:
-    """Return an outline's box in whole pixels. It grows with its level."""
+    """Return the box of a cluster's outline around `span`, in whole pixels.
+
+    `reach` is half its height at level 0. Each higher `level` is a little larger, so that the
+    borders of overlapping outlines do not coincide.
+    """
     left = span.left + 10 - 4 * level
     right = span.right - 10 + 4 * level
     half_height = reach + level * _STAGGER

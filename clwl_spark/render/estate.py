@@ -234,6 +234,7 @@ def _members_by_group(
 
 
 def _group_row(objects: Inventory, group: _Group, members: Sequence[Row]) -> Row:
+    """Return the JSON for one box of the map, with its worst members first."""
     size = len(members)
     if group.kind == "cluster":  # Its size includes its gateways, which are in other groups.
         size = len(objects.members[group.clusters[0]])
@@ -265,6 +266,7 @@ def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -
     reached = _clusters_at_other_ends(senders, clusters)
 
     kind_by_cluster_count = {0: "outside", 1: "cluster"}
+    # Every end of a sender channel starts as a partner. The loop regroups those in the snapshot.
     groups = dict.fromkeys(sorted(reached), _PARTNERS)
     for qmgr in sorted({*objects.receivers, *network.defined}):
         kind = kind_by_cluster_count.get(len(clusters[qmgr]), "gateway")
@@ -292,6 +294,8 @@ def _worst_state_by_qmgr(
     """Return each queue manager's worst health state, given the findings and its channels."""
     # A queue manager whose channel status was not ingested is at best unknown.
     states = {qmgr: "ok" if network.has_status(qmgr) else "unknown" for qmgr in qmgrs}
+    # A mark is a queue manager and a state. A channel that is down marks its sender, and each queue
+    # manager keeps its worst mark.
     marks = [
         (channel[c.QMGR], "affected")
         for channel in channels
@@ -403,6 +407,7 @@ def _sender_row(network: Network, qmgr: str, name: str, kind: str, xmitq: str) -
         c.QMGR: qmgr,
         c.CHANNEL: name,
         c.CHLTYPE: kind,
+        # The name of a partner can be known although the snapshot does not have its definitions.
         c.DEST_QMGR: dest or network.links.get((qmgr, xmitq), ""),
         c.STATUS: status,
         c.BACKLOG: status_row.get(c.BACKLOG),

@@ -82,6 +82,7 @@ def _ends_elsewhere(explanation: Explanation) -> bool:
     # The headline already says that the put fails. Only an unknown ending adds to that.
     if explanation.plan[c.REASON]:
         return any(ending.is_unknown for ending in flow.endings)
+    # These are the (queue manager, queue) pairs that the put reaches without being forwarded.
     first_hop = {(route[c.DEST_QMGR], route[c.DEST_OBJECT]) for route in explanation.routes}
     first_hop.add((flow.put.qmgr, explanation.plan[c.RESOLVED_OBJECT]))
     return bool(flow.problems) or any(
@@ -184,7 +185,7 @@ def routes_table(explanation: Explanation) -> Listing:
     rows = [
         (
             share_text(route),
-            _destination_label({**route, c.IS_ALIAS: False}),
+            _destination_label({**route, c.IS_ALIAS: False}),  # This table marks no aliases.
             route[c.CHANNEL],
             route[c.CLUSTER],
             route[c.XMITQ] or "-",

@@ -111,7 +111,11 @@ def _variants_by_name(lake: Lake, paths: Paths) -> dict[PutNames, list[Put]]:
 def _puts_to_retry(
     failures: list[EndingCount], variants: Mapping[PutNames, list[Put]]
 ) -> list[Put]:
-    """Return the puts behind some failures, once for each set of options in `variants`."""
+    """Return the puts to follow again, to check whether some failures are repaired.
+
+    A failure identifies its put only by sender and target. `variants` supplies each combination of
+    options, such as bind and length, with which that put was made.
+    """
     puts: set[Put] = set()
     for count in failures:
         if count.put:

@@ -168,6 +168,11 @@ def _dataset_name(lake: Lake, table: str, server: str = "") -> tuple[str, str]:
 
 
 def _name_in_catalog(root: str, table: str, server: str) -> tuple[str, str]:
+    """Return OpenLineage's namespace and name for a table in the schema `root` (CATALOG.SCHEMA).
+
+    Spark's built-in catalog is reported as Hive, whose names have no catalog part. Any other is
+    reported as Unity Catalog.
+    """
     catalog, _, schema = root.partition(".")
     if catalog == BUILT_IN_CATALOG:
         kind = "hive"
@@ -180,6 +185,10 @@ def _name_in_catalog(root: str, table: str, server: str) -> tuple[str, str]:
 
 
 def _name_of_location(location: str) -> tuple[str, str]:
+    """Return OpenLineage's namespace and name for a table at a path or URI.
+
+    For example, s3a://bucket/lake/hops gives ("s3://bucket", "lake/hops").
+    """
     if not is_uri(location):
         return "file", location
     parts = urlsplit(location)

@@ -164,6 +164,7 @@ def _totals_by_engine(runs: DataFrame) -> list[dict[str, Any]]:
 
 
 def _outcomes_by_reason(runs: DataFrame) -> list[Sample]:
+    """Return a sample for each MQ reason code, with its outcomes summed over some routing runs."""
     reasons = runs.select(F.explode("by_reason").alias("reason", "n")).groupBy("reason")
     rows = _collect_dicts(reasons.agg(F.sum("n").alias("n")).orderBy("reason"))
     return [Sample(float(row["n"]), {"reason": str(row["reason"])}) for row in rows]

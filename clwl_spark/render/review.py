@@ -107,6 +107,7 @@ def review_junit(review: Review) -> str:
                 "file": _for_xml(concern.causes[0].file),
                 "line": str(concern.causes[0].line),
             }
+    # Each of the suite's totals is the number of elements at this path.
     counts = {
         "tests": "testcase",
         "failures": "*/failure",
@@ -227,8 +228,12 @@ def _others_by_heading(review: Review) -> dict[str, list[Finding]]:
 
 
 def _section_limit(review: Review, concerns: Sequence[Finding], limit: int) -> int:
-    """Return how many of a section's findings to describe in full."""
-    # Leave most of the screen to the findings that fail the review.
+    """Return how many of a section's findings to describe in full.
+
+    This is `limit`, except for a harmless section of a failed review. That gets only one finding by
+    default, to leave the screen to those that fail the review.
+    """
+    # Problems are sorted first, so the whole section is harmless if its first finding is.
     is_secondary = review.failed and concerns[0].verdict == Verdict.OK
     return max(limit // LIMIT, 1) if is_secondary else limit
 
@@ -236,6 +241,10 @@ def _section_limit(review: Review, concerns: Sequence[Finding], limit: int) -> i
 def _described_in_full(
     concerns: Sequence[Finding], limit: int, printed: set[object]
 ) -> Iterator[str]:
+    """Yield each finding's summary, with its commands, puts and fix indented below it.
+
+    `printed` records the safe orders that were already shown, so that each appears only once.
+    """
     for concern in concerns:
         yield concern.summary
         yield from (f"  {line}" for line in _detail_lines(concern, limit, printed))
@@ -554,7 +563,10 @@ def _markdown_details(
 
 
 def _markdown_causes(causes: Sequence[Cause], most: int, links: SourceLinks) -> Iterator[str]:
-    """Yield a line for each of the first commands that has a text, and a count of the rest."""
+    """Yield Markdown that quotes the first `most` MQSC commands, and a count of the rest.
+
+    A command is skipped if neither its text nor its effect is known.
+    """
     for cause in causes[:most]:
         if cause.written or cause.difference:
             yield _markdown_cause(cause, links)
@@ -596,6 +608,10 @@ def _markdown_text(text: str) -> str:
 
 
 def _is_plain_word(word: str) -> bool:
+    """Return whether a word is ordinary English or a number, and so cannot be Markdown markup.
+
+    Punctuation at its end is ignored. MQ names, such as ORDERS.IN, are not plain.
+    """
     bare = word.rstrip(",.;:")
     return not bare or bool(_PLAIN.fullmatch(bare))
 

@@ -31,14 +31,17 @@ _MIN_SHARE: Final = 0.0005
 
 
 def shared_queue_headline(result: SharingResult) -> str:
-    """Return a sentence on which queue manager gets most of a shared queue's messages, and how."""
-    first = max(result.members, key=lambda member: member.share.mean)
-    parts = dict(zip(GET_CAUSES, result.how, strict=True))
-    how = max(parts, key=lambda cause: parts[cause].mean)
-    part = parts[how]
+    """Return a sentence on which queue manager gets most of a shared queue's messages.
+
+    It also names the way in which getters most often receive a message, over the whole group.
+    """
+    busiest = max(result.members, key=lambda member: member.share.mean)
+    shares = dict(zip(GET_CAUSES, result.how, strict=True))
+    main_cause = max(shares, key=lambda cause: shares[cause].mean)
+    share = shares[main_cause]
     return (
-        f"{result.group.queue} in {result.group.name}: {first.qmgr} gets the largest share, "
-        f"{first.share.mean:.1%}; {part.mean:.1%} of all messages {_MEANINGS[how]}"
+        f"{result.group.queue} in {result.group.name}: {busiest.qmgr} gets the largest share, "
+        f"{busiest.share.mean:.1%}; {share.mean:.1%} of all messages {_MEANINGS[main_cause]}"
     )
 
 
@@ -70,6 +73,7 @@ def render_shared_queue(result: SharingResult) -> RenderableType:
 
 def _members_table(result: SharingResult) -> Listing:
     """Return a table of each queue-sharing group member's share of a shared queue's messages."""
+    # The column without a heading has the ± margin of the share.
     numbers = ("getters", "share", "", *GET_CAUSES, "notifications", "found empty")
     return Listing(("queue manager", *numbers), [*map(_member_row, result.members)], numbers)
 

@@ -242,11 +242,14 @@ def _object_text(table: str, key: Mapping[str, Any], values: Mapping[str, Any]) 
     # A queue is named by its type, as in QLOCAL(ORDERS). QUEUE stands in if that is not listed.
     qtype = attributes.pop(c.QTYPE, "QUEUE")
     names = {column: name or "' '" for column, name in {**key, c.QTYPE: qtype}.items()}
+    # `_SUBJECTS` has a template for each table, such as "TOPIC({topic})".
     parts = [_SUBJECTS[table].format_map(names)]
     for column, keyword in _KEY_KEYWORDS.items():
         if key.get(column):
             parts.append(parameter(keyword, key[column]))
     for column, value in attributes.items():
+        # The column is None for an object that sets no attribute. The effective value of None is
+        # MQ's default.
         if column and value not in ("", effective_value(table, column, None)):
             parts.append(attribute_text(table, column, value))
     return " ".join(parts)
@@ -263,6 +266,7 @@ def attribute_text(table: str, column: str, value: object) -> str:
     """Format a stored column value as an MQSC parameter, such as CLWLWGHT(50); null = default."""
     attribute = ATTRIBUTES.get(table, {}).get(column)
     value = effective_value(table, column, value)
+    # These flags are clwl's own, and are written in words, such as "not complete".
     if column in _NOT_MQSC:
         return f"{'' if value else 'not '}{_NOT_MQSC[column]}"
     # A name may need quotes. Other declared attributes have their own MQSC spelling, and any

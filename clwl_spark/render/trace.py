@@ -29,7 +29,7 @@ def trace_headline(trace: Trace) -> str:
     """Return a sentence on where a put's messages end, what share is lost, and any loops."""
     ends = _ends_text(trace)
     # `dead_ends` has all ends other than a queue or topic. Only DEAD_END is a failed put. At the
-    # others, the path could not be followed any further.
+    # others, the path could not be followed any further. Messages in a closed loop are lost too.
     dead = sum(share for ending, share in trace.dead_ends() if ending.end == End.DEAD_END)
     dead += sum(loop.share for loop in trace.chances.loops if loop.is_closed)
     unknown = sum(share for ending, share in trace.dead_ends() if ending.end != End.DEAD_END)

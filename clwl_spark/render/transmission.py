@@ -185,6 +185,7 @@ def reallocation_notes(summary: ReallocationSummary) -> list[str]:
 
 def _in_doubt_notes(summary: ReallocationSummary) -> Iterator[str]:
     """Yield notes on the batches that MQ does not move because they are, or may be, in doubt."""
+    # This has the messages in doubt by (queue manager, channel), as of its last stop that had any.
     in_doubt = {}
     for result in summary.events:
         count = result.reasons.get("IN_DOUBT")

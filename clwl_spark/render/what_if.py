@@ -112,6 +112,10 @@ def _advised_shares_table(advice: Advice) -> Listing:
 
 
 def _advised_weights_table(advice: Advice) -> Listing:
+    """Return a table of each channel's current and advised CLWLWGHT.
+
+    `step` is the whole part of 1000 / CLWLWGHT, which is what MQ really balances by.
+    """
     rows = []
     for row in advice.weights:
         figures = (row[c.CLWLWGHT], row["advised"], row["step"])
@@ -221,6 +225,7 @@ def _findings_beyond_harm(answer: WhatIf) -> list[Finding]:
 def _scope_lines(answer: WhatIf) -> Iterator[RenderableType]:
     """Yield what was and was not simulated, on which snapshot and with which puts."""
     summaries = {finding.summary for finding in answer.findings}
+    # An item that is also a finding is printed with the findings.
     not_simulated = [text for text in answer.not_simulated if text not in summaries]
     if not_simulated:
         yield f"Not simulated: {'; '.join(not_simulated)}."
@@ -549,11 +554,11 @@ class _Precision(NamedTuple):
         return cls(2 if has_small_fraction else 0)
 
     def units(self, count: float) -> int:
-        """Round a count to whole units."""
+        """Round a count to units of the last printed digit: with two decimals, 1.234 gives 123."""
         return floor(count * 10.0**self.digits + 0.5)
 
     def text(self, units: float, sign: str = "") -> str:
-        """Format some units as a count, with its decimals and thousands separators."""
+        """Format a result of `units` as a count: with two decimals, 123 gives "1.23"."""
         return f"{units / 10**self.digits:{sign},.{self.digits}f}"
 
 
@@ -601,7 +606,8 @@ def sweep_parts(result: SweepResult, limit: int) -> list[RenderableType]:
 def _failure_cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
     """Render a table of the simulated outages that stop or reroute messages.
 
-    A case's `all_hops` is its cost on every hop, and its `survival` that on the first hop.
+    A case has two sets of counts: `all_hops` includes forwarded messages, and `survival` only the
+    applications' own puts.
     """
     cases = [
         case for case in result.cases if case.verdict != Verdict.OK or case.all_hops.messages_moved

@@ -82,7 +82,8 @@ def _channel_actions(network: Network, sender: str, channel: str) -> _Actions:
         row[c.STATUS] for table in tables for row in network.rows(table, sender, c.CHANNEL, channel)
     }
     is_clustered = network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
-    # An inactive cluster channel starts by itself.
+    # An inactive cluster channel starts by itself, so it needs a start only in some other status.
+    # Any other channel needs one unless it is running.
     can_start = statuses - {"RUNNING", "INACTIVE"} if is_clustered else "RUNNING" not in statuses
     if can_start:
         yield "Start the channel", _with_on_clause(sender, commands.start_channel(channel))

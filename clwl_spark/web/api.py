@@ -231,7 +231,8 @@ class _UploadDiagnosis:
     def to_json(self) -> dict[str, Any]:
         """Return a diagnosis as JSON, flagging each cause that has evidence in an upload."""
         document = self.diagnosis.to_json()
-        # A member of an archive has the archive's name and a separator before its own.
+        # Match an upload's whole name at the start of an evidence's file name. A member of an
+        # archive has the archive's name and a separator before its own.
         uploaded = re.compile(rf"(?:{'|'.join(map(re.escape, self.names))})(?![\w.-])")
         for row, cause in zip(document["causes"], self.diagnosis.causes, strict=True):
             row["in_upload"] = any(uploaded.match(evidence.file) for evidence in cause.evidence)

@@ -104,11 +104,10 @@ def _describe_qmgr(objects: Inventory, qmgr: str) -> Row:
 
 
 def _choose_centre(objects: Inventory, sent: _Sent, cluster: str | None) -> str:
-    """Return the queue manager to centre the cluster diagram on.
+    """Return the queue manager to centre the diagram on; a member of `cluster`, if that exists.
 
-    It prefers one that sends messages, then the most unhealthy channels, then the most messages.
-
-    It is a member of `cluster`, if the snapshot has that one.
+    Queue managers that send messages are preferred. Among them, the one with the most unhealthy
+    channels wins, and then the busiest.
     """
     messages: Counter[str] = Counter()
     for (qmgr, _, _), count in sent.items():
@@ -130,13 +129,18 @@ def _neighbourhood(objects: Inventory, sent: _Sent, around: Sequence[str]) -> li
     drawn += [name for cluster in clusters for name in cluster if cluster[name]]
     if len(around) == 1:
         partners = _channel_partners(objects, sent, centre)
+        # Other members of its clusters fill the places that its channel partners leave.
         nearest_first = dict.fromkeys(chain([centre], partners, *clusters))
         drawn += list(nearest_first)[: _NEIGHBOURS + 1]
     return list(dict.fromkeys(drawn))[:_MAX_DRAWN]
 
 
 def _channel_partners(objects: Inventory, sent: _Sent, qmgr: str) -> list[str]:
-    """Return both ends of a queue manager's channels, the least healthy and busiest first."""
+    """Return both ends of each of a queue manager's channels, to choose its neighbours from.
+
+    The ends of the least healthy channels come first, and then those of the busiest. Names repeat,
+    and include `qmgr` itself.
+    """
     channels = _channels_between(objects, sent, [qmgr], objects.receivers)
     channels.sort(
         key=lambda channel: (-STATUS_TIERS.get(channel[c.STATUS], 1), -channel["messages"])

@@ -393,7 +393,9 @@ class _MapRequest:
 
 
 def _draw_snapshot(context: Context, request: _MapRequest) -> FlowMap:
+    """Build the diagram of the requested flows under a snapshot as it is, without a change."""
     paths = snapshot_paths(context, request.snapshot_id)
+    # Puts that differ only in persistence are merged, unless that affects how they end.
     traffic = paths.merged_by_persistence(recorded_puts(context, paths, by_persistence=True))
     selection = _select_flows(context, paths, traffic, request.kind, request.name)
     return FlowMap.of(paths, selection, (), request.queue, request.max_nodes)
@@ -481,6 +483,7 @@ def _flows_of_topic(paths: Paths, traffic: Mapping[Put, float], name: str) -> Se
     def senders_of_topic(
         object_type: str, object_name: str, _object_qmgr: str, senders: Iterable[str]
     ) -> Iterable[str]:
+        """Keep this topic's senders, and none for other names, so that only its puts are listed."""
         return senders if (object_type, object_name) == topic else ()
 
     possible = entry_points(paths.network, select=senders_of_topic)

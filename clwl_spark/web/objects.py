@@ -111,7 +111,8 @@ def lake_contents(context: Context) -> LakeContents:
     # A head is a snapshot's name, start and status.
     heads = [head for head in ordered if not head.being_written]
     usable = [head for head in heads if head.is_valid] or heads
-    # Where table versions cannot be read cheaply, assume a new batch every minute.
+    # The page polls the hash of `version` to notice new data. Where the tables' versions cannot be
+    # read cheaply, `states` is None, and the hash changes every minute instead.
     version = (states or time.time() // 60, heads)
     return LakeContents(
         hashlib.sha256(repr(version).encode()).hexdigest()[:16],
@@ -282,7 +283,7 @@ def _messages_by_sender(context: Context, name: str) -> Counter[str]:
 
 
 def _possible_senders(objects: Inventory, definitions: list[Row]) -> list[str]:
-    """Return the members of an object's clusters, and then its own hosts."""
+    """Return the queue managers that could put to an object: cluster members, then its hosts."""
     qmgrs: list[str] = []
     for cluster in sorted({row[c.CLUSTER] for row in definitions}):
         qmgrs += objects.members.get(cluster, ())
@@ -303,6 +304,7 @@ def describe_channel(context: Context, name: str, snapshot: str | None = None) -
     objects = snapshot_inventory(context, snapshot)
     has_name = pc.field(c.CHANNEL) == name
     tables = ((CLUSTER_CHANNELS, "CLUSRCVR"), (MESSAGE_CHANNELS, ""), (CLUSTER_SENDERS, "CLUSSDR"))
+    # `kind` is only a default. The rows of MESSAGE_CHANNELS have their own CHLTYPE.
     definitions = [
         {c.CHLTYPE: kind} | row for table, kind in tables for row in objects.rows(table, has_name)
     ]
@@ -361,7 +363,10 @@ def _read_findings(context: Context, snapshot_id: str) -> Findings:
 
 
 def _objects_of_failure(row: Row) -> Row:
-    """Return the MQ object names in a quality gate's failing row, and its other details as text."""
+    """Split a gate's failing row into the names of objects on the map, and a `detail` text.
+
+    Other names, such as an application's or a file's, go at the start of that text.
+    """
     names = ":".join(str(row[column]) for column in _OTHER_NAMES if row.get(column))
     detail = ": ".join(str(text) for text in (names, row.get("detail")) if text)
     return {name: row.get(name) or None for name in _OBJECTS} | {"detail": detail or None}

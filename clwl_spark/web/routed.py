@@ -92,7 +92,8 @@ class Subject:
         is_typed = F.col(c.OBJECT_TYPE) == self.kind.upper()
         is_put = is_typed & (F.col(c.OBJECT_NAME) == self.name)
         if self.qmgr:
-            # A forwarded put is addressed to the gateway that it reaches.
+            # The put must also name the subject's object queue manager. If that is blank, a
+            # forwarded put matches too, although it names the gateway that it has reached.
             addressee = F.coalesce(c.OBJECT_QMGR, F.lit(""))
             is_forwarded = (F.col(HOP) > 1) & (addressee == self.qmgr) & F.lit(not self.object_qmgr)
             is_addressed = (addressee == self.object_qmgr) | is_forwarded
@@ -303,6 +304,7 @@ def list_messages(context: Context, cause_id: str, limit: int) -> CauseMessages:
 
 
 def _span_of_puts(flows: Sequence[RoutedFlow]) -> TimeSpan:
+    """Return the period from the flows' first put up to and including their last."""
     first = min(flow.first_put for flow in flows)
     last = max(flow.last_put for flow in flows)
     return TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))

@@ -118,6 +118,7 @@ def _measure(text: str) -> float:
 
 
 def _letter_width(letter: str) -> float:
+    """Estimate a character's width in pixels, in the chart's font."""
     if letter in "MW%":
         return 10.0
     if letter.isupper():
@@ -352,12 +353,14 @@ class _Chart:
         """
         for start, results in lane.bars().items():
             left = self._place(start)
+            # Leave a gap before the next bar.
             width = 0.86 * (self._place(start + self.history.width) - left)
             top = bottom
             amounts = []
             parts = []
             for result, count in results.items():
                 if count:
+                    # A lane of several hosts shows their average. Even a tiny count gets a pixel.
                     size = max(1.0, height * count / lane.hosts / self.peak)
                     top -= size
                     area = {"x": left, "y": top, "width": width, "height": size}
@@ -427,7 +430,10 @@ class _Chart:
 
 
 def _shading(episode: Episode) -> dict[str, str | float]:
-    """Return an episode's fill: red if messages failed or waited, orange if it had no share."""
+    """Return an episode's fill: red if messages failed or waited, orange if the host was out.
+
+    A host is out if the workload rules gave it no share.
+    """
     colour = _COLOURS["failed"] if episode.is_troubled else _COLOURS["waiting"]
     # Any other episode gets a transparent area, which still shows the tooltip.
     is_shaded = episode.is_troubled or episode.is_excluded
@@ -456,6 +462,10 @@ def _first_tick(start: datetime, step: timedelta) -> datetime:
 
 
 def _tick_labels(tick: datetime, step: timedelta, *, is_new_day: bool) -> list[str]:
+    """Return the lines below a tick: only the date if ticks are days apart, or else the time.
+
+    The first time of each day gets the date below it.
+    """
     if step >= timedelta(days=1):
         return [f"{tick:%d %b}"]
     time = f"{tick:%H:%M}"
@@ -503,7 +513,10 @@ def _number(number: int, centre: float, middle: float) -> Element:
 
 
 def _effect(change: Change) -> str:
-    """Describe the shares after a change, and the messages that then waited or failed."""
+    """Return a sentence on the hosts' new shares, and one on any delayed or failed messages.
+
+    The second quotes the explanation of the row with the most failed or waiting messages.
+    """
     shares = ", ".join(map(_move_text, _notable_moves(change)))
     results = results_of(change.after)
     troubles = [

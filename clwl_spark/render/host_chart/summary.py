@@ -84,6 +84,7 @@ class Episode:
 
     @property
     def choosers(self) -> set[str]:
+        """The names of the queue managers that chose among the hosts in this episode."""
         return {row.qmgr for row in self.rows}
 
     @property
@@ -162,6 +163,7 @@ class Change:
 
 
 def _shares_by_host(rows: Sequence[HostShare]) -> dict[str | None, float]:
+    """Return each host's fraction of all the messages in these rows."""
     messages = Counter[str | None]()
     for row in rows:
         messages[row.host] += row.messages
@@ -317,9 +319,10 @@ def _episode_key(row: HostShare) -> tuple[object, ...]:
 
 
 def _continues(episode: Episode, row: HostShare) -> bool:
-    """Return whether a row belongs to an episode.
+    """Return whether a row prolongs an episode, given that their `_episode_key` is the same.
 
-    It does if it begins during the episode, or exactly at its end and with the very same reason.
+    It does if it begins during the episode, as when another chooser makes the same choice. If it
+    begins exactly at the end, its whole reason must match too, and not only the first clause.
     """
     if row.starts_at == episode.ends_at:
         return row.reason == episode.rows[-1].reason
@@ -371,7 +374,10 @@ def _ranked(
 
 
 def _change_sizes_by_host(changes: Sequence[Change]) -> defaultdict[str | None, float]:
-    """Sum, for each host, the sizes of the changes that concern the host itself."""
+    """Sum, for each host, the messages that its changes moved, delayed or failed, to rank it.
+
+    A change counts only for the hosts that it concerns directly (`has_changed`).
+    """
     sizes: defaultdict[str | None, float] = defaultdict(float)
     for change in changes:
         size = change.size

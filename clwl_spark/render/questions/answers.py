@@ -43,6 +43,7 @@ def format_cell(column: str, value: object) -> str:
 
 
 def _format_float(column: str, value: float) -> str:
+    """Format a value by its column's name: a share in percent, a delay in whole seconds."""
     if column == "arrival_rate" and value < 1:
         value = min(value, 0.999)  # A day with failures must not read 100.0%.
     if column.endswith(_SHARES):
@@ -281,6 +282,10 @@ def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[
 
 
 def _failures_sentence(rows: list[dict[str, Any]], *, has_more: bool) -> str:
+    """Return the verdict on the rows of the query `failures`: how many messages do not arrive.
+
+    `has_more` means that the row limit cut the result, so that the total is a lower bound.
+    """
     total = sum(row["failed"] for row in rows)
     singular = "does not arrive"
     plural = "do not arrive"

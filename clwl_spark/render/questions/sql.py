@@ -152,9 +152,10 @@ def _time_condition(span: TimeSpan, start: str, end: str | None = None) -> str:
 
 
 def _name_condition(name: str) -> str:
-    """Return a regex replacement for a SQL condition that a column equals an MQ object's name.
+    """Return SQL that compares a column with an MQ object's name, as a template for `re.sub`.
 
-    Spark and DuckDB escape characters differently, so an unusual name is compared by its bytes.
+    Group 1 of the match is the column. Spark and DuckDB escape characters differently, so an
+    unusual name is compared by its bytes.
     """
     if _PLAIN.fullmatch(name):
         return rf"\1 = '{name}'"

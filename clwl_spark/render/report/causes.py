@@ -173,6 +173,7 @@ def _merge_causes(
         # The puts that failed would now succeed, but the diagnosis shows that others still fail.
         if finding and standing.status == Status.REPAIRED:
             standing = _STILL_DIAGNOSED
+        # Group by the finding, or without one by the cause with its queue manager left out.
         group_key = id(finding) if finding else cause._replace(qmgr="")
         entry = merged.setdefault(
             (group_key, standing.status), _MergedCauses([], standing, finding)
@@ -191,11 +192,11 @@ def _counted_in_period(
     routed: RoutedEndings,
     totals: Mapping[PutNames, float],
 ) -> Finding:
-    """Return a finding that describes some causes, with the period's affected puts and messages.
+    """Return the finding for one entry of the report, with the puts and messages of the period.
 
-    The latest snapshot's finding supplies the text, if there is one. Its own counts (`counted`,
-    `recorded`) are cleared, so that only the routed `flows` count. `totals` has the number of all
-    messages of each put.
+    The text comes from the latest snapshot's finding, or without one from `flows`. That finding's
+    own counts (`counted`, `recorded`) are cleared, so that only the routed `flows` count. `totals`
+    has the number of all messages of each put.
     """
     return replace(
         merged.finding or _describe(flows),
@@ -220,7 +221,10 @@ def _last_put(flows: Iterable[RoutedFlow]) -> int:
 def _unmet_findings(
     findings: Sequence[Finding], merged_causes: Sequence[_MergedCauses]
 ) -> list[ListedCause]:
-    """List the latest snapshot's findings that no routed message met."""
+    """List as broken the faults that the latest diagnosis found, but that no message has met.
+
+    These are the `findings` that none of `merged_causes` refers to.
+    """
     met = {id(merged.finding) for merged in merged_causes}
     return [
         ListedCause(finding, Standing(Status.BROKEN))

@@ -100,6 +100,7 @@ class History:
 
     def _faults(self) -> list[ListedCause]:
         """Return the causes that stop messages or leave them unread, except the accepted ones."""
+        # A lower impact is worse, so this selects HARM and UNREAD.
         return [
             cause
             for cause in self.causes
@@ -173,11 +174,13 @@ class History:
         return self.map_flows(flows, max_nodes)
 
     def map_flows(self, flows: Sequence[RoutedFlow], max_nodes: int) -> FlowMap:
-        """Draw some of the routed messages."""
+        """Return the map of senders, queues and hosts for some of the period's routed messages."""
         streams = [
             Stream.of(flow.put, flow.final_qmgr, flow.disposition, flow.state, flow.messages)
             for flow in flows
         ]
+        # The page expects the keys of an estimated map too, so those that do not apply are empty:
+        # the split among a queue's instances, the puts left out, and the amounts before a change.
         flow_count = len({flow.names for flow in flows})
         facts = {"unit": "message", "is_routed": True, "flow_count": flow_count, "split": []}
         drawn = map_streams(self.present.paths if self.present else None, streams, max_nodes)
@@ -333,11 +336,13 @@ def _marked(
 def _list_marked(
     routed: RoutedEndings, present: Present | None, accepted: _AcceptedFlows
 ) -> list[ListedCause]:
-    """List the period's causes, with the accepted ones marked."""
+    """List the period's causes, and mark those whose failures the user has all accepted."""
     marked = []
     for cause in list_causes(routed, present):
-        met = {flow.cause.stored for flow in cause.flows} | cause.finding.root_causes
-        marked.append(replace(cause, finding=_marked(cause.finding, met, accepted)))
+        # One entry can cover several stored causes: those that its messages met, and those that
+        # its diagnosis names. All of them must be accepted.
+        covered = {flow.cause.stored for flow in cause.flows} | cause.finding.root_causes
+        marked.append(replace(cause, finding=_marked(cause.finding, covered, accepted)))
     return marked
 
 

@@ -126,9 +126,10 @@ def messages_over_time(aggregate: OutcomeSums) -> FlowSeries:
 
 
 def read_failures(lake: TableSource, aggregate: OutcomeSums, failed: int) -> Failures:
-    """Count the most frequent failed puts, rejected messages by error, and out-of-order ones.
+    """Count what went wrong in routing: failed puts, rejected messages and out-of-order ones.
 
-    `failed` is the number of all failed outcomes in `aggregate`.
+    Only the largest groups of failed puts are listed. `failed` is the number of all failed outcomes
+    in `aggregate`, from which the rest is worked out.
     """
     top = _failed_puts(aggregate) if failed else ()
     others = failed - sum(failure.messages for failure in top)
@@ -328,10 +329,10 @@ def _share_fields(lake: TableSource, aggregate: OutcomeSums) -> Row:
     route_shares = aggregate.keep(
         actual_and_expected_shares(aggregate, expected_route_shares(lake, aggregate))
     )
-    busiest, pairs, paired = busiest_objects(route_shares)
+    busiest, pairs, messages = busiest_objects(route_shares)
     return {
         "shares": busiest,
         "pairs": pairs,
-        "paired": paired,
+        "paired": messages,
         "deviations": find_deviations(route_shares),
     }

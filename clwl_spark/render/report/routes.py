@@ -119,12 +119,17 @@ def messages_routed(lake: TableSource, first_hops: OutcomeSums) -> int:
 
 
 def rule_funnel(traffic: PlanTraffic) -> Funnel:
-    """Count the candidate destinations that each workload rule eliminated, once per message."""
+    """Count the candidate destinations that each workload rule eliminated, once per message.
+
+    The result also has the number of all candidates, and of the messages that had any.
+    """
     rule = F.coalesce(c.ELIMINATED_BY, F.lit(NOT_ELIMINATED)).alias(_RULE)
+    # These are the stored candidates, with those that CLWLMRUC eliminates marked too.
     counts = traffic.after_rule_15.groupBy(rule).agg(F.sum(_MESSAGES).alias(_MESSAGES)).collect()
     by_rule = {row[_RULE]: round(row[_MESSAGES]) for row in counts}
     candidates = sum(by_rule.values())
     by_rule.pop(NOT_ELIMINATED, None)
+    # Every candidate repeats its plan's messages, so take each plan once.
     plans = traffic.weighted.select(c.PLAN_ID, _MESSAGES).distinct()
     ((messages,),) = plans.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
     return Funnel(candidates, by_rule, round(messages))
@@ -174,7 +179,11 @@ _Waiting = Counter[tuple[Put, str]]
 
 
 def _held_on_senders(ends: DispositionCounts) -> defaultdict[tuple[str, str], _Waiting]:
-    """Count the messages that wait where they were put, by queue manager and channel."""
+    """Count the messages that wait where they were put, by queue manager and channel.
+
+    Each count is split by (put, snapshot ID). If the channel is not known, the transmission queue
+    stands in for it.
+    """
     held: defaultdict[tuple[str, str], _Waiting] = defaultdict(Counter)
     for snapshot_id, ending, put, messages, _ in ends.counts:
         if put and ending.disposition == Disposition.WAITING and ending.qmgr == put.qmgr:
@@ -183,6 +192,11 @@ def _held_on_senders(ends: DispositionCounts) -> defaultdict[tuple[str, str], _W
 
 
 def _add_held_on_gateways(held: defaultdict[tuple[str, str], _Waiting], counts: Counts) -> None:
+    """Add the forwarded messages that wait on gateways to `held`, by gateway and channel.
+
+    Each channel's messages are all entered under its most frequent put, which serves as the
+    example.
+    """
     for qmgr, channel, messages, target in _held_on_gateways(counts):
         object_name, object_type, object_qmgr, snapshot_id = target
         put = Put(qmgr, object_name, object_qmgr, object_type=object_type)
@@ -190,7 +204,10 @@ def _add_held_on_gateways(held: defaultdict[tuple[str, str], _Waiting], counts: 
 
 
 def _holding_finding(qmgr: str, channel: str, waiting: _Waiting) -> ChannelFinding:
-    """Describe a channel for which messages wait, with its busiest put as the example."""
+    """Describe a channel for which messages wait, with its busiest put as the example.
+
+    `waiting` counts those messages by (put, snapshot ID).
+    """
     put, snapshot_id = max(waiting, key=lambda key: waiting[key])
     return ChannelFinding(
         qmgr=qmgr,
@@ -362,9 +379,9 @@ def _busiest_plan(condition: Column) -> Column:
 
 
 def _example_object(example: str) -> Column:
-    """Return a struct column that names an example put for a report: its target and snapshot.
+    """Return a struct column with a row's target and a snapshot ID, for `clwl explain` to use.
 
-    The snapshot ID is taken from the struct column `example`.
+    The ID comes from the struct column `example`, which `_busiest_plan` has built.
     """
     return F.struct(*_OBJECT, F.col(example)[c.SNAPSHOT_ID].alias(c.SNAPSHOT_ID))
 
@@ -438,7 +455,7 @@ def busiest_objects(route_shares: DataFrame) -> tuple[tuple[ObjectShares, ...], 
     totals = route_shares.groupBy(*PAIR).agg(
         F.first(_TOTAL).alias(_TOTAL), F.count("*").alias(_WAYS)
     )
-    ((pairs, paired),) = totals.agg(F.count("*"), F.coalesce(F.sum(_TOTAL), F.lit(0))).collect()
+    ((pairs, messages),) = totals.agg(F.count("*"), F.coalesce(F.sum(_TOTAL), F.lit(0))).collect()
     busiest = totals.orderBy(F.desc(_TOTAL), *PAIR).limit(TOP_OBJECTS)
     # Rank a pair's routes by the greater of the actual and the expected share, so that a route that
     # was expected but not taken is listed too.
@@ -455,7 +472,7 @@ def busiest_objects(route_shares: DataFrame) -> tuple[tuple[ObjectShares, ...], 
     shares = tuple(
         _object_shares(pair, total, ways, rows) for pair, (total, ways) in by_pair.items()
     )
-    return shares, pairs, paired
+    return shares, pairs, messages
 
 
 def find_deviations(route_shares: DataFrame) -> tuple[Deviation, ...]:
@@ -600,5 +617,8 @@ def _most_changed_route(before: str, after: str, by: Column) -> Column:
 
 
 def _object_type() -> Column:
-    """Return a Spark aggregate for the `object_type` of a group of rows, QUEUE or TOPIC."""
+    """Return a Spark aggregate for the `object_type` of a group of rows, QUEUE or TOPIC.
+
+    `max` only picks one of the values, and skips the nulls.
+    """
     return F.max(c.OBJECT_TYPE).alias(c.OBJECT_TYPE)

@@ -66,11 +66,17 @@ class Traffic:
 
 
 def _route_series(first_hops: FlowSeries, all_hops: FlowSeries) -> Row:
-    """Return the counts over time as JSON: first hops at the top level, all hops in `choices`."""
+    """Return the messages per destination over time as JSON, counted in two ways.
+
+    The top level has only the applications' own puts. `choices` has the same keys for all hops,
+    where a forwarded message counts on each queue manager that routes it.
+    """
     return {"choices": _series_json(all_hops), **_series_json(first_hops)}
 
 
 def _series_json(series: FlowSeries) -> Row:
+    """Return the messages of each time bucket and destination as JSON, in time order."""
+
     def order(key: tuple[int, str | None]) -> tuple[int, str]:
         # A destination of None stands for all those that are not shown separately.
         start, dest = key
@@ -161,7 +167,7 @@ class WholePaths:
         return self.history.now(self.assessment)
 
     def history_json(self) -> Row:
-        """Return the keys `period`, `now`, `doubts` and `history`."""
+        """Return JSON on the period, its doubts and timeline, and the verdict on the present."""
         return {
             "period": self.history.routed.period.to_json(),
             "now": self.now.to_json(),
@@ -172,6 +178,7 @@ class WholePaths:
     def to_json(self) -> Row:
         """Return the routed messages' counts, final results, problems and verdict as JSON."""
         by_cause = []
+        # A root cause's row is its first ending, with the messages and queue managers of all.
         for problems in self._ranked.by_cause:
             endings, amounts = zip(*problems, strict=True)
             qmgrs = join_names(ending.qmgr for ending in endings)
