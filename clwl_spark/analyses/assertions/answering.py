@@ -286,6 +286,7 @@ def _summarize_path(
     """
     ends = _final_destinations(flow, replies)
     flows = [flow, *(reply for reply, _ in replies or ())]
+    # The path as a graph: each put -> the puts that follow it, with their shares.
     onward = {step.hop.place: list(_next_puts(step)) for step in flow.steps}
     return WholePath(
         ends=tuple(ends),
@@ -318,6 +319,7 @@ def _first_unknown(flows: Sequence[Flow], ends: Sequence[Destination]) -> str:
 
     `flows` are those of a put and its replies, and `ends` are their final destinations.
     """
+    # `missed` says why messages do not arrive, and is blank if they do.
     all_fail = all(destination.missed for destination in ends)
     for flow in flows:
         for problem in flow.problems:
@@ -424,7 +426,10 @@ def _next_puts(step: Step) -> Iterator[tuple[Put, float]]:
 
 
 def _longest_path(start: Put, onward: Mapping[Put, Sequence[tuple[Put, float]]]) -> int:
-    """Count the channels on a put's longest path. A loop is not followed a second time."""
+    """Count the channels on a put's longest path. A loop is not followed a second time.
+
+    `onward` has the puts that follow each put. One on another queue manager counts as a channel.
+    """
     lengths: dict[Put, int] = {}
 
     def longest(put: Put) -> int:

@@ -114,7 +114,7 @@ def _line_channels(lines: Lines) -> set[tuple[str, str]]:
 
 
 def _separate_channels_advice(qmgr: str, channels: Collection[tuple[str, str]]) -> str:
-    """Explain how to give two queues different channels."""
+    """Explain how to separate two puts that share these (channel, destination) pairs on `qmgr`."""
     hosts = first_names(sorted({dest for _, dest in channels}))
     return (
         f"give one queue its own cluster and CLUSRCVR on {hosts}, then define a "
@@ -215,6 +215,7 @@ def is_met(measured: Measurement, required: Requirement) -> bool:
     if measured.value is None:
         return False
     compare = _OPERATORS[required.comparison]
+    # `eventual` is the value once waiting messages have been sent. It must pass too.
     values = [measured.value] if measured.eventual is None else [measured.value, measured.eventual]
     return all(compare(_difference_from_target(value, required), 0.0) for value in values)
 
@@ -412,6 +413,8 @@ def _undelivered_texts(path: WholePath) -> list[str]:
 
 def _measure_consumed(path: WholePath) -> Measurement:
     """Return the share of a put's messages on queues with a reader; None if any is unknown."""
+    # `readers` leaves out transmission queues and SYSTEM queues, so it can be empty although
+    # some messages arrive (`missed` is blank).
     if not path.readers and any(not end.missed for end in path.ends):
         return Measurement(None, "the messages do not end on an application queue")
     # A triggered queue counts as read, because MQ starts its application when a message arrives.
@@ -495,6 +498,7 @@ def _single_outages(condition: AnyDown, sender: str, network: SnapshotNames) -> 
     if condition.kind == "channel":
         ends = {(known.channel, known.qmgr) for known in network.channels}
         clustered = [ChannelStopped(channel=channel, to=to) for channel, to in ends]
+        # `senders` has the channels outside clusters, each already as the outage that stops it.
         return [*clustered, *network.senders]
     if condition.kind == "cluster":
         return [ClusterDown(cluster=cluster) for cluster in network.clusters]
@@ -683,7 +687,10 @@ def _mentioned_qmgrs(statement: Statement, network: SnapshotNames) -> Iterator[s
 
 
 def _mentioned_channels(statement: Statement, network: SnapshotNames) -> Iterator[str]:
-    """Yield the channel names in an assertion that must be checked to be cluster channels."""
+    """Yield the channels that an assertion names and that must exist as cluster channels.
+
+    A `stopped` condition may also name a known sender or server channel, which is not yielded.
+    """
     if isinstance(statement.fact, ShareFact) and statement.fact.over:
         yield statement.fact.over
     senders = {sender.channel for sender in network.senders}
@@ -789,6 +796,7 @@ def _evaluate_assertion(
 
 
 def _case_outcome(measurement: Measurement, requirement: Requirement, outages: str) -> _CaseOutcome:
+    """Check one case's value against the assertion. `outages` describes the case for the report."""
     return _CaseOutcome(
         holds=is_met(measurement, requirement),
         violation=violation_size(measurement, requirement),

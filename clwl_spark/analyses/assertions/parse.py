@@ -37,7 +37,8 @@ class OutOfRangeError(InputError):
 class StatementBuilder(Transformer[Token, model.Statement]):
     """Builds a `Statement` while parsing. An omitted optional part arrives as None.
 
-    Each method is named after a rule in `grammar.lark`.
+    Each method is named after a rule in `grammar.lark`. One that parses a fact returns a pair: the
+    fact, and whether the word `never` precedes it.
     """
 
     def start(self, parts: Sequence[Any]) -> model.Statement:

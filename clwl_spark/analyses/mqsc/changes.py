@@ -240,6 +240,7 @@ class _Script:
             for qmgr in hosts
             if exists(self.network, qmgr, "channel", change.channel) is not False
         ]
+        # If all of them lack it, keep them, so that the command is reported as rejected.
         return with_channel or hosts
 
     def _definition_commands(
@@ -313,7 +314,8 @@ class _Script:
     def _local_instances(self, queue: str) -> dict[str, Row]:
         """Return the row of each local queue of this name, by the queue manager that hosts it.
 
-        The host's own definition is preferred to another member's cached record of the queue.
+        The host's own definition is preferred to another member's cached record of the queue. A
+        queue of unknown type counts as local.
         """
         network = self.network
         rows = network.snapshot.select(QUEUES.name, lambda col: col(c.QUEUE) == queue).to_pylist()

@@ -60,7 +60,8 @@ class ObjectState:
         subtype: the type of a queue or channel.
         values: its attributes that differ from their defaults.
         defaults: the defaults of the attributes that clwl interprets.
-        clusters: those that it is shared in; of a queue manager, those that it is a repository of.
+        clusters: those that it is shared in; of a queue manager, those that it is a repository of;
+            of a suspension, those that the queue manager is suspended from.
         initial: uninterpreted attributes that the files state with MQ's default value.
         source: the file and line that it was read from.
         stated: the keywords that the files show.
@@ -81,7 +82,10 @@ class ObjectState:
         return unquote_value(str(self.values.get(keyword, self.defaults.get(keyword, ""))))
 
     def text(self, keyword: str) -> str:
-        """Format an attribute as MQSC, such as `MAXDEPTH(5000)`."""
+        """Format an attribute as MQSC, such as `MAXDEPTH(5000)`.
+
+        An attribute that is not set shows its default value, or "<default>" if that is unknown.
+        """
         value = (self.initial | self.defaults | self.values).get(keyword, "<default>")
         return commands.stored_parameter(keyword, value)
 
@@ -219,6 +223,7 @@ class Edit:
 
     def _suspension_commands(self) -> str:
         """Return the SUSPEND and RESUME QMGR commands that lead to the new suspensions."""
+        # For a suspension, `clusters` are those that the queue manager is suspended from.
         was = (self.old or ObjectState()).clusters
         now = (self.new or ObjectState()).clusters
         suspended = map(commands.suspend, sorted(now - was))
@@ -358,6 +363,7 @@ def _statements_behind(
 
 
 def _authority_state(row: Row | None) -> ObjectState | None:
+    """Represent an authority record as an object whose only attribute is AUTHLIST."""
     return ObjectState(values={"AUTHLIST": row[c.AUTHORITIES] or "NONE"}) if row else None
 
 
@@ -386,7 +392,10 @@ def record_key(row: Row) -> AuthorityKey:
 def _object_states(
     snapshot: Snapshot, qmgrs: set[str], names: set[str]
 ) -> dict[QmgrObjectKey, ObjectState]:
-    """Read the attributes of the objects with these names on these queue managers in a snapshot."""
+    """Read the attributes of the objects with these names on these queue managers in a snapshot.
+
+    Whatever the names, the result also has each queue manager's REPOS and its suspensions.
+    """
     if not qmgrs:
         return {}
 
@@ -408,6 +417,7 @@ def _object_states(
 
 
 def _object_key(table: str, row: Row) -> QmgrObjectKey:
+    """Return a row's (queue manager, kind, name). The name is blank for the kind `qmgr`."""
     table_kind, name_column = _TABLES[table]
     # The table `definitions` holds objects of any kind, and has the kind in a column.
     kind = table_kind or row[c.KIND]
@@ -438,6 +448,7 @@ def object_state(network: Network, key: QmgrObjectKey) -> ObjectState | None:
     for table, row in _rows_of_object(network, key):
         _add_row_to_state(state, table, row)
         is_found = True
+    # Snapshots record REPOS on the queue manager's CLUSRCVR rows, and not on its own row.
     if kind == "qmgr":
         for row in network.rows(TABLES["cluster_channels"], qmgr, c.QMTYPE, QmType.REPOS):
             _add_cluster(state, "REPOS", row[c.CLUSTER])
@@ -451,6 +462,7 @@ def _rows_of_object(network: Network, key: QmgrObjectKey) -> Iterator[tuple[str,
         # The table `definitions` has a blank kind, because it holds objects of any kind.
         if table_kind not in ("", kind):
             continue
+        # A queue manager's key has a blank name, but its rows have its real one.
         for row in network.rows(TABLES[table], qmgr, name_column, name or qmgr):
             if row.get(c.KIND, kind) == kind:
                 yield table, row
@@ -484,8 +496,13 @@ def _add_uninterpreted(state: ObjectState, row: Row) -> None:
 
 
 def _add_interpreted(state: ObjectState, table: str, row: Row) -> None:
-    """Add the attributes that have a column each in a table, and their defaults."""
+    """Add a row's attribute columns to `state`, under their MQSC keywords.
+
+    Each attribute gets an entry in `defaults`. It also goes into `stated` unless it is null, and
+    into `values` if it differs from its default.
+    """
     for column, attribute in ATTRIBUTES[table].items():
+        # These, such as SUSPEND and the backlog, are not compared as attributes of this object.
         if attribute.keyword in _STORED_APART:
             continue
         default = attribute.null_equals

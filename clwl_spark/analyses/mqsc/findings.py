@@ -71,6 +71,7 @@ def change_finding(  # noqa: PLR0913  (the fields of a finding)
         *about,
         text,
         fix,
+        # A harmful or unknown verdict decides the impact. Otherwise the kind of finding does.
         _IMPACTS.get(verdict) or _INFORMATION.get(kind, Impact.RISK),
         established=verdict != Verdict.UNKNOWN,
         confirm=confirm,

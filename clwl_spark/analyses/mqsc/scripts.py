@@ -142,7 +142,10 @@ class Interpreter:
         return ""
 
     def _record(self, statement: ScriptStatement, new: _Object | None) -> None:
-        """Record a command's result on each member of a queue-sharing group that it changes."""
+        """Record an object's state after a command, for later commands. It is None if deleted.
+
+        With QSGDISP(SHARED) or GROUP, the state applies to the whole queue-sharing group.
+        """
         for key in statement.reached(self.network.snapshot):
             # Another member keeps a private object of the same name.
             if key == statement.key or not self._is_private(key):
@@ -165,7 +168,7 @@ class Interpreter:
         if statement.rejection or not (command and is_defining):
             return statement.rejection
         new = self._look_up(key)
-        if new is None:
+        if new is None:  # A later DELETE, for example, leaves nothing to check.
             return ""
         # Only an ALTER is checked against the old object. A changed DEFINE may be meant for a queue
         # manager that is built from scratch, where there is none.
@@ -295,6 +298,8 @@ class Interpreter:
         assumed = "QMGR" if self.network.is_scripted(statement.qmgr) else ""
         actual = old.values.get("QSGDISP", assumed) if old else ""
         stated = statement.stated("QSGDISP") or "QMGR"
+        # `_REACHED_BY` lists the QSGDISP values with which a command can act on such an object.
+        # An object that is missing, or whose QSGDISP is unknown, has no entry and no conflict.
         if actual not in _REACHED_BY or stated in _REACHED_BY[actual]:
             return ""
         return f"it has QSGDISP({actual}), but the command is for QSGDISP({stated})"
@@ -485,6 +490,8 @@ class Interpreter:
 def _value_conflicts(name: str, state: _Object) -> Iterator[str]:
     """Yield the reasons why an object cannot have its attributes together."""
     values = dict(state.values)
+    # The files may not show whether CLUSTER or CLUSNL puts a queue in its cluster. Such a queue
+    # must still obey the rules for clustered objects.
     if _SOME_CLUSTER in values:
         values["CLUSTER"] = values[_SOME_CLUSTER]
     return attribute_conflicts(name, values)
@@ -532,6 +539,7 @@ def named_object(statement: ScriptStatement) -> tuple[str, str]:
     # `keyword` is the attribute that names the object. It is blank if the command's own name does.
     kind, keyword = COMMAND_REFERENCES.get(statement.words, ("", ""))
     command = statement.parsed
+    # OBJTYPE is given in SET AUTHREC, whose profile is checked only if it is a queue's.
     if not (kind and command) or command.values.get("OBJTYPE", "QUEUE") != "QUEUE":
         return "", ""
     name = command.values.get(keyword, "") if keyword else command.name
@@ -588,6 +596,8 @@ def _stored_object(network: Network, key: QmgrObjectKey) -> _Object | None:
     if state is None:
         return None
     qmgr, kind, _ = key
+    # `state.values` omits attributes that have their default value. Add those that the files
+    # state explicitly, if they can make MQ reject a command, as USAGE(NORMAL) can.
     stated_defaults = state.stated & {*_INITIAL, "TOPICSTR"}
     values = {keyword: state.get(keyword) for keyword in {*state.values, *stated_defaults}}
     # If the definition is whole, the attributes that it omits have their initial values.
@@ -628,7 +638,8 @@ def _is_group(values: Mapping[str, str]) -> bool:
 def _initial_values(kind: str, subtype: str) -> dict[str, str]:
     """Return MQ's defaults for the attributes that decide whether a DEFINE or ALTER is valid."""
     parameters = syntax.parameters("DEFINE", kind, subtype)
-    # A fixed attribute is one that cannot be altered.
+    # These are the few in `_INITIAL`, such as USAGE, and those of a subscription that cannot be
+    # altered (`is_fixed`). Without their defaults, a later change to one would go unnoticed.
     return {
         keyword: _INITIAL.get(keyword) or initial_value(kind, subtype, keyword)
         for keyword, rule in parameters.items()
@@ -736,7 +747,10 @@ def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None
 
 
 def display_files(texts: Mapping[str, str], statements: Sequence[ScriptStatement]) -> list[str]:
-    """Return the files that have DISPLAY output and none of the commands."""
+    """Return the names of the files that are DISPLAY output instead of scripts.
+
+    `statements` are the commands that were read from `texts`. A file with any of them is a script.
+    """
     others = sorted(texts.keys() - {statement.file for statement in statements})
     return [
         file
@@ -801,6 +815,7 @@ def run_statements(
     ]
     failures, warnings = _find_failures(network, statements)
     accepted = [statement for statement in statements if statement not in failures]
+    # Only MQSC with a known queue manager is applied. Other lines are reported as unreadable.
     tried = [statement for statement in accepted if statement.qmgr and statement.action]
     snapshot, unapplied = apply_statements(network.snapshot, tried, outages)
     # `rejects` are the lines that could not be read, and `unapplied` those that failed to apply.
@@ -895,6 +910,7 @@ def _read_definitions(statements: Iterable[ScriptStatement]) -> list[FileReading
 
 
 def _as_script_command(statement: ScriptStatement) -> ScriptCommand:
+    """Convert a statement to the form in which ingest's parser passes on a command."""
     verb, _, _ = statement.action.partition(" ")
     return ScriptCommand(statement.line, statement.text, verb, cut=statement.is_cut)
 

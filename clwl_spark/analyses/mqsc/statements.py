@@ -105,6 +105,7 @@ class ScriptStatement:
     @cached_property
     def rejection(self) -> str:
         """Why any queue manager would reject this MQSC command, whatever its objects; or blank."""
+        # An incomplete command, or one without a queue manager, has a `problem` instead.
         return rejection_reason(self.text) if self.qmgr and not self.is_cut else ""
 
     @cached_property

@@ -170,6 +170,7 @@ def apply_to_earlier_files(states: Sequence[FileState]) -> None:
 
 
 def _alter_in_files(files: Sequence[FileState], key: Key, attributes: Attributes) -> None:
+    """Apply an ALTER's attributes to each of these files' definitions of an object, in place."""
     for state in files:
         old = state.objects[key]
         state.objects[key] = replace(old, attributes=old.attributes | attributes)
@@ -216,7 +217,7 @@ def _adopt_clusters(state: FileState, winner: FileState, key: Key, lists: Nameli
     winning_phrase = _describe_membership(winning, losing, lists)
     if losing_phrase == winning_phrase:
         return
-    is_older = "" < _altered_at(losing) < _altered_at(winning)
+    is_older = "" < _altered_at(losing) < _altered_at(winning)  # False unless both have a date.
     if not is_older:
         reason = (
             f"the files disagree: {losing.name} is {losing_phrase} at "
@@ -476,6 +477,8 @@ def _file_rows(
     An object that cannot be used also stops the file from counting as a complete list of its kind
     of object.
     """
+    # The kinds with a rejected displayed object, and those with a rejected definition. Only the
+    # former can make a list of cluster objects incomplete.
     unread_kinds = {*state.unread}
     failed_kinds = set()
     for definition in state.objects.values():

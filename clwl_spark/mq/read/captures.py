@@ -124,6 +124,7 @@ class _LastCommand:
 
 
 def _displayed_table(object_type: str) -> str:
+    """Return the table that stores a DISPLAY's type of object; '' if it is not listed."""
     return _TABLES.get(object_type.upper(), "")
 
 
@@ -320,7 +321,7 @@ def _parse_filters(text: str) -> dict[str, str] | None:
     """Return the parameters that filter a DISPLAY, by keyword; None if they cannot be parsed.
 
     For example, `TYPE(QLOCAL) DESCR` gives {"TYPE": "QLOCAL"}. A keyword without a value only
-    selects an attribute to show, so it is not a filter.
+    selects an attribute to show, so it is not a filter. WHERE always counts as one.
     """
     parameters = list(_leading_parameters(text))
     # Only closing punctuation, a pipe, a redirection or a comment may follow the parameters.

@@ -82,6 +82,7 @@ class Deployment:
 
 def is_qmgr_name(name: str) -> bool:
     """Return whether MQ accepts a name for a queue manager."""
+    # MQ allows a slash, but the pattern does not, so check it as if it were a dot.
     return QMGR_NAME.fullmatch(name.replace("/", ".")) is not None
 
 

@@ -199,6 +199,7 @@ def _merge_definitions(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
     # Keep the first of two equal rows, so that its file and line remain the row's source.
     if (older.values, older.stamp, older.partial) == (newer.values, newer.stamp, newer.partial):
         return older
+    # The comparison with '' ensures that both rows have a date.
     if not newer.partial and "" < older.stamp < newer.stamp:
         return newer
     merged = values.overlay_definition_rows(older.values, newer.values)
@@ -267,6 +268,8 @@ def _with_later_counts(row: SourcedRow, later: SourcedRow) -> SourcedRow:
 def _overlay_stated(newer: SourcedRow, older: SourcedRow) -> SourcedRow:
     """Return an MQ object's older row, overwritten with the values that the newer one states."""
     stated = {column: value for column, value in newer.values.items() if newer.knows(column)}
+    # `_fill_gaps` merges the rows' times and known columns. Its values are replaced, because it
+    # would overwrite a null that the newer row states.
     return replace(_fill_gaps(newer, older), values={**older.values, **stated})
 
 

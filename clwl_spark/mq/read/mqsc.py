@@ -279,9 +279,10 @@ def is_mqsc_command(text: str, *, changing: bool = False) -> bool:
     With `changing`, the command must also change a type of object that snapshots store.
     """
     verb, word = verb_and_object_type(text)
+    # `VERBS` and `OBJECTS` cover only the commands that change stored objects.
     if verb in VERBS and word in OBJECTS:
         return True
-    return bool(word) and not changing
+    return bool(word) and not changing  # `word` is '' if the text is not MQSC.
 
 
 def verb_and_object_type(text: str) -> tuple[str, str]:
@@ -397,6 +398,7 @@ def _parse_dumped_define(text: str) -> Command | None:
     model = _parse_cached(with_dummy_name)
     if model is None:
         return None
+    # The attributes are copied, so that a caller's changes do not reach the cache.
     return model._replace(name=head["name"], attributes=dict(model.attributes))
 
 

@@ -52,8 +52,10 @@ class _NameEvidence:
         # An RQMNAME that is also the name of a QREMOTE is an alias, and not a real queue manager.
         aliases = _names_of_type(objects, "QREMOTE")
         self.referenced = _values_of(objects, "RQMNAME") - aliases
+        # `others` are the files whose queue managers are already known.
         self.referenced |= {name for reading in others for name in reading.qmgrs}
         self.clusters = _values_of(objects, "CLUSTER")
+        # Channel name -> its number of definitions. Two suggest that the files have both ends.
         self.channel_ends = Counter(
             definition.name for definition in objects if definition.subtype in MESSAGE_CHANNEL_TYPES
         )
@@ -83,9 +85,9 @@ class _NameEvidence:
         return name if name in referenced and name.upper() in file_name_words(path) else ""
 
     def _own_channel_names(self, defined: Sequence[Definition]) -> str:
-        """Join the names of a script's channels in which its queue manager's name may appear.
+        """Return a script's channel names as one text, to search for its queue manager's name.
 
-        These are its CLUSRCVRs, and the message channels whose other end is also in the files.
+        Only its CLUSRCVRs count, and the message channels whose other end is also in the files.
         """
         return " ".join(
             definition.name
@@ -329,6 +331,7 @@ class Owners:
     @property
     def nameless(self) -> list[str]:
         """The MQSC files whose queue manager is still unknown."""
+        # `error` also covers files that cannot be parsed again, such as DISPLAY output.
         return [
             reading.source for reading in self.readings if reading.error or _is_nameless(reading)
         ]
@@ -621,6 +624,7 @@ def _outbound_xmitqs(objects: Sequence[tuple[str, Definition]]) -> set[tuple[str
     """
     receivers = _names_of_type([definition for _, definition in objects], "RCVR", "RQSTR")
     xmitqs = {(qmgr, definition.name) for qmgr, definition in objects if _is_xmitq(definition)}
+    # A sender has the same name as its receiver. Remove the XMITQs of the senders that have one.
     return xmitqs - {
         (qmgr, definition.attributes.get("XMITQ"))
         for qmgr, definition in objects

@@ -573,7 +573,10 @@ def _command_failure(item: Mapping[str, object], line: int) -> CommandFailure:
 
 
 def _attributes_by_object(parameters: dict[str, Any]) -> Iterator[Attributes]:
-    """Yield a reply's attributes, once for each of its "objects" if it lists any."""
+    """Yield the MQSC attributes of each object in a reply, which normally has just one.
+
+    If the reply has a list of "objects", its other parameters apply to every one of them.
+    """
     parts = parameters.get("objects")
     if not isinstance(parts, list):
         yield _to_attributes(parameters)
@@ -612,6 +615,7 @@ def _to_attributes(parameters: Mapping[str, object]) -> Attributes:
         if isinstance(value, list)
         else ("" if value is None else str(value).strip())
         for key, value in parameters.items()
+        # These two keys are not MQSC attributes. The callers read them separately.
         if key not in ("objects", "qmgr")
     }
 

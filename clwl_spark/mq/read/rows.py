@@ -192,7 +192,10 @@ def _queue_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
 
 
 def _channel_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
-    """Yield a channel definition's table rows: one per cluster, or one for an SDR, RCVR etc."""
+    """Yield a channel definition's table rows: one per cluster, or one for an SDR, RCVR etc.
+
+    A CLUSRCVR or CLUSSDR that is in no cluster gives no row.
+    """
     if definition.subtype in MESSAGE_CHANNEL_TYPES:
         yield _message_channel_row(definition, context)
         return

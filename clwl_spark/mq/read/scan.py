@@ -241,7 +241,8 @@ def _locate_lines(text: str, scalar: _Scalar, line_number: int) -> Iterator[tupl
     """Yield (line number in the file, line) for a YAML value that starts on line `line_number`."""
     position = scalar.start
     for line in scalar.value.splitlines():
-        # Locate the line by its first word, which folding leaves intact.
+        # Locate the line by its first word, which folding leaves intact. The search is limited for
+        # speed, and a line that is not found gets the previous line's number.
         word = next(iter(line.split()), "")
         word_start = text.find(word, position, min(scalar.end, position + 10_000))
         if word_start >= 0:

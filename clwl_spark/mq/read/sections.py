@@ -421,8 +421,10 @@ class _Splitter:
         self.is_ended = False  # A typed END, unlike an echoed one, holds until runmqsc restarts.
 
     def add(self, event: Event) -> None:
+        """Add the file's next event to the current section, or to a new one if it starts one."""
         self._open_section_if_new(event)
         self.events.append(event)
+        # Echo numbers and a typed END are tracked, because they show where the next session starts.
         if isinstance(event, ScriptCommand):
             if event.number:
                 self.last_echo_number = event.number
@@ -438,6 +440,7 @@ class _Splitter:
         self.last_echo_number = 0
 
     def _open_section_if_new(self, event: Event) -> None:
+        """Close the current section if `event` begins another session or queue manager."""
         section = _section_after_end(self.current, event) if self.is_ended else None
         section = section or _section_started_by(self.current, event, self.last_echo_number)
         if section:

@@ -191,6 +191,7 @@ def _existing_key(key: AuthorityKey, existing: Iterable[AuthorityKey]) -> Author
 
 
 def _is_for_qmgr(key: AuthorityKey) -> bool:
+    """Return whether an authority record is about access to the queue manager itself."""
     # The profile @class is about creating objects of a type, and is a record of its own.
     return key.objtype == "QMGR" and key.profile.lower() != _CLASS
 
@@ -381,7 +382,8 @@ def rule_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
 def _lists_all_rules(state: FileState) -> bool:
     """Return whether a file lists all CHLAUTH rules, so that it replaces the stored ones.
 
-    An unfiltered DISPLAY CHLAUTH does. A complete dump counts only if it has at least one rule.
+    An unfiltered DISPLAY CHLAUTH does. A complete dump counts only if it has at least one rule,
+    because dmpmqcfg can be told to export objects without rules.
     """
     subjects = ["CHLAUTH", DUMP] if state.rules else ["CHLAUTH"]
     return any(capture and capture.whole for capture in map(state.captured.get, subjects))

@@ -167,6 +167,7 @@ def _invalid_parameter(
 def _has_misplaced_quote(text: str) -> bool:
     """Return whether a single value has several parts and a quote, as in DESCR('a' 'b')."""
     before_quote, quote, _ = text.partition("'")
+    # A quote within nested parentheses, as in the value NAME('a'), is not a mistake.
     return bool(quote) and "(" not in before_quote and len(LIST_ITEM.findall(text)) > 1
 
 
@@ -207,8 +208,7 @@ def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
     values = command.values
     # Some kinds state their type in a keyword, as channels do in CHLTYPE.
     type_keyword = syntax.TYPE_KEYWORDS.get(kind)
-    # Some kinds state their type in a keyword, as channels do in CHLTYPE. ALTER AUTHINFO can omit
-    # it, and `_required_keywords` covers DEFINE AUTHINFO.
+    # ALTER AUTHINFO can omit its type, and `_required_keywords` covers DEFINE AUTHINFO.
     if type_keyword and verb in _DEFINING and type_keyword not in values and kind != "authinfo":
         yield f"{verb} {command.word} needs {type_keyword}"
     if not _must_be_complete(command):

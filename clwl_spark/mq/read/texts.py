@@ -127,6 +127,8 @@ def _with_script(
     # MQ's output and calls of runmqsc show where they came from, unlike a plain script.
     is_named = any(isinstance(event, SessionStart | QmgrHint | DisplayObject) for event in events)
     has_inserts = any(map(_has_insert, events))
+    # A script without a name is always kept. A named file is kept only if it has variables to
+    # fill in, and is for a single queue manager.
     keeps_text = (has_inserts and len(reading.states) == 1) if is_named else has_commands
     if reading.error and has_inserts:
         reading = replace(reading, error=f"{reading.source}: {_INSERTS_NEED_QMGR}")

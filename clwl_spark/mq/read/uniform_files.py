@@ -195,6 +195,7 @@ def _in_run_order(readings: Sequence[FileReading], cluster: _Cluster) -> list[Fi
     """
     position = {file.reading.source: float(at) for at, file in enumerate(cluster.files)}
     own_positions = [position[file.reading.source] for file in cluster.scripts if file.owner]
+    # A shared script that comes too late moves to just before the first member's own script.
     before_first_own = min(own_positions, default=math.inf) - 0.5
     for file in cluster.shared_scripts:
         source = file.reading.source

@@ -310,7 +310,10 @@ def uninterpreted_from_display(kind: str, subtype: str, attributes: Attributes) 
 
 @lru_cache(maxsize=4096)
 def _quote_displayed(keyword: str, value: str) -> str:
-    """Add MQSC quotes to a value from DISPLAY output where needed, item by item for a list."""
+    """Add MQSC quotes to a value from DISPLAY output where needed, item by item for a list.
+
+    An empty value becomes ' ', which is how MQSC writes a blank.
+    """
     items = (
         element.strip() or " "
         for element in (value.split(",") if keyword in syntax.LISTS else [value])

@@ -194,6 +194,7 @@ def _written_at(document: Document, data: Document) -> WrittenAt | None:
     """
     created = document.get("eventCreation")
     epoch = whole_number(created.get("epoch")) if isinstance(created, dict) else None
+    # The limit is after the year 6000, so a greater value is not a real time in seconds.
     if isinstance(epoch, int) and 0 < epoch < 1 << 37:
         return WrittenAt(epoch, text_field(data, "endDate"), text_field(data, "endTime"))
     return None

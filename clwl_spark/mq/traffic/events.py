@@ -264,7 +264,7 @@ def _count_records(
     An invalid interval raises `RecordError` for the whole message.
 
     `groups` has the statistics of each queue or channel, and `read` converts one of them to its
-    columns. `kind` becomes the `Record.kind` of the rows.
+    columns. `kind` is `ACCOUNTING` if the message counts only one connection, and else ''.
     """
     for statistics in groups:
         interval = _statistics_interval(document, data)

@@ -55,6 +55,7 @@ def split_json_documents(text: str) -> Iterator[JsonItem]:
                 if TOO_DEEP in str(error)
                 else "invalid or truncated JSON, on this line or a later one"
             )
+            # The marker's line is left as 0, because the caller derives it from the offset.
             yield JsonItem(at, "", UnreadableText(0, near, why))
             following = starts.search(text, at + 1)
             at = following.start() if following else len(text)
@@ -246,8 +247,8 @@ def decode_records(data: bytes, start: int = 0) -> str:
     """
     rest = decode(data[start:])
     head = decode(data[:_HEAD_BYTES])
-    if start and (names := smf.SIGN.search(head)):
-        return names[1] + "\n" + rest
+    if start and (smf_header := smf.SIGN.search(head)):
+        return smf_header[1] + "\n" + rest
     if start and counters.SIGN.search(head):
         return counters.metric_preamble(decode(data[:start])) + rest
     return rest

@@ -142,13 +142,13 @@ def _count_record(
     """
     from_time, to_time = interval
     remote = cells.get("remoteqmgrorapp", "") if kind == "CHANNEL" else ""
-    # A remote name that is blank or consists only of dots is unknown.
     return Record(
         "observed_counts",
         {
             "qmgr": _required_cell(cells, "qmgr"),
             "object_type": kind,
             "object_name": name,
+            # A remote name that is blank or consists only of dots is unknown.
             "remote_qmgr": "" if set(remote) <= _NO_NAME else remote,
             "from_time": from_time,
             "to_time": to_time,
@@ -178,6 +178,7 @@ def _read_interval(cells: Cells, begin_event: str, end_event: str) -> tuple[Loca
 
 
 def _event_time(cells: Cells, event: str) -> LocalTime:
+    """Parse the time of an event such as "open" from the cells "opendate" and "opentime"."""
     return parse_local_time(cells.get(f"{event}date", ""), cells.get(f"{event}time", ""))
 
 

@@ -71,6 +71,7 @@ def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
         "object_type": "TOPIC" if fields.get("messaging.destination.type") == "topic" else "QUEUE",
         "object_name": name,
         "object_qmgr": _object_qmgr(fields, route, qmgr, name),
+        # MQPUT1 never binds to a destination. For an MQPUT, the open options are not known.
         "bind": Bind.NOT_FIXED.value if call == "MQPUT1" else None,
         # A span has no handle, so each object of a connection counts as one.
         "open_id": hash_to_open_id(qmgr, client, name) if client and call == "MQPUT" else None,
