@@ -96,6 +96,8 @@ def _suspected_unless_recent(
 
 def _is_connect(denial: _Denial, values: dict[str, str]) -> bool:
     """Return whether a denial is of the connection, and not of access to an object."""
+    # Only "not-authorized" names an object. The other kinds, such as a CHLAUTH rule or a wrong
+    # password, refuse the connection. A tool's denial has no object, so it counts as one of those.
     return denial.kind != "not-authorized" or values.get("type") == "qmgr"
 
 
@@ -117,7 +119,7 @@ def _denial_finding(
         fill_template(meaning.summary, values),
         fill_template(meaning.fix, values),
         Impact.HARM if identity else Impact.SUSPECTED,
-        established=kind != "user-rejected",
+        established=kind != "user-rejected",  # That entry does not say why it was rejected.
         confirm=fill_template(meaning.confirm, values),
         evidence=tuple(event.evidence for event in events),
         entries=sum(event.count for event in events),
@@ -310,7 +312,10 @@ def _name_and_type(keyword: str, name: str, kind: str) -> dict[str, Any]:
 
 
 def _grant_command(user: str, name: str, kind: str, permissions: set[str]) -> str:
-    """Build the SET AUTHREC command that grants a user permissions on an object."""
+    """Build the SET AUTHREC command that grants a user permissions on an object.
+
+    A value that is not known is `...`, which becomes a placeholder for the reader to fill in.
+    """
     added = sorted(permission.upper() for permission in permissions)
     attributes = _name_and_type("PROFILE", name, kind) | {
         "PRINCIPAL": user or ...,

@@ -152,8 +152,8 @@ def _failed_call_findings(estate: Estate, files: EvidenceFiles, symptom: Symptom
         for call in symptom.calls()
         if call.name or call.reason not in logged_reasons
     ]
-    # Downgrade the findings that may rest on a guessed queue manager name. Only one that was
-    # checked against the definitions can, and such a finding has `retry`.
+    # A finding with `retry` was checked against the definitions. It is downgraded if a queue
+    # manager's name in them was only guessed.
     return [
         estate.guesses.applied_to(finding) if finding.retry else finding for finding in findings
     ]
@@ -161,8 +161,8 @@ def _failed_call_findings(estate: Estate, files: EvidenceFiles, symptom: Symptom
 
 def _failed_put_findings(estate: Estate, failures: list[Failure]) -> list[Finding]:
     """Explain the puts that were refused, and the messages that were dead-lettered or wait."""
-    # Downgrade the findings that may rest on a guessed queue manager name. Only one that was
-    # checked against the definitions can, and such a finding has `retry` or is `established`.
+    # A finding that has `retry` or is `established` was checked against the definitions. It is
+    # downgraded if a queue manager's name in them was only guessed.
     return [
         estate.guesses.applied_to(finding) if finding.retry or finding.established else finding
         for finding in failure_findings(failures, estate.paths)

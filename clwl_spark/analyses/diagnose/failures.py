@@ -168,6 +168,8 @@ def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) ->
 
     # A 2035 is only a hint, so that the queue manager's log entry on the denial absorbs it.
     is_denied = code == NOT_AUTHORIZED
+    # Browsed dead letters explain the vaguer findings that this queue manager, or an unnamed one,
+    # has dead letters.
     dead_letters = (("dead letters", put.qmgr), ("dead letters", ""))
     return Finding(
         f"reason-{code}",
@@ -315,7 +317,11 @@ def call_findings(calls: FailedCalls, paths: Paths | None) -> Iterator[Finding]:
 def _logged_call_finding(
     call: Call, occurrences: Occurrences, paths: Paths | None, *, is_old: bool
 ) -> Finding:
-    """Build the finding for a logged call. `is_old` means that its log continues for hours."""
+    """Build the finding for a failed MQ call in an application's log.
+
+    It is harm only if the call is recent, names a queue, channel or user, and has a reason that a
+    retry does not normally cure. `is_old` means that the log continues for hours after the call.
+    """
     finding = _call_finding(call, _call_evidence(call, occurrences))
     finding = replace(finding, entries=occurrences.total)
     is_recent = occurrences.time and not is_old

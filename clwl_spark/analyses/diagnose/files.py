@@ -344,7 +344,7 @@ class _Sorter:
         return has_evidence, remainders
 
     def _without_message_bodies(self, block: str, passages: Sequence[Passage]) -> str:
-        """Remove the bodies of browsed messages from a block, if its passages have any."""
+        """Blank out any browsed messages' bodies, so that they are not parsed as definitions."""
         has_bodies = any(self.found.browsed.is_reading(passage.source) for passage in passages)
         return browsed.without_bodies(block) if has_bodies else block
 
@@ -386,6 +386,8 @@ class _Sorter:
         """
         found = self.found
         text = passage.text
+        # _NO_LOG_LINE finds a line that is no log entry. It skips the first line, so it proves
+        # something only if more follow. The first 16K characters are enough to tell that.
         has_several_lines = text.count("\n", 0, 1 << 14) > 1
         has_only_log_lines = has_several_lines and not _NO_LOG_LINE.search(text)
         if has_only_log_lines:
@@ -467,7 +469,8 @@ def _split_export(blocks: Iterator[str], name: str) -> Iterator[str]:
         parts.append(block)
         size += len(block)
         quotes += block.count('"')
-        # After an odd number of quotes, the text ends inside a quoted cell.
+        # After an odd number of quotes, the text ends inside a quoted cell. The doubled limit
+        # keeps a stray quote from making the chunk grow without end.
         is_in_cell = is_table and quotes % 2 and size < 2 * limits.EXPORT_BYTES
         if size <= limits.EXPORT_BYTES or is_in_cell:
             continue
@@ -522,6 +525,7 @@ def _is_csv_export(text: str) -> bool:
 
 def _has_configuration(text: str) -> bool:
     """Return whether a text has a line that looks like MQSC or DISPLAY output."""
+    # A pattern marks the start of a line by a newline, so the first line needs one too.
     return any(pattern.search(f"\n{text}") for pattern in _CONFIGURATION)
 
 

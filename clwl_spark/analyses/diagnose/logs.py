@@ -104,6 +104,8 @@ def _standalone_findings(logs: ErrorLogs) -> Iterator[Finding]:
             finding = replace(_error_finding([event]), impact=Impact.RISK, subjects=())
             yield _limit_certainty(finding, event)
         elif event.meaning.role == "problem":
+            # The channel has dead-lettered messages. This subject merges the finding with others
+            # about the queue manager's dead letters.
             finding = replace(_error_finding([event]), subjects=(("dead letters", event.qmgr),))
             yield _limit_certainty(finding, event)
 
@@ -114,6 +116,7 @@ def _events_by_channel(logs: ErrorLogs) -> dict[tuple[Log, str], list[LogEvent]]
     for event in logs.events.values():
         role = event.meaning.role
         is_denial_without_channel = role == "authority" and "channel" not in event.values
+        # `_standalone_findings` and `authority_findings` report these instead.
         if role in ("risk", "problem") or is_denial_without_channel:
             continue
         name = event.values.get("channel") or event.values.get("queue")
@@ -385,6 +388,7 @@ def _cases_by_cause(failure: _Failure) -> list[_Case]:
     cause = failure.cause.meaning
     is_unexplained = cause.role == "unknown" and not failure.has_abended
     was_cut_off = cause.role == "dropped" and failure.has_abended
+    # A stray connection, such as a port scanner's, fails before it names a channel.
     is_stray = not failure.is_named and (cause.kind == "invalid-data" or was_cut_off)
     has_stayed_down = failure.started < failure.failed and failure.history.status != "RUNNING"
     return [
@@ -511,6 +515,7 @@ def _error_finding(errors: Sequence[LogEvent]) -> Finding:
         cause.values.get("queue") or channel or values.get("name") or values["host"],
         fill_template(meaning.summary, values),
         fill_template(meaning.fix, values),
+        # A mere symptom, such as a broken connection, does not prove a cause.
         established=meaning.role in ("failure", "problem", "risk"),
         confirm=fill_template(meaning.confirm, values),
         evidence=tuple(error.evidence for error in errors),
@@ -564,6 +569,7 @@ def _error_subjects(
     """Return the keys by which an error's finding is merged with others.
 
     A "status" subject is this end of a channel, and a "channel" subject joins both of its ends.
+    A stopped channel has only the first, so it is not merged with errors at the other end.
     """
     subjects: list[tuple[str, ...]] = []
     if cause.values.get("queue"):

@@ -51,6 +51,7 @@ def with_account(
 
     if has_records(context.lake):
         inquiry = Inquiry(context.during(last_day))
+        # The lake's records say nothing about the puts in the user's own files.
         refuted = set() if estate.has_traffic else _refuted_by_records(inquiry, snapshot_id)
         findings = [_unless_refuted(finding, refuted) for finding in findings]
         failed_in_files = _failed_in_files(estate)
@@ -118,6 +119,7 @@ def _unless_refuted(finding: Finding, refuted: set[StoredCause]) -> Finding:
     # A finding about a channel's status has no root causes, so it is matched as that channel being
     # down.
     causes = finding.root_causes or {StoredCause("CHANNEL_DOWN", finding.qmgr, finding.object)}
+    # Messages met the fault if MQ recorded that, or if routed messages ended because of it.
     is_seen = finding.recorded or (
         finding.root_causes and any(flow.messages for flow in finding.flows)
     )

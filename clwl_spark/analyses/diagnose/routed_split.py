@@ -461,13 +461,14 @@ def _other_repository(repositories: Sequence[str], qmgr: str) -> str:
 
 
 def _define_receiver(member: _NewMember, cluster: str, priority: int) -> str:
+    """Return the MQSC that copies a member's CLUSRCVR into `cluster`, with a new CLWLPRTY."""
     return commands.define(
         "CHANNEL",
         member.channel,
         CHLTYPE="CLUSRCVR",
         LIKE=member.model.get(c.CHANNEL),
         CLUSTER=cluster,
-        CLUSNL="",
+        CLUSNL="",  # LIKE would copy a namelist, which cannot be combined with CLUSTER.
         CLWLPRTY=priority,
     )
 

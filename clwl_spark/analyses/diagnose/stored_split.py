@@ -115,7 +115,8 @@ def stored_split(
         return None
     since = max(filter(None, starts))
     # A row that began earlier also counts messages from before that time, so read the shares again
-    # for only the later period. Forwarded messages do not matter, because they end in other rows.
+    # for only the later period. That is needless if the row forwarded all its messages, because
+    # they are counted in the rows where they end.
     if any(_spans(row, since) and row.forwarded < row.messages for row in shares.rows):
         ends = [row.ends_at for row in shares.rows]
         until = None if None in ends else max(filter(None, ends))

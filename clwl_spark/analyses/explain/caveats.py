@@ -421,7 +421,7 @@ def _spellings(kind: str, name: str, rows: Iterable[Row], column: str) -> _Spell
 
 
 def _names_in_any_case(put: PlannedPut) -> Iterator[_Spellings]:
-    """Look up the names that a put uses, ignoring letter case."""
+    """Yield the objects that match each name whose letter case could change a put's route."""
     if put.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
         yield from _topic_string_spellings(put)
         return
@@ -438,7 +438,11 @@ def _names_in_any_case(put: PlannedPut) -> Iterator[_Spellings]:
 
 
 def _topic_string_spellings(put: PlannedPut) -> Iterator[_Spellings]:
-    """Look up each level of the topic string, if the publication stays on its queue manager."""
+    """Yield the topic objects at each level of a topic string, ignoring letter case.
+
+    This is only for a publication that stays on its queue manager, because it may have missed a
+    cluster topic whose string differs in case.
+    """
     strings = _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else []
     for string in strings:
         topics = put.index.lookup(TOPICS, c.TOPICSTR, [string], any_case=True)
@@ -568,6 +572,8 @@ def _check_unmodelled_attributes(put: PlannedPut) -> Iterator[Finding]:
 
 def _caveat_applies(put: PlannedPut, caveat: Caveat) -> bool:
     """Return whether an attribute that routing does not model, such as CLWLEXIT, affects a put."""
+    # Attributes of other objects, and those for publications, count on any queue manager. The
+    # caller checks that the put involves their object.
     if caveat.kind != "QMGR" or caveat.applies_to == ObjectType.TOPIC:
         return True
     # Any other attribute of a queue manager matters only for puts on that queue manager. An exit

@@ -243,7 +243,7 @@ def _sender_details(
     snapshot = paths.network.snapshot
     qmgr = put.qmgr
     snapshot_id = put.snapshot_id
-    recent = snapshot.memo.get("senders", lambda: Memo(_MAX_CACHED_SENDERS))
+    sender_cache = snapshot.memo.get("senders", lambda: Memo(_MAX_CACHED_SENDERS))
     topology = snapshot.topology_for([put])
 
     def has_own_view(table: str) -> bool:
@@ -259,7 +259,7 @@ def _sender_details(
         epoch = count_history_resets(snapshot, qmgr, catalog.valid_up_to(snapshot_id))
         return epoch, view, incomplete_repository_views(qmgr, snapshot_id, topology, view)
 
-    epoch, view, incomplete = recent.get(qmgr, of_qmgr)
+    epoch, view, incomplete = sender_cache.get(qmgr, of_qmgr)
     clusters = frozenset(candidate[c.INSTANCE_CLUSTER] for candidate in plan.candidates)
     # The repositories that the sender asks depend only on these values, so puts can share the
     # result.
@@ -267,7 +267,7 @@ def _sender_details(
     return SenderDetails(
         reset_epoch=epoch,
         is_defined=qmgr in snapshot.qmgrs(),
-        asks=recent.get(lookup_key, lambda: first_open_repositories(plan, topology)),
+        asks=sender_cache.get(lookup_key, lambda: first_open_repositories(plan, topology)),
         view=dict(view),
         authority=authority_note(snapshot, put, plan),
         partly=incomplete,
@@ -596,6 +596,7 @@ def cached_paths(snapshot: Snapshot, semantics: Semantics, links: Links | None =
         """Create a `Paths` that calls `_plan_ahead` when it is first asked about a put."""
         paths = Paths(open_network(snapshot, snapshot.snapshot_id, links), RuleSet(semantics))
 
+        # `paths` itself does not plan ahead, so `_plan_ahead` can use it without calling itself.
         def ahead(requests: Collection[Request]) -> Mapping[Request, PutPlan]:
             return snapshot.memo.get(("ahead", semantics), lambda: _plan_ahead(paths, requests))
 

@@ -579,6 +579,7 @@ class _Investigation:
         # The objects are collected twice. The history needs their channels, and subscriptions are
         # matched only if the history changes one.
         channels = objects_on_paths(self.topology, name, puts, flows, (), routes).channels
+        # If there are too many snapshots to compare, those that have shares are kept first.
         preferred = {row.snapshot_id for row in self.shares.rows}
         history = change_history(self.lake, self.before, self.between, channels, preferred)
         on_paths = objects_on_paths(self.topology, name, puts, flows, history.changes, routes)

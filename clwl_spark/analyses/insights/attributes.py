@@ -106,6 +106,7 @@ class SetAttributes:
 
         That is so if it competes with remote instances, but does not set the attribute itself.
         """
+        # USES_LOCAL is true if the local instance takes all messages, as with CLWLUSEQ(LOCAL).
         competing = {
             (candidate[c.DEST_QMGR], candidate[c.DEST_OBJECT])
             for candidate in put.candidates
@@ -116,7 +117,8 @@ class SetAttributes:
     def _is_set_on(self, name: str, candidate: Row) -> bool:
         """Return whether the attribute `name` differs from MQ's default on a candidate.
 
-        For an alias, it is enough that any queue of the same queue manager has it set.
+        A candidate that is a queue manager alias lacks the alias's own name, so it is enough that
+        any queue of its queue manager has the attribute set.
         """
         owner = candidate[c.DEST_QMGR]
         if _ATTRIBUTES[name].table == _CHANNELS:

@@ -140,6 +140,7 @@ def _follow_in_batches(
     puts = sorted(traffic, key=lambda put: (put.object_name, put))
     for start in range(0, len(puts), _PUTS_AT_ONCE):
         batch = {put: traffic[put] for put in puts[start : start + _PUTS_AT_ONCE]}
+        # The copy of the network has empty caches, so the previous batch's results can be freed.
         batch_paths = Paths(replace(paths.network), paths.rule_set)
         with queries_released(paths.network.snapshot.spark), releasing():
             _add_puts(decisions, batch_paths, batch, attributes)
@@ -243,7 +244,7 @@ def _last_rule(put: PutPlan, algorithm: Algorithm) -> int:
     # CLWLMRUC depends on the history, so a plan's candidates do not show its effect.
     if exceeds_clwlmruc(put):
         return RECENTLY_USED
-    # The membership rules, 1 and 2, only remove what is no route at all.
+    # Rule 0 only removes duplicates, and the membership rules, 1 and 2, what is no route at all.
     applied = {candidate[c.ELIMINATED_BY] for candidate in put.candidates} - {0, *_MEMBERSHIP_RULES}
     last_first = reversed(rule_numbers_in_order(algorithm))
     return next((rule for rule in last_first if rule in applied), 0)
@@ -378,6 +379,7 @@ def _as_stream(decision: _Decision) -> RequestStream:
 
 
 def _row(request: Request, messages: float, names: Sequence[str] = _NAMES) -> Row:
+    """Start a row of the report, with the request's fields in `names` and its message count."""
     return {name: getattr(request, name) for name in names} | {MESSAGES: round(messages, _DIGITS)}
 
 

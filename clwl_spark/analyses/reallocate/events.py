@@ -96,7 +96,8 @@ class WaitingFilter:
     def missing(self, waiting: int) -> int:
         """Return how many messages of the reported backlog are not in the lake.
 
-        `waiting` is the number of messages that the lake has waiting for the channel.
+        `waiting` is the number of messages that the lake has waiting for the channel. `last` is
+        the size of the backlog, of which `moved` are in the lake but have been reallocated since.
         """
         return max((self.last or 0) - self.moved - waiting, 0)
 
@@ -167,7 +168,7 @@ def filter_from_status(
 def read_sender_statuses(
     lake: TableSource, senders: Collection[Sender], snapshot_ids: Sequence[str]
 ) -> dict[tuple[str, Sender], SenderStatus]:
-    """Read each CLUSSDR's availability (status tier) and backlog, if known, in each snapshot."""
+    """Read each CLUSSDR's status tier, backlog and in-doubt messages, by snapshot and sender."""
     if not senders:
         return {}
     keys = senders_frame(lake.spark, senders)

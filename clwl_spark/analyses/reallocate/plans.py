@@ -151,6 +151,7 @@ def _bases_and_stops(
         base = request._replace(snapshot_id=situation.snapshot_id)
         base_id = spark_hash(base)
         base_rows.add((base_id, *base))
+        # False is for is_local. A local route has no sender channel, so the stop leaves it alone.
         stop_rows.append((base_id, plan_id, situation.channel, False, situation.status))
     schema = f"{VARIANTS}, {c.CHANNEL} string, {c.IS_LOCAL} boolean, {NEW_STATUS} string"
     return frame_from_rows(spark, base_rows, REQUESTS), frame_from_rows(spark, stop_rows, schema)

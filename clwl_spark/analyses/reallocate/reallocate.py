@@ -130,6 +130,7 @@ def _requests_needing_routes(messages: DataFrame) -> dict[Request, int]:
 
 
 def _place_of(event: LakeEvent) -> _Place:
+    """Return all that the routes during a stop depend on, so that like stops are planned once."""
     return event.what.qmgr, Situation(event.snapshot_id, event.what.channel, event.what.status)
 
 

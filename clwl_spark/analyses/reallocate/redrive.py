@@ -245,7 +245,8 @@ def _reasons_to_stay(
     The oldest `in_doubt` messages are in the channel's unconfirmed batch.
     """
     reasons: NDArray[np.int64] = messages[INELIGIBLE].to_numpy().astype(np.int64)
-    # Only a DIRECT publication has no planned routes. Each copy is for one queue manager.
+    # Routes were requested for every message with a code in PLANNED. One that got none (-1) is a
+    # DIRECT publication. Each of its copies is for one queue manager, so it cannot move.
     is_direct = np.isin(reasons, PLANNED) & (put_index < 0)
     reasons[is_direct] = _NAMED_QMGR
     unconfirmed = reasons[:in_doubt]  # A view, so the next line changes `reasons`.

@@ -291,7 +291,10 @@ def _plan_kinds(lake: Lake) -> DataFrame:
 
 
 def _put_key(qmgr: str) -> Column:
-    """Return a hash that identifies a put. `qmgr` is the column with its first queue manager."""
+    """Return a hash of a put's queue manager, put_seq, MsgId and time, which all its hops share.
+
+    `qmgr` names the column with the queue manager on which the application made the put.
+    """
     return F.xxhash64(qmgr, *_MESSAGE_COLUMNS[1:]).alias(_PUT_KEY)
 
 
@@ -337,8 +340,8 @@ def _read_moves(lake: Lake, qmgrs: DataFrame, at: int | None) -> DataFrame | Non
         rerouted = rerouted.where(event_at <= at)
     if rerouted.isEmpty():
         return None
-    # `max_by` skips the rows with a null order, so `last` is the latest real move. PUT_AT also
-    # counts the events that chose the same channel again.
+    # `max_by` skips the rows with a null order, so `last` is the latest real move. PUT_AT is the
+    # message's new put time, which MQ resets even if it chooses the same channel again.
     moved = F.when(F.col(OUTCOME) == Reallocation.MOVED.value, F.col(EVENT_NUMBER))
     last = F.max_by(F.struct(*_DESTINATION_COLUMNS, event_at.alias(MOVED_AT)), moved)
     return (

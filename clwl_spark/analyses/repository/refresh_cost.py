@@ -132,6 +132,8 @@ def _cost_row(size: int, full: int, queues: int) -> dict[str, Any]:
     partials = size - full
     others = max(partials - 1, 0)
     opened = queues if others else 0
+    # It opens as many remote queues as it hosts. Each has one instance, on as many different
+    # partial repositories as possible.
     uses = {"opened": opened, "instances": opened, "hosts": min(opened, others)}
     client = RefreshCase(size, full, own_queues=queues, **uses)
     server = RefreshCase(size, full, queues, users=others, users_of_each=others, **uses)

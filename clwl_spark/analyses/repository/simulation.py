@@ -61,7 +61,8 @@ from clwl_spark.analyses.repository.model import (
 def _deliver(cluster: Cluster) -> None:
     """Deliver all simulated repository messages in transit, and the replies that they cause.
 
-    Messages for a stopped or disconnected queue manager wait.
+    Messages for a stopped or disconnected queue manager wait. Those for one that has left the
+    cluster or was deleted are dropped.
     """
     while cluster.wire:
         message = cluster.wire.popleft()
@@ -79,7 +80,8 @@ def _deliver(cluster: Cluster) -> None:
 def _is_disconnected(cluster: Cluster, one: str, other: str) -> bool:
     """Return whether no channel can run between two queue managers, given by QMID."""
     pair = frozenset((one, other))
-    # Strangers were reconnected, but neither has the other's current CONNAME.
+    # A pair in `cut` was disconnected by an event. One in `strangers` was connected again, but
+    # neither has the other's current CONNAME.
     return pair in cluster.cut or pair in cluster.strangers
 
 
@@ -486,7 +488,10 @@ def _delete_object(cluster: Cluster, event: Event) -> None:
 
 
 def _alter_conname(cluster: Cluster, event: Event) -> None:
-    """Publish a new CONNAME for the queue manager's CLUSRCVR."""
+    """Publish a new CONNAME for the queue manager's CLUSRCVR.
+
+    The value is made up, because it only has to differ from the one that others have cached.
+    """
     node = _running_node(cluster, event)
     own = node.qmgr_record()
     _publish_new_version(

@@ -255,6 +255,7 @@ class _FullRepositoryView:
     def __init__(self, lake: TableSource, snapshot: str, qmgr: str, names: Sequence[str]) -> None:
         rows = _read_objects(lake, [snapshot], qmgr).where(F.col(c.OBSERVER) != DEFAULT_OBSERVER)
         self._qmgr = qmgr
+        # These are the kinds of object for which its DISPLAY output was ingested.
         self._kinds = {row[c.KIND] for row in rows.select(c.KIND).distinct().collect()}
         matching = rows.where(F.col(NAME).isin(list(names))).select(*_OBJECT_KEY).collect()
         self._objects = {tuple(row) for row in matching}
@@ -589,6 +590,7 @@ def _refresh_costs(
         .agg(
             F.count_distinct(_if_kind(RecordKind.QMGR, c.QMGR)).alias("qmgrs"),
             F.count_distinct(F.when(is_full, F.col(c.QMGR))).alias("full"),
+            # A topic counts once per host. For other kinds the text is null, and is not counted.
             F.count_distinct(F.concat(_if_kind(RecordKind.TOPIC, NAME), F.lit(" "), c.QMGR)).alias(
                 "topics"
             ),
@@ -636,6 +638,7 @@ def _worst_refresh_case(counts: Row, cluster: str, known: Sequence[Row], qmgr: s
         users_of_each=other_partials,
         opened=len({row[NAME] for row in opened}),
         instances=len(opened),
+        # Every member is sent the full repositories, so only the other hosts are looked up.
         hosts=len({row[c.QMGR] for row in opened} - full),
         topics=counts["topics"],
         own_topics=counts["own_topics"],

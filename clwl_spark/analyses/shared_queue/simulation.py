@@ -141,16 +141,14 @@ def _initial_state(
     next_put = np.zeros(group.putter.shape[0])
     for putter in range(next_put.shape[0]):
         next_put[putter] = _next_put_interval(group, putter, random)
-    # The values are in the order of RunState's fields. The fifth is each member's number of
-    # getters.
     return RunState(
         next_put,
-        np.full(qmgrs, _NEVER),
-        np.zeros(qmgrs, dtype=np.int64),
-        np.full(group.getter_start[-1], _NEVER),
-        group.getter_start[1:] - group.getter_start[:-1],
-        np.zeros(messages),
-        np.zeros(2, dtype=np.int64),
+        np.full(qmgrs, _NEVER),  # answer_at: no answer is pending.
+        np.zeros(qmgrs, dtype=np.int64),  # answer_how
+        np.full(group.getter_start[-1], _NEVER),  # done_at: no getter is busy.
+        group.getter_start[1:] - group.getter_start[:-1],  # waiting: all of each member's getters.
+        np.zeros(messages),  # put_time
+        np.zeros(2, dtype=np.int64),  # line: nothing was taken or written.
         random,
         counts,
         totals,

@@ -96,6 +96,7 @@ def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None)
     """Return a put and its routes as JSON; `shares` overrides each route's share of messages."""
     alone = [row[EXPECTED_SHARE] for row in plan.routes]
     in_mix = alone if shares is None else shares
+    # The step, 1000 div CLWLWGHT, is what MQ adds to a channel's factor when it chooses it.
     routes = [
         {**row, "step": LARGEST_STEP // row[c.CLWLWGHT], SHARE: share}
         for row, share in zip(plan.routes, in_mix, strict=True)

@@ -442,6 +442,7 @@ def _host_totals(members: Sequence[Split]) -> _HostTotals:
     routed: dict[str, float] = defaultdict(float)
     weighted: dict[str, float] = defaultdict(float)
     for split in members:
+        # The weights stand in for a split that has no routed choices.
         for host, share in (as_shares(split.routed) or split.weights).items():
             routed[host] += share * split.recorded.total() / total
         for host, share in split.weights.items():
@@ -461,6 +462,7 @@ def _deviating_hosts(
     for host in totals.weighted:
         possible_shares = _possible_totals(host, totals, roles, skews)
         lowest, highest = _range_around(possible_shares, (host in remote) / len(remote))
+        # MQ's counters from before the trace can give a host a few extra turns.
         highest += _SPARE_TURNS / totals.choices
         share = totals.recorded.get(host, 0.0)
         nearest_plausible = min(max(share, lowest), highest)
@@ -647,6 +649,7 @@ def _plausible_ranges(split: Split, roles: Mapping[str, object]) -> _Ranges:
     go to every remote host alike, as MQ's own do, which favours the local instance and the heavier
     weights.
     """
+    # Unless routing is skewed, the range is only around the weighted share.
     routed = as_shares(split.routed) if split.is_skewed else {}
     remote = [host for host in split.weights if host != split.put.qmgr]
     ranges = {}

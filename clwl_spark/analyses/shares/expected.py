@@ -51,6 +51,7 @@ class PutVolume:
     messages: float = 1.0
 
     def __post_init__(self) -> None:
+        # Replace a JMS URI in `object_name` by the name, queue manager and type that it gives.
         jms.expand_uri(self)
 
     def request(self, snapshot_id: str) -> Request:

@@ -87,7 +87,8 @@ def mixed_shares(
         streams: the requests, each with at least one route and one message.
         mruc: the queue manager's CLWLMRUC.
         by_factor: balance by the factor even with default weights (R3).
-        choices: the number of choices to count if nothing repeats, after at most as many again.
+        choices: about how many choices to count if the history never repeats. A warm-up of at
+            most as many comes first.
     """
     if not streams:
         return MixShares([], is_exact=True)
@@ -214,6 +215,7 @@ class _Simulation:
         )
         self._groups = _competing_channels(streams, keys)
         self._factor_groups = _competing_by_factor(streams, keys, by_factor=by_factor)
+        # A gap between two factors that is larger than this cannot close in one period.
         self._farthest = _largest_growth(self._choices, order) + 1
 
     def play(self, periods: int) -> Longs:
@@ -222,14 +224,14 @@ class _Simulation:
         # No message is bound (NO_KEY), so each one makes a choice of its own.
         puts = Puts(
             np.tile(self._order, periods),
-            np.zeros(size, dtype=np.int32),
+            np.zeros(size, dtype=np.int32),  # All are under one snapshot.
             np.full(size, NO_KEY, dtype=np.int32),
-            np.zeros(size, dtype=np.int64),
-            np.arange(size, dtype=np.int64),
+            np.zeros(size, dtype=np.int64),  # Put times matter only to bindings.
+            np.arange(size, dtype=np.int64),  # Each message's position in `chosen`.
         )
         chosen = np.full(size, NOT_CHOSEN, dtype=np.int64)
-        flags = np.zeros(size, dtype=np.bool_)
-        choose_in_order(puts, self._choices, self._history, 0, chosen, flags)
+        is_bound = np.zeros(size, dtype=np.bool_)
+        choose_in_order(puts, self._choices, self._history, 0, chosen, is_bound)
         return np.bincount(chosen, minlength=self.routes).astype(np.int64)
 
     def state(self) -> tuple[tuple[int, ...], Longs]:
@@ -258,11 +260,11 @@ def _empty_history(channels: int) -> History:
     """Return the kernel's history for one queue manager that has made no choice yet."""
     nothing = np.zeros(0, dtype=np.int64)
     return History(
-        np.zeros(1, dtype=np.int64),
-        np.zeros((channels, 2), dtype=np.int64),
-        np.zeros(1, dtype=np.int64),
-        np.zeros(1, dtype=np.bool_),
-        nothing,
+        np.zeros(1, dtype=np.int64),  # The number of choices made.
+        np.zeros((channels, 2), dtype=np.int64),  # Each channel's sequence number and factor.
+        np.zeros(1, dtype=np.int64),  # The position of the only snapshot.
+        np.zeros(1, dtype=np.bool_),  # That snapshot has no reset pending.
+        nothing,  # There are no bindings, and so no bound routes or times.
         nothing,
     )
 

@@ -200,6 +200,7 @@ def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
     """Return an xmitq switch's message counts, when it finished, and the old queue's depth."""
     was_on_old = placement.how != PUT_ON_NEW
     arrived = placement.arrived[was_on_old]
+    # LEFT marks a message that stays on the old queue, so it never departs.
     left_old_at = np.where(placement.how == LEFT, NEVER, placement.placed)[was_on_old]
     depth, deepest, deepest_at = greatest_depth(arrived, left_old_at, start)
     return {
