@@ -130,16 +130,17 @@ def _ingest_as_one_capture(
     means that they include no older dumps.
     """
     index = archive.index
-    # By tomorrow, tonight's undated status file may be overwritten. The index then shows which
-    # snapshot has this night. An archive is likely only if a path has a date or the lake is new.
+    # If these files become an archive, a later job must know that this night is stored already,
+    # because its undated status file may be overwritten by then. An archive is likely only if a
+    # path has a date or the lake is new.
     has_dated_path = any(entry.path_time for entry in entries)
     may_begin_archive = has_dated_path or not _heads(archive.context.lake)
     summary = archive.ingest_single_capture(entries)
     is_first_night = is_of_one_time and may_begin_archive
     if is_first_night:
         index.add(_documents(entries), summary.snapshot_id)
-    # The files of a skipped capture may have been removed, which settles its doubt.
     archive.skip_compressed_days(entries)
+    # The index is also written to record skipped captures, or to clear those of the last job.
     is_recorded = is_first_night or index.has_skipped_captures
     return IngestedCaptures([summary], index if is_recorded else None)
 
@@ -177,7 +178,8 @@ def _policies(history: Sequence[Capture], stated: GapPolicy) -> Iterator[GapPoli
     for position, capture in enumerate(history):
         lapsed = lapsed_by_capture[position]
         dumped_later = {qmgr for qmgr, last in last_dumped.items() if last > position}
-        # The options do not apply to a past night on which the queue manager had a whole dump.
+        # The options do not apply to a queue manager that has a dump on a later night, or a whole
+        # dump on this past night. The exception is --accept for one whose dump has lapsed.
         wholly_dumped = set() if capture is history[-1] else _qmgrs_with_whole_dump(capture)
         not_covered_by_options = dumped_later | wholly_dumped
         yield replace(
@@ -250,10 +252,11 @@ class _Backfill:
     new_log: Mapping[str, QmgrCapture] = field(default_factory=dict)
 
     def add(self, lake: Lake, summary: IngestSummary) -> None:
-        """Note that a past capture was stored."""
+        """Note that a past capture was stored, and keep its log if the snapshot is a new one."""
         self.summaries.append(summary)
         # Of its notes, only those about lost DISPLAY output are passed on.
         self.notes += [note for note in summary.notes if note.startswith(KEPT_STATUS)]
+        # A new snapshot can change the gaps of the next capture, which is checked against this log.
         is_new = summary.snapshot_id not in self.stored
         self.new_log = read_log(lake, summary.snapshot_id) if is_new else {}
 
@@ -280,7 +283,10 @@ class _Archive:
         return self._ingest(sources, request.snapshot, request.settings, self._policy)
 
     def skip_compressed_days(self, entries: Sequence[Entry]) -> None:
-        """Put the days in doubt that exist only in a format which cannot be unpacked."""
+        """Mark a day's capture as skipped if it exists only in a file that cannot be unpacked.
+
+        The index records that, and the results of that day then get a doubt.
+        """
         zone = self.request.settings.zone or UTC
         for document, skipped in find_compressed_days(self.context.lake, entries, zone):
             self.index.add_skipped([document], skipped)
@@ -395,9 +401,9 @@ class _Archive:
         if may_reuse and self._has_no_gaps(known_snapshot, backfill.new_log):
             return IngestSummary(known_snapshot, sources.count, rows={}, replaced={}, rejects=())
 
-        # If only other files have changed, such as a status, they describe a later moment. They
-        # must then not replace the snapshot of the known dumps, as `is_archived` would make them
-        # do.
+        # If the dumps are known and only other files have changed, such as a status, the capture
+        # shows a later time. It must then follow the dumps' snapshot. With `is_archived`, it would
+        # start at the dumps' time and replace that snapshot.
         dumps = [entry for entry in entries if entry.subjects]
         is_later_status = not is_unchanged and bool(self._snapshot_of(dumps, backfill.stored))
         settings = replace(request.settings, is_archived=not is_later_status)
@@ -441,6 +447,8 @@ class _Archive:
             return False
         log = read_log(lake, snapshot_id)
         gaps = {qmgr for qmgr, qmgr_capture in log.items() if qmgr_capture.is_gap}
+        # An option may settle a gap. And if the new capture before this one has a queue manager
+        # that is not complete here, that may now be a gap, or get other definitions.
         decided_gaps = gaps & qmgrs_in_options
         new_gaps = new_log.keys() - _complete_qmgrs(log)
         return bool(decided_gaps or new_gaps or _wrongly_retired(log, policy))

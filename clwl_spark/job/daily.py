@@ -58,7 +58,8 @@ def _store_input(context: Context, settings: JobSettings) -> DailyResult:
     """Run the steps `ingest`, `validate` and `load`. The result's account is still empty."""
     captures = settings.captures
     if not (settings.records or context.lake.exists(MESSAGES.name)):
-        # No outcomes will be checked, so the gates on them must be reported as not evaluated.
+        # There are no puts, so no outcomes will be checked. Without `is_daily`, the snapshot's
+        # validation reports the user's gates on outcomes as not evaluated.
         settings = replace(settings, gates=replace(settings.gates, is_daily=False))
 
     with _step(context, "ingest") as current:

@@ -76,7 +76,7 @@ class DailyResult:
     @property
     def omits_changes(self) -> bool:
         """Whether results before --since have changed too, which the verdict does not cover."""
-        # A job that has routed always has `changes`, unless --since leaves some of them out.
+        # The job sets `changes` to None in that case. It is also None if the job has not routed.
         return self.route is not None and self.changes is None
 
     @property

@@ -271,7 +271,7 @@ class _StaleCheck:
         return self._checked_at > -math.inf
 
     def run_if_due(self, *, has_late_puts: bool) -> None:
-        """Run the check if a batch had late puts, or if the last check is over a minute old."""
+        """Add missing hops and warn of stale results, after late puts or else once a minute."""
         if has_late_puts or time.monotonic() - self._checked_at >= _STALE_CHECK_SECONDS:
             with suppress(LakeBusyError, UncheckedSnapshotError):  # The next check retries.
                 complete_paths(self._context.lake, self._options, self._context.progress)

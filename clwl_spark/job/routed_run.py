@@ -144,7 +144,10 @@ def _account_with_endings(lake: Lake, inquiry: Inquiry, runs: Sequence[Row]) -> 
 
 
 def _account_without_endings(inquiry: Inquiry, period: CoveredPeriod) -> Account:
-    """Look only for the doubts that need no counts of paths."""
+    """Return the account of puts whose later hops are unknown, so that no endings can be counted.
+
+    It has only their `period`, and the doubts that can be found without counts.
+    """
     account = read_account(inquiry, LAKE_FINDERS.keys() - _SKIPPED_DOUBTS, counts=False)
     return replace(account, period=period)
 

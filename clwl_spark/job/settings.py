@@ -29,9 +29,10 @@ class Scope:
     includes_changes: bool = False
 
     def checked(self, changes: Changes) -> TimeSpan:
-        """Return the period of the gates and the report.
+        """Return the put times that the gates and the report cover.
 
-        That is the period of --since. For an age or `changed`, it is extended to cover the changes.
+        They are those of --since. If that is an age or `changed`, they reach back at least to the
+        earliest put whose result has changed.
         """
         if not (self.includes_changes and changes.since):
             return self.span
@@ -40,9 +41,10 @@ class Scope:
         return changes.span
 
     def judged(self, changes: Changes) -> TimeSpan:
-        """Return the period of the verdict.
+        """Return the put times that the verdict covers.
 
-        Without a time or an age in --since, the verdict covers exactly the changes.
+        If --since has a time or an age, those are the same as for the gates and the report.
+        Otherwise they begin with the earliest put whose result has changed.
         """
         return self.checked(changes) if self.span else changes.span
 

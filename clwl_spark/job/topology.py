@@ -41,8 +41,8 @@ def confirm_topology(
         is_about_earlier_day = gates.subject in ingested.summary.earlier_snapshots
         ingested = ingest_topology(context, settings.captures, settings.tables)
         repeated = validate_new_snapshots(context, settings.gates, ingested.summary)
-        # The second validation does not check a quarantined earlier day again. So the first report
-        # is kept if it is about that failure.
+        # If an earlier day has failed its gates, the first report is kept. The second one would
+        # hide that failure, because a quarantined day is not checked again.
         gates = gates if gates.failed and is_about_earlier_day else repeated
     ingested.record()
     return ingested.summary, gates

@@ -162,6 +162,8 @@ class TableIngest:
             table: self._stored.histories.get(table, {}) | self._given.get(table, {})
             for table in CONTENT
         }
+        # No snapshots are written for the time whose puts were deleted, except by the first job
+        # with tables, which stores their whole history.
         expired_until = horizon(self._context.lake) if self._stored.histories else None
         zones_by_start = {self._now: self._zones()}
         return self._stored.plan(histories, self._names(newest_time), zones_by_start, expired_until)
@@ -276,10 +278,10 @@ class TableIngest:
         }
 
     def _zones(self) -> FactTimes:
-        """Return the zones in which ALTDATE and ALTTIME are read for a snapshot that starts now.
+        """Return the time zones of ALTDATE and ALTTIME, for a snapshot that starts now.
 
-        Its changes were made before now, so they are dated like those of a dump, unless the setting
-        `date_changes` is off.
+        Its objects were altered at some earlier time, which those attributes show if a zone is
+        given. If the setting `date_changes` is off, there are no zones, and no change is dated.
         """
         if not self._context.settings.date_changes:
             return FactTimes()
@@ -327,7 +329,8 @@ class TableIngest:
 
 
 def _notes_on_omitted_table(table: str, stored: Mapping[datetime, TableCapture]) -> Iterator[str]:
-    """Yield a note if a table that the job lacks has rows in its last stored capture."""
+    """Yield a note that a table which the job lacks keeps its stored rows, if it has any."""
+    # Its last capture is empty if it has the digest of an empty table.
     if stored and stored[max(stored)].digest != content_digest(pa.table({})):
         time = format_timestamp(max(stored))
         yield f"table '{table}' was not supplied, so it keeps its rows of {time}"

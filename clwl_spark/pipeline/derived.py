@@ -124,8 +124,8 @@ def _refresh_timelines(inputs: Inputs, done: Refreshed) -> None:
 
 def _refresh_plans(inputs: Inputs, _done: Refreshed) -> None:
     """Before a restatement, correct the stored plans for the setting `dynamic_queues`."""
-    # Only a restatement corrects them here. An ordinary run does so itself, because a resumed batch
-    # has to keep the rules that it began with.
+    # An ordinary run corrects them itself, because a resumed batch has to keep the rules that it
+    # began with. The semantics to use are those that the user has specified, or else the lake's.
     if inputs.restating:
         wanted = inputs.restating.options.wanted
         correct_plans(inputs.lake, wanted.or_those(lake_semantics(inputs.lake)))

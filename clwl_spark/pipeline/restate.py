@@ -188,7 +188,8 @@ def missing_hops(lake: Lake, hops: int) -> StaleCause | None:
     possible_starts = [missing_from]
     oldest = horizon(lake)
     if oldest is not None:
-        # Part of the horizon's day may be deleted, so the next day is tried as well.
+        # A restatement begins at the midnight before its start. If the horizon is within a day,
+        # that can need deleted puts, so a start on the next day is tried as well.
         kept_from = to_epoch_micros(oldest)
         possible_starts = [max(missing_from, kept_from), max(missing_from, kept_from + DAY - 1)]
     for since in map(from_epoch_micros, possible_starts):
@@ -351,12 +352,13 @@ def _period_of(restarts: Sequence[_Restart], since: int, horizon_day: int) -> Pe
 def _may_leave_out(put_time: int, following: Position, kept_from: int, *, is_forced: bool) -> bool:
     """Return whether a restatement may skip a straggler that is dated before the horizon's day.
 
-    Such a put may have been deleted. Skipping it is allowed if the user has chosen the start
-    (`is_forced`), or if its time comes from a wrong clock. `kept_from` is the horizon, and
-    `following` the first state that the sender saved after its restart.
+    The put, at `put_time`, may have been deleted. It may be skipped if the user has chosen the
+    start (`is_forced`), or if its time comes from a wrong clock. `kept_from` is the horizon.
+    `following` is the saved state after the one from which the sender starts again.
     """
     first_day = kept_from // DAY * DAY
-    # It is a straggler only if it was routed among puts that still exist. FIRST is an unknown time.
+    # It is a straggler only if it was routed among puts that still exist, which `following` shows
+    # by reaching the horizon's day. FIRST is an unknown time.
     is_straggler = FIRST < put_time < first_day <= following.span.newest
     # A time more than WRONG_CLOCK, a year, before the horizon is blamed on the clock.
     return is_straggler and (is_forced or put_time < kept_from - WRONG_CLOCK)

@@ -133,6 +133,7 @@ class Alterations:
         subject = (difference.qmgr, difference.label)
         is_postponed = latest < applied
         if earliest < min(latest, applied):
+            # The first gap ends with the window, or earlier if the change is applied within it.
             until = latest if is_postponed else applied_at
             yield Gap(GapKind.UNKNOWN_ZONE, earliest, until, *subject)
         if is_postponed:

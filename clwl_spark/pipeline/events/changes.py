@@ -154,7 +154,8 @@ class Definitions:
         if lacks_clusters(event):  # The object keeps the clusters that are known.
             del attributes[c.CLUSTER]
         if c.CLUSTER in attributes:
-            # An object has a row for each observer and cluster, and is now in only one cluster.
+            # An object has a row for each observer and cluster. The event names a single cluster,
+            # so only one row is kept for each observer.
             by_observer = {row.get(c.OBSERVER): row for row in rows}
             rows = list(by_observer.values())
         for row in rows:
@@ -664,8 +665,8 @@ class Estate:
     def _reopen_queues(self, start: Row) -> None:
         """Reset the captured state of a channel's transmission queues when the channel starts.
 
-        A sender channel's queue gets its GET attribute reset. A captured depth is removed, unless
-        another channel of the same queue is still down.
+        Gets are enabled on a sender channel's queue. A captured depth is removed, unless another
+        channel of the same queue is still down.
         """
         for xmitq, is_cluster in self.statuses.drained_queues(start[c.QMGR], start[c.CHANNEL]):
             for qmgr in self._snapshot.hosts(start[c.QMGR], xmitq):
@@ -676,6 +677,7 @@ class Estate:
                 self._remove_depth(qmgr, xmitq, start)
 
     def _has_get_attribute(self, qmgr: str, queue: str) -> bool:
+        """Return whether a queue's definition states GET. If not, gets are enabled by default."""
         return any(row[c.QGET] for row in self._definitions.rows_of(QUEUES.name, qmgr, queue))
 
     def _remove_depth(self, qmgr: str, xmitq: str, start: Row) -> None:
@@ -699,7 +701,10 @@ class Estate:
 
 
 def _enabling_gets(qmgr: str, queue: str) -> Row:
-    """Return the cells of a configuration event that resets a queue's GET attribute."""
+    """Return the cells of a configuration event that enables gets on a queue.
+
+    It sets GET to null, which stands for MQ's default, ENABLED.
+    """
     return {
         c.QMGR: qmgr,
         c.OBJECT_TYPE: QUEUE,

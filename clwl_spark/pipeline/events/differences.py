@@ -64,7 +64,10 @@ class Difference:
 
     @property
     def label(self) -> str:
-        """Its name in gaps and doubts. An authority profile usually has the name of a queue."""
+        """The object's name in gaps and doubts, such as Q1, AUTHREC(Q1) or LISTENER(L1).
+
+        Without its type, an authority profile would be mistaken for the queue of the same name.
+        """
         if self.table in (AUTHORITIES.name, LISTENERS.name):
             return f"{_OBJECTS[self.table].kind.upper()}({self.name})"
         return self.name
@@ -128,7 +131,11 @@ class CapturePair:
 
     @cached_property
     def changed(self) -> Network:
-        """The first capture with all differences. Unlike the next one, it has the same statuses."""
+        """The first capture with all differences applied.
+
+        Unlike the next capture, it keeps the first one's statuses. So comparing the two shows only
+        the effect of the changed definitions.
+        """
         return Network(apply_differences(self.before.snapshot, self.differences))
 
     def scope(self, difference: Difference) -> PutScope:
@@ -159,6 +166,7 @@ class CapturePair:
             # listeners.
             if not self.before.is_ingested(qmgr):
                 return False
+            # No dump shows such a listener, so only DISPLAY LSSTATUS can show that it is gone.
             if difference.is_deletion and self._ran_without_definition(difference):
                 return bool(self.after.captured(qmgr, "LSSTATUS"))
         # A new or altered object is in the next capture, but a missing one may just not have been
@@ -212,8 +220,9 @@ class CapturePair:
 
 def _difference(table: str, qmgr: str, name: str, old: list[Row], new: list[Row]) -> Difference:
     """Describe a changed object. `old` and `new` have the rows of its name on any queue manager."""
-    # Keep another queue manager's new view only if it already had a view of this name. An observer
-    # with a cached row for a name sees no other instance, so a first row would hide the rest.
+    # Leave out the new rows of an observer that had no view of this name before. Once an observer
+    # has cached rows for a name, it sees only those instances. Adding just this object's row would
+    # therefore hide the other instances from it.
     viewers = {row.get(c.OBSERVER) for row in old}
     shown = (row for row in new if is_own_row(row) or row[c.OBSERVER] in viewers)
     old_rows = [row for row in old if row[c.QMGR] == qmgr]

@@ -87,7 +87,10 @@ class Evidence:
         self._facts.sort(key=lambda event: (event[AT], is_status_event(event)))
 
     def changes(self) -> Iterator[Row]:
-        """Yield the events. Apply each one to `estate` before you take the next."""
+        """Yield the events to apply to `estate`, in order.
+
+        Apply each one before you take the next, because the next depends on the current statuses.
+        """
         return self._outages.read(self._facts)
 
     def gaps(self) -> list[Gap]:
@@ -151,7 +154,8 @@ def _early_statuses(following: Network, times: FactTimes, period: Period) -> Ite
             time = times.status_time(row[c.QMGR], row[c.CHANNEL]) or period.end
             # A status such as BINDING shows neither that a channel works nor that it is down.
             is_settled = is_down(row[c.STATUS]) or STATUS_TIERS.get(row[c.STATUS]) == 1
-            # A backlog shows more than the status does, and is followed from its capture (P60).
+            # A status with a backlog (XQMSGSA) needs no event. That number already shows which of
+            # the last messages are waiting (P60).
             if period.start < time < period.end and is_settled and not row[c.BACKLOG]:
                 yield row | {AT: from_epoch_micros(time), ORIGIN: CAPTURE}
 
@@ -191,7 +195,10 @@ def _split_at(events: list[Row], time: int) -> tuple[list[Row], list[Row]]:
 
 
 def _channels_captured_again(lake: Lake, snapshot_id: str, base: str) -> set[tuple[str, str]]:
-    """Return the (queue manager, channel) of each status that is not a copy of the base's."""
+    """Return the (queue manager, channel) of each status that a snapshot's own files supply.
+
+    A status that was only copied from the `base` is the same in both, including its source file.
+    """
     differing = _statuses(lake, snapshot_id) ^ _statuses(lake, base)
     return {(qmgr, channel) for qmgr, channel, _status, _source in differing}
 

@@ -71,7 +71,8 @@ class OutageReader:
         self._note_following(events)
         for time, group in groupby(events, itemgetter(AT)):
             simultaneous = list(group)
-            # The events that these imply are an instant earlier, so they all come first.
+            # A sender that is down and stops again must have run in between. The events for those
+            # runs are dated an instant earlier, so they all come first.
             for event in simultaneous:
                 # An event at the very start can be an earlier one that is repeated there, and then
                 # implies no new outage.
@@ -178,7 +179,8 @@ class OutageReader:
         if self._capture.attribute(qmgr, "qmgr", qmgr, "CHLEV") != "EXCEPTION":
             return False
         following = self._following.get(id(event))
-        if following:  # CHLEV may have been enabled since the capture.
+        # CHLEV may have been enabled since the capture, so that a start is reported after all.
+        if following:
             return bool(following[c.STATUS] != _RUNNING)
         if self._next_capture is None:
             return True

@@ -61,9 +61,10 @@ class Events:
         self.times = _times_of(self._tables.values())
         self._hashes = np.concatenate([_hash_events(events) for events in self._tables.values()])
 
-        # A stop can leave a gap that the next capture settles or ends. So can a change with a null
-        # cluster, which names a namelist instead. The events of earlier releases have no ORIGIN,
-        # and do not count.
+        # Note the times of the events whose effect can depend on the next capture. After a stop,
+        # it may show whether the outage has ended. After a change that names only a namelist, and
+        # so has a null cluster, it shows the clusters. The stops that earlier releases stored have
+        # no ORIGIN, and do not count.
         is_healthy = pc.field(c.STATUS).isin(["RUNNING", DEFAULT_STATUS])
         stops = self._tables[STATUS_EVENTS.name].filter(pc.field(ORIGIN).is_valid() & ~is_healthy)
         lacks_clusters = pc.match_substring(pc.field(ATTRIBUTES), '"cluster": null')

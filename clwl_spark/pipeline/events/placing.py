@@ -83,7 +83,7 @@ class Placing:
         return {change: time for change, time in self._applied.items() if change in windows}
 
     def _follow_in_advance(self, windows: Mapping[Difference, Window]) -> None:
-        """Cache the flows of the puts that changes of uncertain time can affect."""
+        """Save time by caching the flows of the puts that changes of uncertain time can affect."""
         # Each planning pass is expensive. Two passes, with no change and with all changes, cover
         # every put that only one change affects.
         uncertain = [

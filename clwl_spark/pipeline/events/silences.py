@@ -151,6 +151,7 @@ def _failed_times(
     `failures` are its rows of `failed_starts`. The other arguments are as in `idle_times`.
     """
     history = [_SignOfLife(event[AT], event[c.STATUS] == _RUNNING) for event in events]
+    # These starts are only possible, and `is_start` means that an event reports one.
     history += [_SignOfLife(time, is_start=False) for time in other_starts]
     history.sort()
     next_fetch = _SignOfLife(last_event + _FETCH_INTERVAL, is_start=False)

@@ -34,7 +34,8 @@ def resolve_starts(events: pa.Table) -> pa.Table:
     rows = events.select([*_CHANNEL, AT, c.STATUS, ORIGIN]).to_pandas()
     is_start = rows[c.STATUS] == "RUNNING"
     lacks_connection = rows[ORIGIN].isin([Origin.UNSTATED.value, Origin.COMMAND.value])
-    # A bare event has no connection name. It is a command only if the export would have kept one.
+    # A bare start has no connection name. That shows a command only if the tool that exported the
+    # events keeps connection names.
     is_bare_start = is_start & lacks_connection
     is_command = is_bare_start & _exports_connection(rows)
 

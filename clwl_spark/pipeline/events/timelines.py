@@ -127,7 +127,8 @@ def plan_timeline(lake: Lake, period: Period, events: Events, step: int) -> Time
     evidence = Evidence(lake, period, events)
     steps, applied = _apply_evidence(evidence, base, step)
 
-    # A stored step's `root` is its base. The steps are kept up to the first one that differs.
+    # A stored step's `root` is its base. The steps are kept up to the first one that differs, and
+    # only the events after the last kept step are reported.
     stored = [name for name, stored_step in lake.steps().items() if stored_step.root == base]
     unchanged = _count_unchanged(lake, period, stored, steps)
     kept = steps[:unchanged]
@@ -286,7 +287,7 @@ def _marks_of_earlier_release(lake: Lake, events: Events) -> Iterator[_Mark]:
     A mark says that a snapshot's timeline is up to date. A snapshot gets one if it has a timeline
     already, or if puts were routed after some of its events.
     """
-    # A step's `root` is its base.
+    # A step's `root` is its base. `events.digest` is 0 for a time without any events.
     with_timeline = {step.root for step in lake.steps().values()}
     routed_until = _newest_put(lake) + 1
     for name, period in snapshot_periods(lake).items():
@@ -370,8 +371,9 @@ def _may_rebuild(lake: Lake, period: Period, step: int) -> bool:
     """Return whether an outdated timeline may be rebuilt or removed now."""
     if period.head.being_written:  # The snapshot's ingest has not finished.
         return False
-    # If routing skips the snapshot, rebuilding removes its timeline. That is not done to one that
-    # the user has requested with --timeline, and so has a fixed step.
+    # If routing skips the snapshot, rebuilding removes its timeline. Only an automatic timeline may
+    # be removed, and not one that the user has requested with --timeline. If routing uses the
+    # snapshot, the timeline is rebuilt as long as its puts can still be routed again.
     return step == AUTOMATIC if period.is_skipped else not _has_expired(lake, period)
 
 

@@ -413,7 +413,7 @@ class GapSearch:
         return self._earlier_decision(qmgr, state)
 
     def _meaning_of_accept(self, qmgr: str, state: CaptureState) -> _Decision | None:
-        """Return what --accept means for a queue manager: keep it, retire it, or nothing (None).
+        """Return whether --accept keeps or retires a queue manager; None if it decides nothing.
 
         Before --retire existed, users also retired an absent queue manager with --accept, and their
         jobs may still do so. For an absent one, it therefore means "keep" only if there is a sign
@@ -421,8 +421,9 @@ class GapSearch:
         """
         if not self._is_absent(qmgr, state) or self._is_in_use(qmgr):
             return _Decision.KEEP
-        # If the previous job accepted it while it had a dump, the option cannot have meant
-        # "retire". An unknown queue manager has no definitions to keep, so it is just left out.
+        # It is absent and unused, so an earlier job's decision stands. Without one, it is kept if
+        # it was already accepted while it had a dump, or if the archive shows that it comes back.
+        # Keeping an unknown one is harmless: it has no definitions, so it is just left out.
         was_accepted_with_dump = self.previous.capture(qmgr).is_accepted
         comes_back = qmgr in self.policy.returning
         means_keep = was_accepted_with_dump or comes_back or not self._is_known(qmgr)
@@ -563,12 +564,14 @@ class GapSearch:
         is used only in the two cases below.
         """
         filled = self.previous.fill(gap)
-        # An old dump is still used, unless the previous snapshot has newer definitions.
+        # An old dump is still used, unless the previous snapshot's log shows newer definitions.
+        # Without a row in that log, their real age is unknown.
         if gap.state == CaptureState.OLD:
             known_at = filled.captured_at or file_time
             is_known_better = gap.qmgr in self.previous.log and known_at > file_time
             return filled if is_known_better else gap
-        # The file that `collect` wrote is better than no definitions at all.
+        # For a queue manager that did not answer, `collect` writes its last known definitions to a
+        # file. That is used if the previous snapshot has none.
         has_only_collected_file = gap.state == CaptureState.UNANSWERED and filled.is_unknown
         return gap if has_only_collected_file else filled
 

@@ -344,11 +344,12 @@ def _summarize(
 def _read_and_inspect(context: _Ingest, earlier_id: str | None) -> _Reading:
     """Parse the files on top of the snapshot `earlier_id`, and compare with what is stored.
 
-    The hard case is an existing snapshot that is ingested again with --base. If its base has
-    changed, it is rebuilt from that. Otherwise files that give other content are merged into it.
+    If an existing snapshot is ingested again with --base, it is rebuilt from that base if the base
+    has changed. Otherwise files that give other content are merged into the snapshot itself.
     """
     old = context.old
     reading = _read_on_top_of(context, earlier_id)
+    # The snapshot is new, or the files were merged into it already.
     if old is None or earlier_id == context.snapshot_id:
         return reading
     # The files give what is stored. If the base has changed meanwhile, the snapshot still counts as
@@ -688,8 +689,8 @@ class FileDigests:
         with suppress(IngestError):  # A file may need the others to name its queue manager.
             content = read(replace(self._sources, files=changed))
             # `is_separable` means that no file affects how another queue manager's files are read.
-            # The neighbours are the cluster receivers and cluster topics, to which other files can
-            # refer.
+            # The neighbours are the cluster receivers and cluster topics. The skipped files can
+            # refer to those, so they must be the same as before.
             is_independent = content.is_separable and content.qmgrs.isdisjoint(unchanged)
             if is_independent and Neighbours.of(content.tables, ()) == Neighbours.of(stored, ()):
                 return _with_skipped_qmgrs(content, unchanged)

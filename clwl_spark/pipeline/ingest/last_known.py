@@ -112,7 +112,8 @@ def _still_advertised(table: str, rows: list[Row], current: Tables) -> Iterator[
         if row[c.CLUSTER] not in listed_clusters:  # Nothing is known that could refute it.
             yield row
         elif shown and not is_from_repository(row.get(c.SOURCE)):
-            # A row that only a repository had supplied is left out, as the new capture has it.
+            # Only a real definition is kept. If the earlier row came from a repository's display,
+            # the new capture's display takes its place.
             yield row | _advertised_attributes(shown)
 
 

@@ -40,7 +40,10 @@ class Misdated(NamedTuple):
     decisions: Decisions
 
     def drop(self, lake: Lake) -> None:
-        """Drop the snapshot and its earlier attempts. One that routing has used cannot be moved."""
+        """Drop the snapshot and its earlier attempts, so that the capture can be stored again.
+
+        Its start cannot simply be corrected, because a snapshot must not change once it is used.
+        """
         # The earlier attempts go first, or one of them would come back into force.
         for name in self.names:
             drop_snapshot(lake, name)

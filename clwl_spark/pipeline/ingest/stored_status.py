@@ -133,7 +133,8 @@ def _as_readings(tables: Tables, displays: set[Display], snapshot_id: str) -> It
 
 def _displays(tables: Tables) -> set[Display]:
     """Return the DISPLAY commands whose output the tables of a snapshot contain."""
-    # A queue manager's own objects do not show that its view of the cluster was displayed.
+    # A row in which a queue manager shows one of its own objects is ignored. It is no proof that
+    # its view of the rest of the cluster was displayed.
     return {display for display, _, row in _displayed_rows(tables) if not is_self_display(row)}
 
 

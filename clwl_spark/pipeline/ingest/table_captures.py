@@ -234,6 +234,7 @@ class StoredTables:
         Such a snapshot starts now. Its name does not depend on that time, so that the retry of a
         killed job reuses its rows.
         """
+        # The number of stored snapshots gives the same content a new name if it returns later.
         text = repr((sorted(digests), len(self._snapshots)))
         return f"tables-{xxhash.xxh64_hexdigest(text.encode())[:8]}"
 
@@ -326,7 +327,8 @@ class StoredTables:
 
         The lake does not have them yet, so their rows need not be compared with stored ones.
         """
-        # A killed job can have left rows under these names, even in a table that is now empty.
+        # A killed job can have left rows under these names. A retry must therefore replace them in
+        # every table, even in one for which it has no new rows.
         is_retry = not names.isdisjoint(self._rows_by_snapshot)
         frames = {}
         counts = {}

@@ -217,8 +217,8 @@ def _notes_on_idle_options(captures: Sequence[QmgrCapture], policy: GapPolicy) -
 def _revisions_at(revisions: Revisions, start: datetime) -> Revisions:
     """Return the revisions under which to store a capture of an archive that begins at `start`.
 
-    A nightly job may have stored the same capture under another name. Unless this name has a
-    snapshot too, the capture becomes a revision of that one.
+    A nightly job may have stored the same capture under another name, such as OLD. It is then
+    stored as OLD.r2, unless the name of `revisions` has a snapshot already.
     """
     nightly = revisions.valid_from(start)
     if nightly is None or revisions.latest:
@@ -286,13 +286,15 @@ def _may_merge(revisions: Revisions, options: ingest.IngestSettings) -> bool:
     releases, which have no capture log.
     """
     head = revisions.latest
-    # Only a first revision can be merged into, and not if an incomplete snapshot has replaced it.
+    # A plain ingest writes to the snapshot that has exactly this name. So that must be the latest
+    # revision, and no less complete snapshot may have replaced it.
     if head is None or head.snapshot_id != revisions.name or revisions.is_displaced(head):
         return False
     if options.is_archived:  # Release 1.5 merged the whole archive into such a snapshot.
         return False
-    # A name that comes from the files' content shows that they are the same files. But if the
-    # snapshot has gaps, those have to be searched again.
+    # A snapshot without a log is from a plain ingest or an earlier release. One with a log must be
+    # from the same files, as a name made from their content shows. It must also have no gaps,
+    # because those have to be searched again.
     log = read_log(revisions.lake, head.snapshot_id).values()
     is_complete = all(capture.state == CaptureState.COMPLETE for capture in log)
     return not log or (is_complete and options.is_named_by_content)

@@ -67,8 +67,9 @@ class _OldestRows(NamedTuple):
 
     @property
     def kept_from(self) -> int:
-        """The time from which all puts still exist."""
-        # A message that arrives late does not bring back the deleted ones around it.
+        """The time from which all puts still exist, with both their message and their outcome."""
+        # The oldest message is not enough. It may have arrived late, after those around it were
+        # deleted.
         return max(self.message, self.outcome)
 
 
@@ -101,6 +102,8 @@ def _expected_puts(lake: Lake, expired: int, states: Mapping[str, Chain]) -> _Ex
     first_puts = {span.oldest for span in spans if span.oldest > FIRST and span.oldest >= expired}
     if not spans and lake.count(OUTCOMES.name):
         spans = [Span()]  # Outcomes without a state count as one span of unknown times.
+    # Puts without saved times matter only if nothing has expired. After an expiry, they are taken
+    # to be among the messages that clwl has deleted.
     has_unknown_times = expired == FIRST and any(span.oldest == FIRST for span in spans)
     return _ExpectedPuts(spans, first_puts, has_unknown_times)
 

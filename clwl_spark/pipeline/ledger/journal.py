@@ -151,6 +151,7 @@ def record_reported(lake: Lake, changes: Changes, causes: Collection[str] | None
     # These changes are those of the last report, so the journal has them already.
     if changes.is_repeated:
         return
+    # Changes without any run get the batch -1, which does not exist.
     batches = [run[BATCH] for run in changes.runs]
     entry = {
         c.KIND: _REPORTED,

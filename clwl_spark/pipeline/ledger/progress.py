@@ -91,8 +91,9 @@ def covered_upto(lake: Lake, run: Run, checkpoint: str, batch: int) -> IntakeMar
     """Return the version of `messages` that the planning stream has read up to, for this run.
 
     That stream reads the new messages before routing does, to find their distinct puts.
-    `checkpoint` is its own, and `batch` its micro-batch. Routing can reuse its checks only if both
-    read the same rows, so the result is None unless both start at the same version.
+    `checkpoint` and `batch` are its checkpoint and micro-batch. Routing need not validate the
+    columns that the stream found clean, but only if both read the same rows. So the result is None
+    unless both start at the same version.
     """
     # The killed attempt may have advanced the planning stream.
     if run.resumed:

@@ -98,7 +98,10 @@ def recorded_changes(lake: Lake, *kinds: ChangeKind) -> list[Change]:
 
 
 def _credible_from(lake: Lake, rows: Sequence[Change]) -> int:
-    """Return `credible_from`, with the horizon taken from some rows of `data_changes`."""
+    """Return the put time before which a timestamp is blamed on a wrong clock.
+
+    `rows` are from `data_changes`. The latest expiry among them is taken as the horizon.
+    """
     horizons = (change.put_time for change in rows if change.kind == ChangeKind.EXPIRED)
     return credible_from(lake, max(horizons, default=None))
 
@@ -377,7 +380,10 @@ class _NewestPuts:
         return max(self._by_count[self._names_before(snapshot_id) + 1 :], default=FIRST)
 
     def _names_before(self, snapshot_id: str) -> int:
-        """Count the group's names before a snapshot. That is all of them if it is not listed."""
+        """Return a snapshot's index among the group's names; their number if it is not listed.
+
+        A run knew the snapshot only if it knew more names than that.
+        """
         return self._positions.get(snapshot_id, self._name_count)
 
 

@@ -373,8 +373,9 @@ def _states_before_period(
     if period.since is None:
         return states_at(lake, dict.fromkeys(current, ORIGIN)) | initial_states(lake)
 
-    # A straggler has routed puts that are dated before the period among later ones. All of its puts
-    # after the listed put_seq are routed again, so its state must be from before those too.
+    # `stragglers` lists the senders that routed a put dated before the period among later ones.
+    # All of such a sender's puts after the listed put_seq are routed again, so its state must be
+    # from before those too.
     first_put_seqs = {qmgr: put_seq + 1 for qmgr, put_seq in period.stragglers}
     positions = {}
     for qmgr, chain in state_chains(lake, current).items():

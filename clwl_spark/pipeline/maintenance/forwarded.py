@@ -105,7 +105,8 @@ def _all_puts(lake: Lake, outcomes: DataFrame) -> DataFrame:
         }
     )
 
-    # Later hops have the batch and the turn of their first hop.
+    # Later hops have the batch and the turn of their first hop. Only runs with a hop limit have
+    # later hops.
     walked = first_hops.where(F.col(HOP_LIMIT).isNotNull())
     turns = walked.groupBy(*_PATH).agg(
         F.min(BATCH).alias(BATCH),
@@ -279,7 +280,8 @@ class ForwardedReplay:
         is_forwarded = hop > 1
         order[is_forwarded[order]] = by_arrival[is_forwarded[by_arrival]]
 
-        # The copies of a publication share a rank.
+        # The rank goes up with each put. The copies of a publication have the same hop, number and
+        # batch, and so share a rank.
         is_next_put = np.diff([hop[order], at_seq[order], batches_in_order], prepend=0).any(axis=0)
         # This inverts `order`, to put the results back in the order of `rows`.
         place_of_row = np.argsort(order)

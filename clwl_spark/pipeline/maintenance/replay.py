@@ -310,10 +310,11 @@ class AnswerChoices:
         # A bound message follows the route of an earlier one, and chooses nothing.
         if answer[c.BOUND]:
             return
-        if answer[c.REASON] != 0:
+        if answer[c.REASON] != 0:  # MQ's reason code shows that the put has failed.
             self._note_failure(index, answer, plan)
         elif answer[c.IS_LOCAL]:
-            # Without routes to choose from it was local only (R2), which is no choice.
+            # If the plan has routes to choose from, the local instance won against them. Otherwise
+            # it was the only instance left (R2), and no choice was made.
             choice = plans.first_choice[plan]
             if plans.first_route[choice + 1] > plans.first_route[choice]:
                 self.channel[index] = LOCAL
@@ -434,7 +435,8 @@ class _QmgrReplay:
     def _choices_for_kernel(self) -> Choices:
         """Return a queue manager's possible routes as arrays for the compiled replay loop.
 
-        Each put's CLWLMRUC is repeated for every set of routes that it chooses from.
+        The plans have one CLWLMRUC for each plan. The loop needs one for each choice, so it is
+        repeated.
         """
         choices = self._plans.choices_of(self._sender)
         return choices._replace(mruc=np.repeat(choices.mruc, np.diff(choices.choice_start)))
@@ -501,9 +503,11 @@ class OutcomeParts:
     ) -> None:
         """List the files, and find each one's batch from the transactions of `application`.
 
-        `batches` are the IDs of the batches to include. `restated` is the last restatement's, and
-        the batches up to it count as that one. A sender's outcomes before its position in `starts`
-        are left out.
+        Args:
+            batches: the IDs of the batches to include.
+            restated: the batch of the last restatement. All earlier batches count as that one.
+            starts: the saved state from which a sender is replayed, if it needs one. Its outcomes
+                before that state are left out.
         """
         outcomes = lake.dataset(OUTCOMES.name)
         if outcomes is None:

@@ -281,7 +281,8 @@ def _kept_from(lake: Lake) -> int:
     oldest = horizon(lake)
     if oldest is None:
         return FIRST
-    # Outcomes can outlive their messages. A late one says nothing about those around it.
+    # The horizon is about messages, and their outcomes may still exist from an earlier time on. An
+    # outcome that was routed out of order is no proof of that, as those around it may be deleted.
     in_order = lake.read(OUTCOMES.name).where(~F.col(c.OUT_OF_ORDER))
     return min(to_epoch_micros(oldest), first_put_time(in_order))
 
@@ -454,7 +455,8 @@ class _Replay:
         """
         rebuilt, puts = replay.replay(starts, first_batch)
         if puts:
-            # `replay.repeated` has those that forwarded messages which cannot be told apart.
+            # Bindings are not compared on a queue manager that cannot be replayed, or that has
+            # forwarded duplicate messages, because the order of its choices is then unknown.
             left_out = rebuilt.unreplayable.keys() | replay.repeated
             comparable = (self.stored.keys() & list(starts)) - left_out
             states = {qmgr: self.stored[qmgr] for qmgr in comparable}
@@ -514,7 +516,8 @@ class _Replay:
         try:
             doubled = count_doubled_messages(self.lake, outcomes)
         except EngineError:
-            # Only Spark can read `messages`. This is listed as untold, under the table's name.
+            # Only Spark can read `messages`, so the check is reported as not possible. The table's
+            # name takes the place of a queue manager.
             self.result.unreplayable[MESSAGES.name] = _UNREAD
             return
         for qmgr, count in doubled.items():

@@ -209,6 +209,10 @@ def _scan(sources: Sources, zone: tzinfo | None) -> dict[tuple[str, str], Defini
 
 
 def _describe_file(name: str, text: str, modified: str) -> DefiningFile:
+    """Describe a file as a whole, whatever dumps it contains.
+
+    The time `modified` is hashed too, so that the same text counts as new if it is exported again.
+    """
     return DefiningFile(
         name,
         _digest(f"{modified}{text}"),

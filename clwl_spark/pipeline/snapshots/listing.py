@@ -335,7 +335,8 @@ def run_snapshots(lake: Lake, row: Mapping[str, Any]) -> Sequence[str]:
         LakeStateError: earlier rows were deleted, and the snapshots have changed since.
     """
     omitted = _omitted_by_catalog(lake, row)
-    # The lake's snapshots have changed since the run, so the names come from the earlier rows.
+    # The row omits its oldest names. If the lake's snapshots have changed since the run, they
+    # cannot supply those, and the earlier rows of `runs` have to.
     if omitted is None:
         batch_id = row[_BATCH]
         known = next(runs for runs in known_snapshots(lake, batch_id) if batch_id in runs.counts)

@@ -205,7 +205,7 @@ def _add_all(
 ) -> None:
     """Register frames in `sources`, and then the views that read them.
 
-    `is_lasting` means that the views outlive the command. None is then computed in advance.
+    `is_lasting` means that the views outlive the command, so no view may be computed in advance.
     """
     for name, frame in frames.items():
         sources.add(name, frame)

@@ -106,6 +106,8 @@ def duplicate_keys(lake: Lake, run: Run, suspects: DataFrame) -> DataFrame:
 
     Grain: one row per KEY, with WAS_ROUTED. That is false if the key repeats only within the batch.
     """
+    # A key that repeats within the batch is certainly a duplicate. A late message is one only if
+    # `outcomes` has its key.
     duplicates = suspects.where(IS_TWICE).select(*KEY, F.lit(False).alias(WAS_ROUTED))
     late = suspects.where(~F.col(IS_TWICE))
     ((first_seq, last_seq),) = late.agg(F.min(c.PUT_SEQ), F.max(c.PUT_SEQ)).collect()

@@ -204,6 +204,7 @@ def with_checkpoint_by_key(lake: Lake, run: Run, operator: str) -> Run:
     # Fix the versions of `outcomes` and `rejected_messages`, so that a retry finds the same rows.
     keys_as_of = tuple(map(lake.version, _ROUTED))
     keyed_run = run.with_new_checkpoint(operator, keys_as_of)
+    # The keys now decide what is new, and no longer the version that earlier batches have reached.
     unknown_start = replace(run.taken or IntakeMark(), version=UNKNOWN)
     return replace(keyed_run, taken=unknown_start)
 
