@@ -176,7 +176,10 @@ def _stopped_tables(inquiry: Inquiry) -> Iterator[Doubt]:
 
 
 def _allowed_pause(inquiry: Inquiry, capture_times: Sequence[datetime]) -> timedelta:
-    """Return how long the next capture may take: `max_dump_age`, or twice the longest pause."""
+    """Return how long after the last capture the next one becomes overdue.
+
+    That is twice the longest pause between earlier captures, but at least `max_dump_age`.
+    """
     longest_pause = max(later - earlier for earlier, later in pairwise(capture_times))
     return max(inquiry.context.settings.max_dump_age, 2 * longest_pause)
 

@@ -71,6 +71,7 @@ class Inquiry:
 
     @cached_property
     def counts(self) -> Counts:
+        """The period's routed messages, as rows that each stand for a number of them."""
         return self.known_counts or read_counts(self.lake)
 
     @cached_property
@@ -85,7 +86,8 @@ class Inquiry:
 
     @cached_property
     def failures(self) -> list[EndingCount]:
-        """The messages that do not arrive, with their puts. That takes a query if there are any."""
+        """The number of messages that do not arrive, for each ending and first put."""
+        # `dispositions` already shows whether any message fails, which can save the query below.
         if not any(ending.is_harm for ending, _ in self.dispositions.endings):
             return []
         return self.failures_among(count_by_put(self.completed, self.by_put))

@@ -222,6 +222,7 @@ def _merge_bases(earlier: Basis | None, later: Basis | None) -> Basis | None:
 
 def _sum_by_ending(counts: Sequence[EndingCount]) -> list[EndingCount]:
     """Add up the messages of equal endings with the same fault. Their puts are dropped."""
+    # Endings compare equal even if their details name different settings, but their faults do not.
     sums: dict[tuple[Ending, Fault], float] = defaultdict(float)
     for count in counts:
         sums[count.ending, count.ending.fault] += count.messages

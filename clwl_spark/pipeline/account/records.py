@@ -276,6 +276,7 @@ def _may_be_probe() -> Column:
     """Select the events whose MQOPEN may have been for input or inquiry."""
     # An event has no open options. A trace's failed MQOPEN is loaded only if it is for output.
     is_event = F.isnull(c.MESSAGE_ID) & F.isnull(c.APPLICATION) & F.isnull(c.BIND)
+    # _OF_ANY_OPEN has the reason codes that an open can get whether or not it is for output.
     return is_event & F.coalesce(c.REASON, F.lit(0)).isin(*_OF_ANY_OPEN)
 
 

@@ -111,7 +111,7 @@ def _runs_that_may_reject(inquiry: Inquiry) -> Sequence[Mapping[str, Any]]:
 
 
 def _period_of_run(run: Mapping[str, Any], started_at: int | None) -> tuple[int, int]:
-    """Return a run's first and last put time, or else twice its start. All are in microseconds."""
+    """Return a run's first and last put time, in microseconds. Without any, both are its start."""
     put_times = filter(None, (run.get(OLDEST_PUT_TIME), run.get(NEWEST_PUT_TIME)))
     times = list(map(to_epoch_micros, put_times)) or [started_at or 0]
     return min(times), max(times)

@@ -187,6 +187,7 @@ def _sum_by_plan(hops: DataFrame) -> DataFrame:
     """Sum the hops that meet a silence to the fields of a `Use`, for each silence and plan."""
     first = _first_departure()
     last = _last_departure()
+    # A row counts for `choices` only if all its messages leave in the silence, and none is bound.
     is_choice = _is_silent(first) & _is_silent(last) & ~_is_bound()
     # If a class of names routed the put, the stored plan is that of the class.
     plan = F.coalesce(CLASS_ID, c.PLAN_ID).alias("plan")
@@ -209,6 +210,7 @@ def _first_departure() -> Column:
 
 
 def _last_departure() -> Column:
+    """Return when the last of a row's messages leaves: after their wait, or else at its put."""
     return F.unix_micros(F.coalesce(DELAYED_UNTIL, LAST_PUT))
 
 
@@ -231,6 +233,7 @@ def _is_bound_elsewhere() -> Column:
 
 
 def _uses_silent_channel() -> Column:
+    """Select the hops that are sent over the channel of the silence they are joined to."""
     return _is_sent() & (F.coalesce(c.CHANNEL, c.XMITQ) == F.col("hop_name"))
 
 
@@ -242,10 +245,12 @@ def _is_sent() -> Column:
 
 
 def _is_bound() -> Column:
+    """Select the hops whose route an earlier put of the same handle or group has fixed."""
     return F.coalesce(c.BOUND, F.lit(False))
 
 
 def _is_recorded() -> Column:
+    """Select the hops whose route comes from MQ's record, and not from the simulation."""
     return F.coalesce(c.ROUTE_SOURCE, F.lit("")) == RouteSource.RECORDED.value
 
 

@@ -246,7 +246,10 @@ def _waits_by_queue(
 
 
 def possible_overflow(qmgr: str, xmitq: str, span: TimeSpan, count: int) -> Doubt:
-    """Describe the messages that a queue refused if an outage lasted."""
+    """Build the doubt that an outage of unknown length may have filled a transmission queue.
+
+    The queue would then have refused `count` messages, which were put during `span`.
+    """
     return Doubt(
         DoubtKind.UNPROVEN_OUTAGE,
         f"nothing shows how long an outage lasted. If it did not end sooner, {xmitq} on {qmgr} "

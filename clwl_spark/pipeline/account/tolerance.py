@@ -237,7 +237,10 @@ def store_options(lake: Lake, values: Collection[str], rejected_share: float) ->
 def store_first_causes(
     lake: Lake, failures: Iterable[EndingCount], failed_opens: Iterable[Put]
 ) -> None:
-    """Record a finished job's failures as the only causes that its new names cover."""
+    """Store which causes of failure each new name of --accept has matched in a finished job.
+
+    In later jobs the name accepts those causes, and does not hide new ones.
+    """
     stored = read_tolerance(lake)
     _store(lake, stored, stored.remembering(failures, failed_opens))
 

@@ -340,7 +340,10 @@ def _changes_by_put(
 def _follow(
     intervals: Sequence[_Interval], rule_set: RuleSet, source: TableSource
 ) -> list[_Finding]:
-    """Plan each interval's puts under both definitions, and compare how they end."""
+    """Return the messages of each interval that would end differently with its open changes.
+
+    Each put is followed twice: through the snapshot as it is, and with those changes applied.
+    """
 
     @lru_cache(maxsize=4)
     def paths_with(snapshot_id: str, changes: frozenset[Difference]) -> Paths:

@@ -584,6 +584,7 @@ def _merge_common_silences(shortfalls: Collection[Shortfall], total: _Puts) -> l
 
 
 def _as_one_silence(parts: Collection[Shortfall]) -> Shortfall:
+    """Combine several senders' shortfalls from a time in which nobody put anything."""
     return Shortfall(
         senders=tuple(name for part in parts for name in part.senders),
         since=min(part.since for part in parts),

@@ -213,7 +213,7 @@ class ChannelHistory:
 
     def hosts(self, qmgr: str, xmitq: str, position: int) -> Sequence[str]:
         """Return the queue managers that put to a transmission queue: several if it is shared."""
-        if qmgr not in self._sharing:
+        if qmgr not in self._sharing:  # It is in no queue-sharing group.
             return [qmgr]
         return self.network(position).snapshot.hosts(qmgr, xmitq)
 
@@ -224,10 +224,12 @@ class ChannelHistory:
         return set(latest.snapshot.groups)
 
     def link(self, hop: Row, dest: str, position: int) -> Link:
-        """Return a hop's link. A shared queue has one backlog, under its first member.
+        """Return the link over which a hop sends its message.
 
         `hop` is a row of `hops`, and `dest` is the queue manager at the other end of its channel.
         """
+        # A queue-sharing group has only one backlog on a shared queue, so the hops of all its
+        # members get the link of the first member.
         qmgr = self.hosts(hop[AT_QMGR], hop[c.XMITQ], position)[0]
         return Link(qmgr, hop[c.XMITQ], hop[c.CHANNEL] or "", dest)
 

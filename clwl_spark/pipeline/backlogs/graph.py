@@ -188,7 +188,7 @@ class _Put(NamedTuple):
 
     @property
     def bind(self) -> str:
-        """The bind option. A channel's put does not have that of the application."""
+        """The put's bind option: the application's own, or AS_Q_DEF if a channel makes the put."""
         return Bind.AS_Q_DEF.value if self.arrival else self.traits.bind
 
     @property
@@ -369,9 +369,10 @@ class StepPlanner:
     def _first_puts_if_exceeded(
         self, starts: _Starts, depth: CapturedDepth, position: int
     ) -> list[int]:
-        """Return the first put of each earlier backlog on a queue, if its depth may be too small.
+        """Return when the earlier backlogs on a queue began, if they may not fit its CURDEPTH.
 
-        `depth` is the queue's CURDEPTH in the capture at `position`.
+        Their oldest messages may then have left, so they have to be simulated from those put times.
+        The list is empty if all messages fit. `depth` is the CURDEPTH in the capture at `position`.
         """
         on_queue = [backlog for backlog in self._earlier if depth.covers(backlog.link)]
         earlier_messages = sum(backlog.messages for backlog in on_queue)
@@ -535,6 +536,7 @@ class StepPlanner:
         may_follow_record = handle is not None and self._semantics.follows_records
         cells = self._new_hop_cells(request, origin)
         recorded_cells = cells | {c.ROUTE_SOURCE: RouteSource.RECORDED.value}
+        # Without a sender this is a reallocation, and the message leaves the queue where it waits.
         moved_from = None if sender else origin.row[c.XMITQ]
 
         def add_steps(outcomes: Sequence[Row], cells: Row, moved_from: str | None) -> list[int]:
@@ -548,7 +550,7 @@ class StepPlanner:
         for rotation, outcomes in routes.copies:
             steps = add_steps(outcomes, cells, moved_from)
             recorded_steps = []
-            if may_follow_record:
+            if may_follow_record:  # Only a channel's put has a handle, so this is no reallocation.
                 recorded_steps = add_steps(outcomes, recorded_cells, moved_from=None)
             rotation_number = self._rotations.setdefault(rotation, len(self._rotations))
             yield Choice(steps, rotation_number, handle, by_group, recorded_steps)
@@ -770,10 +772,10 @@ class StepPlanner:
     def _route_local_copies(
         self, put: _Put, plan: PutPlan, endings: Sequence[Row]
     ) -> _RoutedCopies:
-        """Add steps for those copies of this queue manager's subscribers that can wait.
+        """Add steps for the local subscribers' copies of a publication, where a copy can wait.
 
-        A copy can wait if its subscription's destination queue is remote. `endings` are the
-        expected endings of all local subscribers' copies.
+        A subscriber is local if it is on the put's queue manager. Its copy can wait if its
+        destination queue is remote. `endings` are the expected endings of all these copies.
         """
         local_transfers = []
         if _first_waiting(endings):
@@ -997,6 +999,8 @@ class StepPlanner:
         """Let a waiting message be sent under a snapshot; return whether it certainly leaves."""
         number = self._resumed_step(put, plan, link, position)
         wait.sends[position] = number
+        # It can stay if some message blocks the channel. A step is forced if a status shows the
+        # channel RUNNING, which rules that out.
         can_be_blocked = (link, position) in self._blockable
         return self._steps[number].is_forced or not can_be_blocked
 
@@ -1067,7 +1071,7 @@ class StepPlanner:
         if not self._has_limited_queue():
             return
         depths = self._greatest_depths(starts)
-        # Only a few snapshots stay open, so they are visited in order.
+        # Only a few snapshots are cached at a time. In this order, none has to be opened twice.
         for place in sorted(depths, key=lambda place: place.position):
             capacity = self._history.capacity(place.qmgr, place.xmitq, place.position)
             if depths[place] + capacity.depth >= capacity.limit:
@@ -1208,7 +1212,8 @@ def _note_failed_put(step: Step, put: _Put) -> None:
 
 
 def _is_publication(put: _Put, endings: Sequence[Row]) -> bool:
-    """Return whether any of a put's endings belongs to a subscription other than the put's own."""
+    """Return whether a put is published, which shows in endings for subscribers' copies."""
+    # The put may itself be a subscriber's copy. The endings for that subscription do not count.
     own_subscription = put.row.get(SUBSCRIPTION)
     return any(ending[SUBSCRIPTION] not in (None, own_subscription) for ending in endings)
 
@@ -1250,7 +1255,7 @@ def _ending_of_copy(ending: Row, copy: _Copy) -> Row:
 
 
 def _copies_except(endings: Sequence[Row], excluded: Sequence[Row]) -> list[Row]:
-    """Return the endings that hold messages, except those that match one of `excluded`.
+    """Return the endings of a publication's copies, without doubts and those in `excluded`.
 
     Two endings match if they have the same subscription, final queue and disposition.
     """

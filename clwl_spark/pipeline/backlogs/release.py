@@ -171,7 +171,8 @@ class _Stored(NamedTuple):
 
     @property
     def may_have_messages(self) -> bool:
-        # A killed run can have stored messages without their counts.
+        """Whether `held_messages` may have rows for these puts."""
+        # Pending times mean that a run was killed. It can have stored messages without counts.
         return bool(self.mark.pending or self.counts.num_rows)
 
 
@@ -581,7 +582,10 @@ def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
 
 
 def _captures_after(lake: Lake, catalog: SnapshotCatalog, time: int) -> dict[str, FactTimes]:
-    """Return when the facts of each later ingested snapshot were taken."""
+    """Return, for each capture that starts after `time`, when its data was collected.
+
+    A captured queue depth limits only the messages that were put before it was displayed.
+    """
     return {
         snapshot.snapshot_id: FactTimes.read(lake, snapshot.snapshot_id)
         for snapshot in catalog.valid

@@ -59,7 +59,7 @@ class PlannedRoutes(NamedTuple):
 
     @property
     def channels(self) -> set[str | None]:
-        """The channels of the routes on which the put succeeds; None stands for other routes."""
+        """The cluster channel of each route on which the put succeeds; None if a route has none."""
         return {
             outcome[c.CHANNEL]
             for _, outcomes in self.copies
@@ -221,7 +221,7 @@ class RouteCatalog:
             requests = self._with_likely_later_hops(requests)
 
         # Copy the plans that the lake has, and make the others. `facts` has them as JSON, by
-        # sender.
+        # sender. Its two flags leave out the data that only the routing state needs.
         by_plan_id = index_requests(request for request in requests if request not in self._planned)
         self.plans.adopt(history.source, [*stored, *by_plan_id])
         facts = self.plans.facts(by_plan_id, self._refs, has_state=True, is_complete=True)

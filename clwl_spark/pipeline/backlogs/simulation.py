@@ -273,6 +273,7 @@ class Simulation:
         elif backlog.block:
             cause = backlog.block.cause
         elif step.unsent and not last_wait and self._is_unsent(message, link, step.unsent):
+            # It is in the next capture's backlog, which takes no message that has waited before.
             cause = self._cause_number(step.unsent.ending)
         else:
             new_block = self._cross_channel(message, step_number, last_wait)
@@ -326,7 +327,7 @@ class Simulation:
             self._bound_routes[binding] = route
             return choice.recorded[route]
 
-        # Without a binding, the key is None, and only a bound put ever stores a route.
+        # No route is ever stored under None, so a message without a binding takes the next turn.
         route = self._bound_routes.get(binding)
         if route is None:
             route = self._next_turn(choice.rotation)

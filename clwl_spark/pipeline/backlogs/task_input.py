@@ -151,7 +151,10 @@ def _match_paths(
 
 
 def _hash_sums(keys: pd.Index, hops: CompressedRows) -> NDArray[np.int64]:
-    """Sum the hashes of each key's hops. A sum does not depend on the order of their arrival."""
+    """Return, for each message in `keys`, the sum of its hops' hashes.
+
+    That sum identifies the message's path, in whatever order its hops have arrived.
+    """
     sums = np.zeros(len(keys), np.int64)
     for key_numbers, hop_hashes in _numbered_hops(keys, hops):
         np.add.at(sums, key_numbers, hop_hashes)
@@ -161,7 +164,10 @@ def _hash_sums(keys: pd.Index, hops: CompressedRows) -> NDArray[np.int64]:
 def _paths_with_sums(
     hashes: PathHashes, sums: NDArray[np.int64]
 ) -> tuple[NDArray[np.bool_], NDArray[np.int64]]:
-    """Return whether each sum of hashes is that of a path, and the paths of those that are."""
+    """Look up each message's path by the sum of its hops' hashes.
+
+    Return a mask of the `sums` that match a path, and the path ID of each of those.
+    """
     path_by_sum = {np.array(hashes[path], np.int64).sum(): path for path in sorted(hashes)}
     # This is each sum's index in `path_by_sum`, or -1 if no path has it.
     path_numbers = pd.Index(list(path_by_sum)).get_indexer(pd.Index(sums))
@@ -245,7 +251,10 @@ def _in_put_order(
 
 
 def _may_tie(first_hops: CompressedRows, rows: NDArray[np.int32]) -> NDArray[np.bool_]:
-    """Return for each of some rows whether another may have the same put time and put_seq."""
+    """Return a mask of the `rows` that may share their put time and put_seq with another one.
+
+    Only these need their message ID to be sorted. Hashes are compared, so a few more may be marked.
+    """
     hashes = np.empty(len(rows), np.int64)
     for places, batch in first_hops.take(rows):
         times = batch[c.PUT_TIME].cast(pa.int64()).to_numpy()
@@ -277,9 +286,10 @@ def _with_options(messages: pa.Table, options: CompressedRows) -> pa.Table:
 
 
 def _greatest_of_shared_puts(options: CompressedRows, puts: pa.ChunkedArray) -> pa.Table | None:
-    """Return the greatest options of each PUT that has several rows; None if none has.
+    """Return one row of options for each PUT that several messages share; None if none is shared.
 
-    `puts` is the column PUT of `options`.
+    Nothing shows which row belongs to which of those messages, so all get the greatest value of
+    each option. `puts` is the column PUT of `options`.
     """
     is_shared = pa.array(pd.Index(puts.to_numpy()).duplicated(keep=False))
     shared_rows = np.flatnonzero(is_shared).astype(np.int32)

@@ -95,6 +95,7 @@ class WaitingLine:
         self._start = 0
 
     def remove(self, entries: NDArray[np.int32]) -> None:
+        """Remove some entries from anywhere in the line. The others keep their order."""
         present = np.array(self._entries[self._start :])
         staying = present[np.isin(present, entries, invert=True)]
         self._entries = array("i", staying.tobytes())

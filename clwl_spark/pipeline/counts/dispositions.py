@@ -213,6 +213,7 @@ class DispositionCounts:
 
     def without(self, removed: Sequence[EndingCount]) -> "DispositionCounts":
         """Return these counts less some messages, which are matched by ending and not by put."""
+        # Endings compare equal even if their details name different settings. Their faults do not.
         to_remove: dict[tuple[Ending, Fault], float] = defaultdict(float)
         for count in removed:
             to_remove[count.ending, count.ending.fault] += count.messages

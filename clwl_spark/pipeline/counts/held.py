@@ -95,6 +95,7 @@ def has_held(lake: Lake) -> bool:
         rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
         return has_row(rows)
     except (PySparkException, Py4JJavaError) as error:
+        # A reader that was not granted this table sees every message on its path as of the put.
         if not is_missing_or_denied(error):
             raise
         return False
@@ -151,6 +152,7 @@ def _buckets_of(rows: DataFrame) -> TimeRanges:
     if is_known_empty(rows):
         return NEVER
     starts = rows.select(bucket_start(F.col(c.PUT_TIME), BUCKET)).distinct().collect()
+    # The buckets are whole already, but `rounded` also joins the closest ranges until few are left.
     return whole_buckets(start for (start,) in starts).rounded(BUCKET)
 
 
@@ -274,9 +276,9 @@ def without_held(
     """
     key = F.xxhash64(put_key(), *keys).alias(_KEY)
     held = lake.read_or_empty(HELD_MESSAGES.name)
-    if only_waits:  # A message that only a record moved was predicted to keep its path.
-        # Leave out those whose predicted path is their path as of the put. The predicted path is
-        # null if the records changed nothing, and such a message has waited.
+    if only_waits:
+        # PREDICTED_PATH_ID is the path that a message would take without MQ's records, and is null
+        # if they changed nothing. It equals PATH_ID only if the message was not predicted to wait.
         held = held.where(~F.col(PREDICTED_PATH_ID).eqNullSafe(F.col(PATH_ID)))
     rows = held.select(key, HELD_PATH_ID).join(hops.select("*", key), _KEY, "right")
     return rows.where(F.isnull(HELD_PATH_ID)).select(*hops.columns)
@@ -289,7 +291,7 @@ def only_held(lake: Lake, hops: DataFrame) -> DataFrame:
 
 
 def without_delay(hops: DataFrame) -> DataFrame:
-    """Add the columns that current hops have beyond those of `hops`, with null values."""
+    """Add null columns for a delay and for `part`, so that hops can be combined with held ones."""
     return hops.withColumns({name: F.lit(None).cast(kind) for name, kind in _ADDED.items()})
 
 

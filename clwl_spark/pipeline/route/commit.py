@@ -90,10 +90,10 @@ class RoutedBatch(Protocol):
 
     @property
     def walk(self) -> WalkPlan | None:
-        """The plan of its walk; None if it has no hops."""
+        """The plan of the batch's later hops; None if only first hops were routed."""
 
     def counted(self, counter: PathCounter) -> DataFrame | pa.Table:
-        """Return the results of `counter.count` for all of its blocks."""
+        """Count the batch's messages by the path that they took, with `counter.count`."""
 
     def results(self, table: str, *, missing_only: bool) -> Results:
         """Return the rows for `outcomes` or `hops`; with `missing_only`, those not yet stored."""

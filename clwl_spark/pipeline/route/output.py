@@ -246,7 +246,7 @@ def _split_outcomes(split: Split, part: SplitAnswers) -> Iterator[pa.Table]:
         low, high = np.searchsorted(part.rows, [batch_start, batch_end])
         messages = _take_rows(batch, part.rows[low:high] - batch_start)
         outcomes = _build_outcomes(messages, answers, part.code[low:high], part.late[low:high])
-        # Each message's own snapshot replaces the one of its answer.
+        # If several snapshots share an answer, each message's own replaces the one that it names.
         if part.snapshot is not None:
             position = outcomes.schema.get_field_index(c.SNAPSHOT_ID)
             snapshots = part.snapshot.slice(low, high - low)

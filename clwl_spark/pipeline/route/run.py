@@ -291,7 +291,8 @@ def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tup
             summary = _route_with_engine(call, run if adjust is None else adjust(run))
         # The batch ID is None if there was nothing to route.
         if summary.batch_id is not None:
-            # The next run opens all of their files. Statistics cannot locate a plan's hashed ID.
+            # Keep these tables' files few, because the next run opens all of them. It cannot skip
+            # any by their statistics, as plan IDs are hashes.
             for table in (RUNS, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS):
                 call.lake.backend.compact_small_files(table.name)
     return run, summary
@@ -382,7 +383,7 @@ def _route_stream(call: _Call, run: Run, rule_set: RuleSet, *, regroups: bool) -
     if run.restates is not None:
         run = replace(run, checkpoint="")  # the stream's copy of the state becomes outdated
         claim(call.lake, run)
-        with with_settings(call.lake.spark, ANY_AGE):
+        with with_settings(call.lake.spark, ANY_AGE):  # This allows reading old table versions.
             return _plan_and_route(call, run, rule_set)
 
     call = _with_operator_for_state(call, run)
@@ -671,6 +672,7 @@ def _explain_spark_error(lake: Lake, error: Exception) -> ClwlError | None:
         return None
     if is_full_disk(error):
         return _disk_full_error(lake) if runs_on_this_machine(lake.spark) else None
+    # Look for a missing or damaged message file. `reads=False` checks only the files' footers.
     return unreadable_messages(lake, reads=False) if "FAILED_READ_FILE" in str(error) else None
 
 

@@ -283,7 +283,7 @@ def _replace_states(lake: Lake, table: str, rows: pa.Table, before: dict[str, by
     qmgrs = {*before, *rows[c.QMGR].to_pylist()}
     if before:
         lake.replace(table, rows, c.QMGR, qmgrs)
-    elif rows.num_rows:
+    elif rows.num_rows:  # The lake had no states, so nothing has to be deleted.
         lake.merge(table, rows)
 
 

@@ -200,7 +200,10 @@ def _waits(lake: Lake) -> DataFrame:
 
 
 def _ends_wait(time: Column) -> Column:
-    """True if a crossing is earlier than a wait's predicted end, by more than clocks differ."""
+    """True if a crossing at `time` shows that a wait ended before LEFT_AT, its predicted end.
+
+    It must be earlier by more than MAX_SKEW, which is how much clocks can differ.
+    """
     return time < F.col(LEFT_AT) - MAX_SKEW
 
 

@@ -83,7 +83,8 @@ def decide(
 def _closest_paths(groups: Sequence[Group]) -> list[tuple[Group, Path]]:
     """Pair each group with the path that best matches its records.
 
-    The candidates are the predicted paths of all these groups.
+    The candidates are the predicted paths of all these groups. Their numbers of messages serve as
+    the last tie-breaker.
     """
     usage: Counter[Path] = Counter()
     for group in groups:

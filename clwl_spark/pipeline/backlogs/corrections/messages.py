@@ -341,8 +341,12 @@ def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group
 
 
 def _as_group(row: Row, path: Path, length: int) -> Group:
-    """Build a group from its sums. RECORDS and CROSSED have its records and crossings as text."""
+    """Build a `Group` from a row that counts its messages, and from their predicted `path`.
+
+    In the row, RECORDS and CROSSED have the records and the crossings as text.
+    """
     first = path.first_hop
+    # Groups with the same first put form a family, and can take each other's paths.
     first_put = (first[c.SNAPSHOT_ID], first[FIRST_PLAN_ID], row[c.BIND], row[c.PERSISTENT])
     return Group(
         group_id=row[_GROUP],

@@ -122,8 +122,9 @@ def _next_put(puts: Sequence[RecordedPut], previous_qmgr: str) -> RecordedPut:
     whose sender has no record, or else any put. Among equals, a local delivery comes last.
     """
     linked = [put for put in puts if put.previous == previous_qmgr]
-    unvisited = {put.qmgr for put in puts}
-    after_gap = [put for put in puts if put.previous not in unvisited]
+    # A put cannot come next while a put on its sender is still among the remaining `puts`.
+    remaining_qmgrs = {put.qmgr for put in puts}
+    after_gap = [put for put in puts if put.previous not in remaining_qmgrs]
     return min(linked or after_gap or puts, key=lambda put: put.dest == put.qmgr)
 
 

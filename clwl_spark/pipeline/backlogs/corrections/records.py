@@ -50,7 +50,10 @@ def has_records(lake: Lake) -> bool:
 
 
 def dead_letter_queues(lake: Lake) -> list[str]:
-    """Return `QMGR QUEUE` for the DEADQ of each queue manager in any snapshot."""
+    """Return the dead-letter queues of all snapshots, each as a text such as "QM1 DLQ".
+
+    One text has both names, so that a query can match a record's queue with a single `isin`.
+    """
     if not lake.exists(QUEUE_MANAGERS.name):
         return []
     names = [c.QMGR, c.DEADQ]
@@ -69,6 +72,7 @@ def recorded_days(lake: Lake, since: int) -> list[int]:
     if not has_records(lake):
         return []
     midnight = since // DAY * DAY
+    # By another queue manager's clock, a record can be dated up to MAX_SKEW before its put.
     return [day for day in _first_puts_by_day(lake, midnight - MAX_SKEW) if day >= midnight]
 
 
@@ -211,7 +215,10 @@ def puts_with_records(lake: Lake, times: TimeRanges) -> DataFrame:
 
 
 def _distinct_puts(lake: Lake, times: TimeRanges) -> DataFrame:
-    """Return one row for each PUT_KEY. `is_accepted` means that MQ recorded its success."""
+    """Return the applications' puts of some times from `messages`, one row for each PUT_KEY.
+
+    Each has its options and its _ORIGIN. `is_accepted` means that MQ recorded its success.
+    """
     # A message has these columns only if it was loaded from MQ's record of a successful put.
     is_accepted = F.isnotnull(c.RECORDED_QMGR) | F.isnotnull(c.RECORDED_CONTEXT)
     names = (c.QMGR, c.PUT_TIME, c.OBJECT_NAME, *_FIRST_RECORD, *OPTIONS)

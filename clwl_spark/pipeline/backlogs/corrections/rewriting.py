@@ -100,7 +100,8 @@ def rewritten(path: Path, group: Group, paths_of: OpenPaths) -> Path:
 
 def _waits_before(last_hop: Row, waits: Sequence[Row]) -> list[Row]:
     """Return the predicted waits that still apply once a path ends at `last_hop`."""
-    # FAILS_NEXT says whether it fails after a wait, which now depends on that hop.
+    # FAILS_NEXT says whether the message fails after a wait. It does if its last hop has a reason
+    # code.
     fails_next = {FAILS_NEXT: bool(last_hop["final_reason"])}
     # The message got this far, so no full queue refused it on the way.
     return [
@@ -220,7 +221,7 @@ def _last_hop(hop: Row, path: Path, group: Group, paths: Paths) -> Row:
     queue = records.last.queue or path.route[0][c.OBJECT_NAME]
     if records.disposition == Disposition.DELIVERED:
         return _delivered_hop(hop, records.last.qmgr, queue, paths)
-    if records.disposition:
+    if records.disposition:  # It was refused or dead-lettered. None means that it was sent on.
         return _failed_hop(hop, records, records.disposition)
 
     # The message was sent on. The predicted route stays if the record allows it.
@@ -282,7 +283,7 @@ def _copies_ending_on(qmgr: str, rows: Sequence[Row]) -> Iterator[tuple[int, Row
     """Yield the ending of each copy that ends on a queue manager, with the position of its hop."""
     for position, row in enumerate(rows):
         for copy in row[ENDINGS]:
-            # A wait's row only says why the message waited, and a doubt holds no copy.
+            # Neither a wait's cause nor a mere doubt about the path says where a copy ends.
             if row[PART] != Part.WAIT and not is_doubt(copy) and copy["final_qmgr"] == qmgr:
                 yield position, copy
 
@@ -304,7 +305,7 @@ def _recorded_ending(
     if put.dead_letter_queue and predicted.has_arrived and is_this_copy:
         return _failure(hop, records, Disposition.DEAD_LETTERED)
     was_delivered = names_its_queue and records.disposition == Disposition.DELIVERED
-    if predicted.reason and was_delivered:
+    if predicted.reason and was_delivered:  # A reason code means that it was predicted to fail.
         return _arrival(paths_of(hop[ROUTED_UNDER]), put.qmgr, put.queue)
     return None
 

@@ -150,7 +150,10 @@ def _until_stopped(hops: Sequence[Row], channel: str, length: int, paths: Paths)
 
 
 def _ending_at(hop: Row, length: int, paths: Paths, *, is_last: bool) -> Ending | None:
-    """Return the likeliest ending of a message at a hop; None if it travels on to the next one."""
+    """Return the likeliest ending of a message at a hop; None if it travels on to the next one.
+
+    It ends here if this hop harms it, or if no further hop is known (`is_last`).
+    """
     possible = predicted_endings(paths, put_of(hop), length)
     # The prediction covers all routes and later hops, but only harm on this hop's own route stops
     # the message here.
@@ -179,6 +182,7 @@ def _beyond(paths: Paths, hop: Row, wait: Row, copy: Row, length: int) -> Ending
         subscription = paths.network.row(SUBSCRIPTIONS, qmgr, c.SUB_NAME, copy[SUBSCRIPTION] or "")
         if subscription.get(c.DEST):
             put = Put(qmgr, subscription[c.DEST], subscription[c.DEST_QMGR] or "")
+    # This is the likeliest harmful ending, or the likeliest of all if none is harmful.
     worst = max(predicted_endings(paths, put, length), key=lambda ending: ending.is_harm)
     return _by_channel(paths, worst, wait[WAIT_CHANNEL], length)
 

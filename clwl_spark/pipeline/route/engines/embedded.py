@@ -375,7 +375,7 @@ class _EmbeddedBatch:
             not in_process and len(tasks) > 1 and self.engine.workers.start_loading()
         )
         packed = [pack(tasks[0])] if workers_are_loading else []
-        first_puts = self._distinct_puts(packed, rule_set)
+        first_puts = self._distinct_puts(packed, rule_set)  # There are none if nothing is packed.
         # `maker` stores these plans in the lake, and skips them when it is asked again.
         maker.make_in_parts(first_puts.requests)
 
@@ -711,7 +711,7 @@ def packed_requests(packed: Iterable[PackResult], schema: pa.Schema) -> Iterator
 
 
 def combine_small_files(pending: PendingMessages, workers: Workers) -> PendingMessages:
-    """Copy runs of small message files into larger temporary ones, keeping their order.
+    """Copy consecutive small message files into larger temporary ones, keeping their order.
 
     A stream leaves many small files. Each block and each row group of outcomes comes from one
     split, and costs milliseconds however small it is. The copies last until the next call.
@@ -785,6 +785,7 @@ def missing_results(
 
 def missing_rejects(lake: Lake, rows: Dataset, scratch: Path) -> Dataset | list[DataFile]:
     """Return the rejected messages that `rejected_messages` does not have yet."""
+    # Keys can be compared only in Parquet files, so the rows are first written to one.
     file = scratch / "rejected.parquet"
     with pq.ParquetWriter(file, rows.schema) as writer:
         for batch in rows.to_batches():
@@ -808,8 +809,8 @@ def _files_with_new_keys(lake: Lake, table: str, files: Files, scratch: Path) ->
             f"of lake {lake.root} to see which results are already stored. Restore the table's "
             "files, or use --engine spark"
         )
-    # `routed` has the keys to leave out. No loose files have any (`taken`), and a key that occurs
-    # in several of `files` is kept each time (`rewritten`).
+    # Only the keys of the stored rows are left out, so `taken` names no further files. With
+    # `rewritten=False`, a key that occurs in several of `files` is kept each time.
     return copy_unrouted(
         files, taken=[], routed=[stored_rows], folder=scratch / "missing", rewritten=False
     )

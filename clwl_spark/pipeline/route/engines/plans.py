@@ -330,7 +330,7 @@ class PlanProvider:
         `bound` has the routes that handles and groups are bound to when the batch starts.
         """
         puts = DistinctPuts(pa.concat_tables([self._no_puts, *self._puts]), self._classes)
-        # `is_private` plans outside the lake's session, where it would take dozens of Spark jobs.
+        # `is_private` plans in a separate session. In the lake's, it would take dozens of jobs.
         return self._facts_cache.walks.plan(
             self._lake, self._run, self._rule_set, puts, bound, is_private=True
         )

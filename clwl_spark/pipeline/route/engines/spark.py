@@ -474,6 +474,7 @@ class _MicroBatch:
             headers = _collect_headers(cached)
             self._check_all_routed(cached, headers)
             summary = _summarize(self.run, headers)
+            # Record which messages the batch has, so that a retry after a kill takes the same ones.
             self._fix_end_of_batch(run, summary.messages)
             statistics = (header[STATISTICS] for header in headers)
             timed_run = with_put_times(run, statistics)

@@ -308,12 +308,12 @@ class _Packer:
             messages, task.buckets, self._seen_qmgrs, self._payload_columns, split.name
         )
         for block in blocks:
-            # The other blocks ask for a sender's facts, which only Spark has to fetch.
+            # Any other block only asks for a sender's routes, which this engine supplies anyway.
             if block[KIND] == KIND_MESSAGES:
                 self.result.blocks.append(self._store_block(block))
 
     def _store_rejected(self, rejected: pa.Table, split: Split) -> None:
-        # Only the keys were read so far, but a rejected message is stored whole.
+        """Append a split's invalid messages to the task's file, for `rejected_messages`."""
         positions = rejected[SPLIT_ROW].to_numpy()
         # Only the keys were read so far, but a rejected message is stored whole. Its block is never
         # routed, so its bucket is blank.
@@ -356,6 +356,7 @@ class _Packer:
             self._store_requests(counted_requests(requests))
 
     def _store_requests(self, requests: pa.Table) -> None:
+        """Append some distinct puts to the task's file, from which they are read for planning."""
         stored = _store_bytes(self._file, self._task.file, {DATA: to_ipc(requests)})
         self.result.requests.append(stored)
 

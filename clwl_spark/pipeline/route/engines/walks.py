@@ -43,6 +43,7 @@ class WalkPlanner:
 
     def __init__(self) -> None:
         self._plans: InMemoryPlans | None = None
+        # The snapshots and rules with which `_plans` were made. Others invalidate them.
         self._planned_under: object = None
 
     def plan(

@@ -55,6 +55,7 @@ _COLUMNS: Final = (
 def hop_limit(lake: Lake) -> int:
     """Return the highest `--hops` with which the lake was routed; 0 if it never was."""
     highest = pc.max(lake.in_memory(RUNS.name, names=[HOP_LIMIT])[HOP_LIMIT]).as_py()
+    # An earlier release recorded its limit in another table than `runs`.
     return max(highest or 0, earlier_limit(lake))
 
 

@@ -124,7 +124,8 @@ def _forwarded_hops(flows: Iterable[Flow]) -> Iterator[Hop]:
         reached = {
             branch.to.qmgr for step in flow.steps for branch in step.hop.branches if branch.to
         }
-        # The first step is the application's own put.
+        # The first step is the application's own put. Nor can a channel have made a put on a queue
+        # manager that no route reaches.
         yield from (step.hop for step in flow.steps[1:] if step.hop.place.qmgr in reached)
 
 
@@ -155,6 +156,8 @@ def _puts_to_xmitqs(puts: Iterable[_FirstPut]) -> dict[_Target, Request]:
     examples = {}
     for request, kind, _resolved_qmgr in puts:
         if kind == PlanKind.XMITQ:
+            # The host at the other end is not known here, so it is blank. One example is kept for
+            # each sender and each name that it addresses.
             name = request.object_qmgr or request.object_name
             examples[_Target("", request.qmgr, name)] = request
     return examples

@@ -630,15 +630,21 @@ def _scanned_progress(lake: Lake) -> tuple[int, list[HopGap]]:
 
 
 def _stale_gaps(hop_lakes: Sequence[HopLake]) -> Iterator[HopGap]:
-    """Yield a gap for the hops after each message that came out of order."""
+    """Yield a gap from each time at which a message reached a later hop after newer ones.
+
+    The round robin then took the messages in the wrong order, so the hops from then on are stale.
+    """
     for hop_lake in hop_lakes:
         for late in late_arrivals(hop_lake):
             yield HopGap(to_epoch_micros(late.since), stored_hops=0)
 
 
 def _cut_off_or_stateless_gaps(lake: Lake, hops: DataFrame) -> Iterator[HopGap]:
-    """Yield a gap for each hop and queue manager that has cut paths off, or has lost its state."""
-    states = _current_states(lake, ())
+    """Yield the gaps of paths that the hop limit cut off, and of routing states that are missing.
+
+    If a queue manager has made a later hop but has no state for it, all hops count as missing.
+    """
+    states = _current_states(lake, ())  # These formats have no log.
     # CUT_OFF has the ends that a higher hop limit may change.
     is_cut_off = F.col(ENDS).isin([end.value for end in CUT_OFF])
     first_cut_off = F.min(F.when(is_cut_off, F.unix_micros(c.PUT_TIME)))
@@ -680,6 +686,7 @@ def _progress(lake: Lake, hops: DataFrame) -> tuple[int, int]:
     batches_checked_by_time = runs.filter(is_checked_by_time)[BATCH_ID].to_pylist()
     messages = _count_followed(lake, hops, runs.filter(~is_checked_by_time))
     last_followed, missing_from = _last_batch_and_first_missing(messages, hops)
+    # A batch that was checked by time counts as followed, as `missing_from` covers what it lacks.
     return max([last_followed, *batches_checked_by_time]), missing_from
 
 
