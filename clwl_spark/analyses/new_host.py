@@ -413,6 +413,7 @@ def channel_needs(
 
 def _define_receiver(new: str, name: str, cluster: str, host_rows: Sequence[Row]) -> Need:
     """Return the step that defines a CLUSRCVR with the best rank and priority of the hosts' own."""
+    # `...` becomes a placeholder to fill in. `{}` stands for a channel with rank and priority 0.
     attributes = {"CONNAME": ..., "CLUSTER": cluster, **_higher_attributes(host_rows, {})}
     command = commands.define("CHANNEL", name, CHLTYPE="CLUSRCVR", **attributes)
     return Need(new, command, f"{new} is not in cluster {cluster}")

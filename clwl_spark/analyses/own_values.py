@@ -178,7 +178,10 @@ def _named_values(names: Sequence[str], values: dict[str, str]) -> dict[str, str
 
 
 def _values_by_put(wanted: DataFrame, rows: DataFrame) -> dict[PutKey, list[str]]:
-    """Collect `kept_values` of the rows with a wanted queue manager and time."""
+    """Collect the `kept_values` texts of the rows with a wanted queue manager and time, by put.
+
+    A put has several texts if several rows have its key.
+    """
     timed = rows.withColumn(_TIME, F.unix_micros(c.PUT_TIME))
     columns = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, _TIME, KEPT_VALUES)
     by_put: dict[PutKey, list[str]] = defaultdict(list)

@@ -102,7 +102,7 @@ def _with_kinds(messages: DataFrame, queues: Collection[str]) -> DataFrame:
     def one_of(column: str, default: str, values: list[str]) -> Column:
         return F.when(F.col(column).isin(values), F.col(column)).otherwise(default)
 
-    # Dynamic queues have as many names as there are messages.
+    # Undefined names all become ANY_QUEUE, or each dynamic queue would be a kind of its own.
     name = F.when(text(c.OBJECT_NAME).isin(sorted(queues)), text(c.OBJECT_NAME))
     fields = {
         "qmgr": text(c.QMGR),

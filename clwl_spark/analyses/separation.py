@@ -235,7 +235,8 @@ def _with_stand_in_channels(planned_as: DataFrame, topology: TopologyFrames) -> 
 def _exception_queues(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
     """Return the queues whose routes must be computed individually for each queue manager.
 
-    These are the queues that it defines or has in its own DISPLAY output.
+    These are the queues that it defines or has in its own DISPLAY output. A row with
+    DEFAULT_OBSERVER is a definition, and counts for its owner. Any other counts for its observer.
     """
     is_owner = F.col(c.QMGR) == F.col(VIEWER)
     is_observer = F.col(c.OBSERVER) == F.col(VIEWER)
@@ -502,6 +503,8 @@ def _queue_neighbours(
     Grain: one row per queue, with its `channels` (`NAME to QM`) and `xmitqs`, and the number and
     first names of the others `on_channel` and only `on_xmitq`.
     """
+    # `routes` has a row for each queue and route. In `by_route`, QUEUES counts a route's queues, so
+    # `ranked` gives each queue the count of its busiest route.
     members = checkpoint(_queues_by_unit(possible))
     routes = checkpoint(
         members.join(possible.routes, UNIT).select(UNIT, c.QUEUE, *_ROUTE).distinct()

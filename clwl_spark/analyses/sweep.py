@@ -170,9 +170,11 @@ class FirstHopCosts:
         self.failing = 0.0
         self.stranded = 0
         self.usual: Loads = {}
+        # The worst status comes last, so that it wins if a channel is hit twice.
         self._hits = {
             case: sorted(components.hits(case), key=lambda hit: hit.tier) for case in cases
         }
+        # Each sender's messages and channel loads are kept apart, as they vanish while it is down.
         self._put: dict[str, float] = defaultdict(float)
         self._loads: dict[str, Loads] = defaultdict(lambda: defaultdict(float))
         self._shifts: dict[OutageCase, Loads] = defaultdict(lambda: defaultdict(float))
@@ -537,7 +539,7 @@ class SweepCase:
     @property
     def name(self) -> str:
         """The queue manager, channel or cluster that fails, as text."""
-        outage = self.survival.case[0]
+        outage = self.survival.case[0]  # Each case of a sweep has exactly one outage.
         return f"{outage.part} {outage.name}{f' to {outage.to}' if outage.to else ''}"
 
     @property
@@ -740,6 +742,7 @@ class _Sweep:
 
         `FirstHopCosts` lacks them, because it looks only at the choices among cluster channels.
         """
+        # True > False selects the puts that wait during the outage, but did not before.
         delayed = [
             change.put
             for change in changes

@@ -251,6 +251,8 @@ def topic_costs(definitions: DataFrame, channels: DataFrame, subscriptions: Data
         .fillna({IS_HOST: False, SUBSCRIBED: 0})
         .withColumn(SUBSCRIBED, subscribed.cast("bigint"))
     )
+    # A queue manager holds a proxy for each string of the others, and has two channels per peer.
+    # With TOPICHOST, only the hosts hold proxies, and any other member's peers are the hosts.
     others = F.sum(SUBSCRIBED).over(of_topic) - F.col(SUBSCRIBED)
     to_all = 2 * (F.col(MEMBERS) - 1)
     to_hosts = 2 * F.count_if(IS_HOST).over(of_topic)
@@ -444,6 +446,7 @@ def _saved_proxies() -> dict[str, Column]:
     A local string saves one on every other member with DIRECT, and on every host but its own queue
     manager with TOPICHOST. PROXYSUB(FORCE) subscribes to the whole topic, so nothing is saved.
     """
+    # STAYS counts the topic's local strings, and _AT_HOST those of them that are on a host.
     stays = F.col(STAYS)
     forced = F.col(FORCED)
     return {

@@ -289,7 +289,8 @@ def summarize_hops(hops: Sequence[MessageHop]) -> str:
     ]
     clauses = list(dict.fromkeys(_state_text(hop) for hop in current))
     first = current[0]
-    # The hops beyond a channel that is not a cluster channel are a possibility, and not copies.
+    # ON_XMITQ means that it is not known whether a non-cluster channel has sent the message. The
+    # later hops then say where it is if it was sent, and are not copies.
     may_continue = first.state == MessageState.ON_XMITQ and first.number < current[-1].number
     if may_continue or len(clauses) == 1:
         sentence = "; if so, ".join(clauses)
@@ -501,6 +502,7 @@ def _as_of(legs: Sequence[Row], at: int) -> list[Row]:
     If a leg began when MQ reallocated the message, it is also updated in place: MOVED_AT gets the
     time of the move, and PUT_TO and PUT_BY the destination and channel that the message left.
     """
+    # These are the legs that MQ moved the message from, by hop, queue manager and time of the move.
     abandoned = {(leg[HOP], leg[c.QMGR], leg[GONE_AT]): leg for leg in legs if leg[GONE_AT]}
     current = [leg for leg in legs if _applies_at(leg, at)]
     for leg in current:
@@ -999,9 +1001,10 @@ class _HopLocator:
         waits = self._waiting_filter(hop.row[c.QMGR], hop.row[c.CHANNEL])
         hop = replace(hop, waits=waits)
         is_unsent = waits.is_known
-        # This is false if `clwl reallocate` has moved the message.
+        # A move in the lake's own waits begins the leg. Any other comes from `clwl reallocate`.
         is_on_stored_route = hop.row[MOVED_AT] in (None, hop.row[REACHED_AT])
-        # Where the lake's stored waits decide, a message that gets here has none, so it was sent.
+        # If the lake's stored waits decide, this message was sent: `_with_queue_state` has already
+        # dealt with any that has such a wait.
         # A hop that was only added from the table `hops` has no MESSAGE_KEY, and is in no backlog.
         if (waits.is_stored and is_on_stored_route) or hop.row[MESSAGE_KEY] is None:
             is_unsent = False
@@ -1030,7 +1033,8 @@ class _HopLocator:
         is_message = reduce(
             and_, (F.col(column) == row[column] for column in (c.PUT_SEQ, MESSAGE_KEY))
         )
-        # DUPLICATE numbers identical messages, which are interchangeable.
+        # DUPLICATE numbers identical messages. They are interchangeable, so the lowest rank among
+        # those up to this one's number is taken.
         is_message &= F.col(DUPLICATE) <= row[DUPLICATE]
         ranked = rank_newest_first(rows, at)
         totals = ranked.agg(F.min(F.when(is_message, F.col(RANK))), F.count("*"))

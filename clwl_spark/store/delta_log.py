@@ -227,7 +227,9 @@ def undone_by_restore(folder: str, application: str) -> set[int]:
     """
     undone: set[int] = set()
     repaired: set[int] = set()  # Written again after the RESTORE.
-    differing_files: set[str] = set()  # Empty again once we have gone back to its target.
+    # These are the files by which the restored table differs from the version that the loop has
+    # reached. The set is empty again at the RESTORE's target.
+    differing_files: set[str] = set()
     for _, actions in _commits_newest_first(folder):
         # These are the commit's txnVersions: under the txnAppId itself, and under the derived one
         # with which a repair writes a batch again.

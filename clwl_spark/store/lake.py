@@ -679,7 +679,8 @@ class Lake(WritableSource):
 
         Args:
             after: a new stream starts after this version; None = from the beginning.
-            is_early: the stream's first batch is read, which also happens when the second starts.
+            is_early: the stream may still read its first batch, which it does again when the second
+                starts. Only then is it worth checking whether the table has only appends.
         """
         self.expect(table)
         reader = (

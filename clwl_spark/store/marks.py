@@ -333,7 +333,11 @@ def _is_other_than_append(commit: Commit) -> bool:
 def _locate_appended_rows(
     lake: Lake, before: DataFrame, after: DataFrame, rows_per_append: Sequence[int | None]
 ) -> TimeRanges:
-    """Return the period in which a table has gained the appended rows; ALWAYS if none is found."""
+    """Return the put times of the rows that some appends added; ALWAYS if they cannot be found.
+
+    `before` and `after` are the table's versions around the appends. A period is accepted only if
+    the rows that it has gained account for all appended rows.
+    """
     if None in rows_per_append:  # A commit does not say how many rows it added.
         appended_rows = after.count() - before.count()
     else:

@@ -110,7 +110,10 @@ class Mirror:
 
     @classmethod
     def read(cls, log: _LogCopy, version: int) -> "Mirror":
-        """Copy the commits from a version on, and open the last of them."""
+        """Copy the commits from a version on, and open the last of them.
+
+        That commit's fingerprint is kept, so that `updated` can notice a replaced table.
+        """
         commit = log.table.child(_commit_name(version))
         while True:
             fingerprint = commit.fingerprint()

@@ -165,7 +165,8 @@ def query_version(
     table = open_table(folder)
     if table is not None and version in (None, table.version()):
         answer = ask(table)
-        if version in (None, table.version()):  # no thread has written through it meanwhile
+        # Check again, because another thread's write moves this object to a newer version.
+        if version in (None, table.version()):
             return answer
 
     # Only a specific version is worth opening apart from the cache.

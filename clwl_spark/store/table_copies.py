@@ -255,6 +255,7 @@ def _proves_unchanged(detail: _Detail, copy: TableCopy) -> bool:
     """Return whether DESCRIBE DETAIL proves that a table has no commit after a copy's version."""
     has_same_details = detail.numbered(copy.version.number) == copy.version
     # If a store times commits only to the second, two of them can have the same details.
+    # `has_own_time` means that this version outlasted its second, so no later one shares its time.
     has_milliseconds = detail.millis % 1000 != 0
     return has_same_details and (has_milliseconds or copy.has_own_time)
 
@@ -438,7 +439,7 @@ def after_append(old: pa.Table, _new: pa.Table) -> pa.Table:
 def after_replace(
     column: str, values: Sequence[str | int], old: pa.Table, _new: pa.Table
 ) -> pa.Table:
-    """Return the rows without one of `values` in `column`."""
+    """Return the old rows that a replacement leaves: those without one of `values` in `column`."""
     is_replaced = pc.is_in(old[column], pa.array(values, old[column].type))
     return old.filter(pc.invert(is_replaced))
 

@@ -225,6 +225,8 @@ def hypothesis(cause: str, fits: int, total: int, bits: float) -> Row:
 
     Its cost in bits is the length of the explanation, so the cheapest one is the simplest. The cost
     is `bits` for the cause itself, plus the bits to name each message that it does not explain.
+
+    In the item, `told` is the cause in words, and `changes` is 1 unless the cause is UNKNOWN.
     """
     return {
         "cause": cause,

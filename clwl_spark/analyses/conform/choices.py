@@ -58,9 +58,9 @@ def with_choices(lake: Lake, predicted: Prediction, pairs: DataFrame) -> DataFra
     MAY_BE_BOUND is true if the record is a choice only by assumption, because its bind option was
     not recorded.
     """
-    # These messages have a recorded route, but no bind option. Their RUN is set if they are
-    # inferred to follow an earlier put on their handle. An inferred binding cannot prove that a
-    # handle moved.
+    # These messages have a recorded route, but no bind option. After the join, only they have the
+    # column "unknown" set, and they never count as moved: an inferred binding cannot prove that.
+    # Their RUN is set if they are inferred to follow an earlier put on their handle.
     is_unknown = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_ROUTE)
     by_put = predicted.messages.where(is_unknown).groupBy(*_KEY)
     unknown = by_put.agg(F.max(RUN).alias(RUN), F.count("*").alias("unknown"))

@@ -257,7 +257,7 @@ class _RouteComparison:
         """Give a disagreement the cause HISTORY_BEFORE_TRACE if earlier puts can explain it.
 
         That is tried only for the explained disagreements of senders that are not in
-        `faulty_senders`. The others are returned unchanged.
+        `faulty_senders`. The others get no `choices`, and so are returned unchanged.
         """
         healthy_senders = [
             disagreement.qmgr

@@ -296,8 +296,8 @@ class Gateways:
         end_split.plan_ids.append(kind[c.PLAN_ID])
         end_split.routed.update({host: count for host, count in routed.items() if host})
 
-        # `last` is the host on which MQ's record ends. A valid one that the simulation did not
-        # choose is only a mismatch.
+        # `last` is the host on which MQ's record ends for all of these messages. If it is a valid
+        # one, those that the simulation sent elsewhere count as mismatched, which is no fault.
         if last:
             end_split.recorded[last] += routed.total()
             if last in weights:
@@ -342,6 +342,7 @@ class Gateways:
         The shares are those of the simulated `later` hops. If those have fewer choices than MQ
         recorded, the shares come from the weights instead.
         """
+        # The blank name only keeps the list from being empty.
         names = ["", *{split.put.object_name for split in self.splits}]
         chosen = later.where(~F.col(c.BOUND) & F.col(c.OBJECT_NAME).isin(names))
         routed = _count_routed(chosen)

@@ -75,7 +75,7 @@ def validate_observed(lake: Lake, options: ValidationSettings = _DEFAULT) -> Val
     tables = _gate_tables(lake, counts, conformity, options.least_agreement)
     frames = {name: frame_from_arrow(lake.spark, table) for name, table in tables.items()}
     rows = SnapshotRows({OBSERVED_COUNTS.name: counts}, {OBSERVED_COUNTS.name: observed})
-    inputs = GateInput(lake, tables, frames, (), {})
+    inputs = GateInput(lake, tables, frames, (), {})  # These gates need no views or indexes.
     subject = Subject(GateScope.OBSERVED, "observed counts")
     report = evaluate_gates(subject, gates, rows, inputs, options, started)
     notes = (*report.notes, *conformity.threshold_notes(options.least_agreement))
@@ -104,7 +104,8 @@ def _gate_tables(
     `least` is the share of the compared messages that must conform.
     """
     agreeing, shares = _conformity_tables(conformity, least)
-    # The first row has the totals of all queue managers.
+    # The table _ROWS tells the gates how many counts and compared routes there are. The first row
+    # of `agreeing` has the totals of all queue managers.
     compared = agreeing["compared"][0].as_py() if agreeing.num_rows else 0
     row_counts = {OBSERVED_COUNTS.name: counts.num_rows, OBSERVED_ROUTES.name: compared}
     return {

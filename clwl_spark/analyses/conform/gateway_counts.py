@@ -131,7 +131,7 @@ def _message_visits(messages: DataFrame, hops: DataFrame, visits: Sequence[Row])
 
 
 def _compared_with_previous(rows: DataFrame, lane: WindowSpec) -> DataFrame:
-    """Add how each message differs from the one before it in its lane."""
+    """Add how each message differs from the one before it in its lane; null for the first."""
     time = F.unix_micros(c.PUT_TIME)
     rows = rows.withColumns(
         {
@@ -151,7 +151,8 @@ def _with_opens_and_moves(rows: DataFrame, lane: WindowSpec) -> DataFrame:
     """Add the flags `opens` (a new choice of host) and `moves` (an open handle changed its host).
 
     A move is a sign that the gateway does not bind as predicted. `gap` is the time since the lane's
-    previous message, and `chooses` means that the simulation made a new choice for this one.
+    previous message, and `switches` means that this one has another host. `chooses` means that the
+    simulation made a new choice for it, which is believed only after an unusually long pause.
     """
     gap = F.col("gap")
     switches = F.col("switches")

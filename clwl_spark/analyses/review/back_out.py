@@ -129,6 +129,10 @@ def _problems_and_remarks(attempt: _Attempt) -> tuple[list[str], list[str]]:
 
 
 def _remaining_differences(before: Snapshot, restored: Snapshot) -> list[str]:
+    """Describe each definition that the back-out has not restored.
+
+    A queue manager that the change added is skipped, because it has no earlier state.
+    """
     return [
         f"{edit.qmgr} still differs: {edit.cause.command}"
         for edit in edits_between(before, restored)
@@ -346,8 +350,12 @@ def _back_out_limits(
 
 
 def _is_restored_or_harmless(statement: ScriptStatement) -> bool:
+    """Return whether the back-out undoes a command, or the command needs no undoing.
+
+    The restoring script covers whatever snapshots hold, including authority records and CHLAUTH
+    rules. A REFRESH SECURITY is simply run again.
+    """
     return (
-        # Snapshots hold such an object, so the restoring script covers it.
         statement.is_stored
         or statement.action.endswith(("AUTHREC", "CHLAUTH", "SECURITY"))
         or command_declaration(*statement.words).risk == Risk.HARMLESS

@@ -65,6 +65,7 @@ class Blame:
             for edit in edits
             if edit.kind != AUTHREC and (edit.interpreted or not edit.is_altered)
         ]
+        # `_named` finds those edits by queue manager and name, and `_by_name` by the name only.
         self._named: dict[tuple[str, str], list[Edit]] = defaultdict(list)
         self._by_name: dict[str, list[Edit]] = defaultdict(list)
         for edit in self._edits:
@@ -215,8 +216,8 @@ class Blame:
         """Yield the changes to the object at which messages fail, and to its dead-letter setup."""
         if ending.object:
             yield from self._named.get((ending.owner, ending.object), ())
-        # Whether such messages block a channel or are dead-lettered depends on the dead-letter
-        # setup.
+        # Whether a failed message blocks its channel or is dead-lettered depends on the dead-letter
+        # queue itself, the queue manager's DEADQ and the channel's USEDLQ.
         if ending.disposition in (Disposition.BLOCKING, Disposition.DEAD_LETTERED):
             dead_letter_queues = {
                 network.snapshot.qmgr(ending.qmgr).get(c.DEADQ) or "" for network in self._networks

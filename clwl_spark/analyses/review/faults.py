@@ -106,7 +106,10 @@ class NewFaults:
     blame: Blame
 
     def _subtracted(self, check: Callable[[Paths], Iterable[Finding]]) -> list[Finding]:
-        """Return a check's findings after the change, minus those before it."""
+        """Return a check's findings after the change, minus those before it.
+
+        A fault that was only suspected before, and is established now, counts as new.
+        """
         after = {
             (finding.identity, finding.established): finding for finding in check(self.effect.after)
         }
@@ -167,6 +170,7 @@ class NewFaults:
                 yield _obstacle_concern(obstacle, self._edits_to_blame(obstacle))
 
     def _faults_of_changed_flows(self) -> set[tuple[str, str, str]]:
+        """Return the (kind, qmgr, object) of each fault that a changed flow now runs into."""
         problems = {
             ending for change in self.flows if change.is_changed for ending in change.after.problems
         }
@@ -363,12 +367,20 @@ class NewFaults:
         }
 
     def _may_allow_longer_messages(self) -> bool:
-        """Return whether an edit sets MAXMSGL, or reroutes where long messages are allowed."""
+        """Return whether the change may let some put send longer messages than before.
+
+        It may if it changes a MAXMSGL, or if it can lead messages to other objects while some
+        queue manager allows more than MQ's default length.
+        """
         has_edits = bool(self._maxmsgl_edits)
         return has_edits or (self._reroutes and allows_long_messages(self.effect.changed))
 
     def _new_lengths(self, changes: Mapping[Put, FlowChange]) -> _NewLengths:
-        """Compare the message lengths that each put allows before and after the change."""
+        """Compare the message lengths that each put allows before and after the change.
+
+        Each limit is what the put's first transmission queues allow. `length` is what both they
+        and one of its destinations allow.
+        """
         before = self.effect.before.network
         after = self.effect.changed
         lengths = _NewLengths({}, {}, set())
@@ -378,6 +390,8 @@ class NewFaults:
             length = intended_length(after, change.after)
             if length > (intended_length(before, change.before) or DEFAULT_LENGTH):
                 lengths.intended[put] = length
+            # A destination can take longer messages than the transmission queues used to allow, so
+            # it explains why their limit was raised.
             if length > old_limit:
                 lengths.served.update(_transmission_queues(change.after))
             if new_limit > (old_limit or DEFAULT_LENGTH):
@@ -397,6 +411,7 @@ class NewFaults:
             if change.is_new or lengths.served & _transmission_queues(change.after):
                 return False
             path = stages(self.effect.changed, change.after)
+            # A stage without a name is a queue manager, whose own MAXMSGL does not count here.
             return any(stage.name and stage in self._maxmsgl_edits for stage in path)
 
         return {put: limit for put, limit in lengths.accepted.items() if is_unserved(changes[put])}
@@ -488,6 +503,7 @@ def _object_faults(paths: Paths, qmgrs: set[str]) -> Iterator[Finding]:
     network = paths.network
     yield from object_findings(network, qmgrs)
     for row in filter(None, map(network.snapshot.qmgr, sorted(qmgrs))):
+        # Only the DEADQ's definition is checked, so no flows, traffic or blocked puts are passed.
         for finding in dead_letter_queue_findings(FlowUsage(paths, {}, {}), row, []):
             if finding.kind == "dead-letter-queue":
                 # No message is known to need the dead-letter queue, so this is not proven harm.

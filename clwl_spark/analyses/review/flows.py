@@ -453,7 +453,8 @@ def _lost_subscriptions(change: FlowChange, ending: Ending) -> list[Subscription
     if ending.disposition != Disposition.NO_SUBSCRIBER:
         return []
     lost = subscriptions(change.before) - subscriptions(change.after)
-    # An alias or a remote queue can lie between a subscription and the queue that got its copies.
+    # A subscription whose DEST is not a final queue went through an alias or a remote queue. It may
+    # have fed the queue of `ending`, so it is included.
     ends = {(old.qmgr, old.queue) for old in change.before.endings}
     return [
         subscription
@@ -648,6 +649,7 @@ def describe_path(flow: Flow, ending: Ending) -> list[str]:
 
 
 def _describe_destination(ending: Ending) -> str:
+    """Name the queue on which messages end, as in `ORDERS on QM1`."""
     return Put("", ending.queue or "a subscriber's queue", ending.qmgr).target
 
 

@@ -373,6 +373,7 @@ def _project_of_version(
 
 
 def _definition_sources(inputs: ReviewInputs, path: Path, project: Project) -> Sources:
+    """List the files to read at a path, including the MQSC in hidden folders such as .github."""
     hidden = hidden_mqsc(path)
     sources = find_definition_sources([path], inputs.observer, inputs.encoding, project, hidden)
     return replace(sources, members=parse_members(inputs.member))
@@ -568,6 +569,7 @@ def _partly_stored_objects(statements: Sequence[ScriptStatement]) -> set[QmgrObj
     for statement in statements:
         verb, _ = statement.words
         _, kind, _ = statement.key
+        # A process is stored, but its USERDATA can be masked as a secret.
         if verb in ("DEFINE", "ALTER") and (not statement.is_stored or kind == "process"):
             keys.add(statement.key)
     return keys

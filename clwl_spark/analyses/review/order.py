@@ -117,7 +117,8 @@ def _indexes_by_object(
     for key, indexes in list(by_key.items()):
         _, kind, _ = key
         statement = statements[indexes[0]]
-        # A single command that leaves no difference in the end cannot affect a put in between.
+        # A single command that leaves no difference in the end cannot affect a put in between. A
+        # namelist's is kept, because it can change other objects whose edits do not list it.
         is_single_definition = len(indexes) == 1 and statement.command and kind != "namelist"
         if is_single_definition and statement not in lasting:
             del by_key[key]
@@ -157,12 +158,12 @@ class ScriptCommands:
     def near(self) -> tuple[set[str], set[str]] | None:
         """The names and senders from which a put can meet a command; None if any put can."""
         graph = self._graph
-        # `everywhere` has the commands that every put meets, whatever its name and sender.
         nodes = [
             node for node in {*graph.onward, *graph.about} if self._commands_reached(node).objects
         ]
         names = {name for kind, name in nodes if kind == NAME}
         senders = {name for kind, name in nodes if kind == AT}
+        # `everywhere` has the commands that every put meets, whatever its name and sender.
         return None if graph.everywhere else (names, senders)
 
     def met_by(self, put: Put) -> Bits:
@@ -257,7 +258,10 @@ class ScriptCommands:
         return stored | stated == {"CLUSSDR"}
 
     def _only_promotes(self, statement: ScriptStatement) -> bool:
-        """Return whether a queue manager's only ALTER QMGR just makes it a full repository."""
+        """Return whether an ALTER QMGR just makes a full repository, and so can make no put fail.
+
+        It must be that queue manager's only ALTER QMGR that affects paths.
+        """
         keywords = _path_keywords(statement)
         if not keywords or keywords - {"REPOS", "REPOSNL"} or len(self._by_key[statement.key]) > 1:
             return False
@@ -314,7 +318,8 @@ class _Graph:
             for name in _stated_values([statement], "LIKE")
         }
 
-        # Each set has the names on either side, and those that exist only partway through.
+        # These are the names of the full repositories, the non-cluster channels and the cluster
+        # channels. The loop adds those that may exist only partway through the script.
         self._repositories = self._names_on_either_side(
             "cluster_channels", c.QMGR, lambda col: col(c.QMTYPE) == QmType.REPOS.value
         )
@@ -463,6 +468,7 @@ class _Graph:
             self._link(nodes, self._qmgrs if is_forced else [here])
         if TargetType.TOPIC in _stated_values(statements, "TARGTYPE"):
             self._link(nodes, [PUBLICATION])
+        # A put that names the queue manager can have a hop there, even if neither side defines it.
         self._link([(NAME, qmgr)], [here])
 
     def _nodes_of_topic(
@@ -473,6 +479,7 @@ class _Graph:
         if _stated_values(statements, "TOPICOBJ", "LIKE"):
             strings.add("")  # The string comes from another object, and so can be any.
         nodes = [*self._topics[key], *map(_topic_root_node, strings)]
+        # If no string is known, the root of the topic tree is used, which every publication meets.
         return nodes or [_topic_root_node("")]
 
     def _nodes_of_channels(self, qmgr: str, profile: str) -> list[Node]:

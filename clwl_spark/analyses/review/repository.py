@@ -679,7 +679,11 @@ def _read_bytes_or_empty(file: Path) -> bytes:
 
 
 def _hash_and_mqsc(file: Path) -> str:
-    """Return a file's hash and, for a program, its lines that look like MQSC."""
+    """Return a stand-in for the text of a file that is not parsed, to compare two versions by.
+
+    The first line is the file's hash, which shows any change. For a program, the lines that look
+    like MQSC follow, and show whether the change can matter to MQ.
+    """
     data = _read_bytes_or_empty(file)
     text = data.decode(errors="replace") if _PROGRAMS.search(file.name) else ""
     return "\n".join([hashlib.sha256(data).hexdigest(), *_COMMAND_LINE.findall(text)])
@@ -757,7 +761,11 @@ class Version:
         self.rejects = [*content.rejects, *self.part.tree.unreadable]
 
     def _unchanged_qmgrs(self, earlier: "Version") -> set[str]:
-        """Return the queue managers whose snapshot rows can be reused from the earlier revision."""
+        """Return the queue managers whose snapshot rows can be reused from the earlier revision.
+
+        They are those whose files are the same. The set is empty if a changed file may affect
+        the rows of other queue managers.
+        """
         old = earlier.states()
         new = self.states()
         same = _same_qmgrs(old, new)
@@ -886,6 +894,8 @@ def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Ve
     # Without a captured cluster cache, the second comparison is not needed.
     if not tables_with_views(after):
         return with_current_views(before, after)
+    # A state's `views` are its captured cluster cache. Build both versions' tables without them,
+    # and only for the queue managers whose files then differ.
     sides = [
         {
             qmgr: [replace(state, views=[]) for state in group]
@@ -911,6 +921,8 @@ def new_qmgrs(before: Version, after: Version) -> set[str]:
     old = before.part.tree
     old_texts = old.texts | old.others
 
+    # A queue manager is not new if an earlier deployment created it, if its name is only a guess,
+    # or if one of its files existed before.
     names = now - was - before.part.owners.declared_names()
     names -= _guessed_qmgrs(after.part)
     names -= _qmgrs_of_files(after, set(map(old.relative, old_texts)))

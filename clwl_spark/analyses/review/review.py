@@ -241,6 +241,7 @@ class _Reviewer:
 
 
 def _is_small(network: Network) -> bool:
+    """Return whether it is affordable to follow a put from every queue manager to every queue."""
     return len(network.defined) * len(network.snapshot.select(QUEUES.name)) <= _SMALL_ESTATE
 
 
@@ -413,7 +414,10 @@ def _says_all_of(other: Finding, finding: Finding, *, is_single: bool) -> bool:
 
 
 def _changes_several_things(edit: Edit) -> bool:
-    """Return whether an edit purges a queue, or sets more than one attribute that has a risk."""
+    """Return whether an edit purges a queue, or sets more than one attribute that has a risk.
+
+    A purge counts as two things, because it deletes the messages as well as the queue.
+    """
     risks = (attribute_declaration(edit.kind, keyword).risk for keyword in edit.keywords)
     return "PURGE" in edit.cause.command or bool(
         edit.new and sum(risk != Risk.HARMLESS for risk in risks) > 1

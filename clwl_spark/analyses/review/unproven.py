@@ -377,6 +377,7 @@ class UnprovenChanges:
         # never is.
         if name.startswith(_SYSTEM) or state.subtype == QueueType.QMODEL:
             return (qmgr, name) in self._objects_in_use and state.subtype != QueueType.QMODEL
+        # A transmission queue without CLCHNAME is for the sender channels that name it.
         if state.get("USAGE") == Usage.XMITQ and not state.get("CLCHNAME"):
             return (qmgr, name) in self._objects_in_use or self._are_senders_followed(qmgr, name)
         # Only another member's flows show the effect of leaving a cluster.
@@ -603,6 +604,7 @@ class UnprovenChanges:
         """Yield a doubt if a removed CHLAUTH rule is not in the files, and they may lack some."""
         qmgr, _, profile = statement.key
         rules = self._before.definitions(qmgr, CHLAUTH)
+        # Removing a BLOCKUSER or BLOCKADDR rule can only let more in, so it needs no doubt.
         is_known = any(applies_to_rule(rule, other) for other in rules) or "BLOCK" in rule.type
         if not (is_known or has_all_chlauth_rules(self._before, qmgr)):
             yield _Doubt(
@@ -754,6 +756,7 @@ class UnprovenChanges:
         """
         _, _, name = statement.key
         rows = self._before.snapshot.lookup(DEFINITIONS, c.QMGR, [statement.qmgr])
+        # The attributes are JSON text, in which a value may still have its MQSC quotes.
         mentions = (f'"{name}"', f"\"'{name}'\"")
         return (
             not name
@@ -803,6 +806,7 @@ def _describe_hidden_removal(
     _, _, name = statement.key
     is_still_defined = any(not other.is_removed for other in defining)
     if statement.is_removed:
+        # Removing a DELETE from the files takes no object away.
         is_unseen = verb != "DELETE" and not statement.is_stored
     else:
         # The snapshots can omit this kind of object, or this SYSTEM object.
@@ -826,6 +830,7 @@ def _describe_hidden_attributes(
     if not risky:
         return "", Declaration()
     declaration = attribute_declaration(kind, risky[0])
+    # No flow shows this change, so even a modelled attribute gets the default: an unmodelled risk.
     if declaration.risk != Risk.CAN_STOP:
         declaration = Declaration()
     subject = f"{word}({name})" if name else word

@@ -68,7 +68,10 @@ def unread_changes(old: FileTree, new: FileTree) -> tuple[list[Finding], list[st
 
 
 def _file_fault(file: str, was: str, now: str) -> Fault:
-    """Identify a change to a file by a hash of its changed lines, except those with secrets."""
+    """Identify a change to a file by a hash of its changed lines, except those with secrets.
+
+    The hash becomes part of the finding's key, so that --accept does not cover a later edit too.
+    """
     edits = (*_changed_lines(now, was), *_changed_lines(was, now))
     lines = (
         without_passwords(line)
@@ -232,8 +235,8 @@ class _Template(NamedTuple):
     def set_by(self, file: str, keys: set[str], *, is_values: bool) -> set[str]:
         """Return the variables of this MQSC template that a file's changed keys can set.
 
-        A values file can set any of them, and only a values file can set those of a Helm chart. No
-        other file can set a variable that the template assigns itself.
+        A values file can set any of them, and only a values file can set those of a Helm chart.
+        Otherwise, a variable that the template assigns counts only if `file` is the template.
         """
         if is_values:
             return self.variables & keys

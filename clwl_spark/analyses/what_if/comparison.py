@@ -201,7 +201,10 @@ def _moves(ends: pa.Table, all_ends: pa.Table, not_read: pa.Table) -> Moves:
 
 
 def _puts_waiting_for_sender(flows: Sequence[FlowChange]) -> set[tuple[object, ...]]:
-    """Return the PUT columns of each waiting hop, followed by whether it is before the change."""
+    """Return the puts, at any hop, whose non-cluster sender channel is down on either side.
+
+    Each is a tuple of the PUT columns, and then True for before the change or False for after.
+    """
     key = attrgetter(*PUT)
     waiting: set[tuple[object, ...]] = set()
     for change in flows:

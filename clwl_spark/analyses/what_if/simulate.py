@@ -248,8 +248,9 @@ def _review_proposal(
 def _assessment(review: Review, flows: FlowComparison, *, counts_flows: bool) -> Assessment:
     """Return a what-if's overall verdict (ok, harm or unknown) on a change, with its summary.
 
-    It comes from `review`, unless the comparison of paths in `flows` has the same verdict or, with
-    `counts_flows`, a worse one. `counts_flows` is true if the review was limited to `flows`.
+    The review decides the verdict. If the comparison of paths in `flows` has the same one, its
+    summary is used. `counts_flows` means that the review was limited to `flows`, and the worse of
+    the two verdicts then counts.
     """
     compared = flows.assessment
     reviewed = review.assessment

@@ -91,7 +91,11 @@ class Reality:
 
 
 def _tables_of_later_hops(replayer: Replayer) -> MemoryTables:
-    """Return in-memory tables on top of the router's plans for hop 2 onwards."""
+    """Return the tables of a replay's in-memory lake, which start with the later hops' plans.
+
+    They are laid over the router's cache of those plans, so a table that is added does not change
+    the router's.
+    """
     return MemoryTables.over(replayer.router.plans(2).tables, {})
 
 
@@ -235,6 +239,7 @@ class Side:
     def _traffic(self) -> Traffic:
         """The replay's puts, summed by path, in the form that the release reads."""
         since = max(self._reality.extent.replayed.start, self.stages[0].start)
+        # MQ's records of crossed channels are not passed, because `_lasts_until` applies them.
         return read_traffic(self._lake, self._paths, since, self._reality.options.hops, {})
 
     def _plan_release(self) -> PlannedRelease | None:
