@@ -187,6 +187,7 @@ def load(
             checked = read(may_replace=True)
         replaced = _unload_earlier_versions(lake, checked)
         if replaced:
+            # Nothing more is unloaded after this, so no file may be marked to replace a load.
             checked = read(may_replace=False)
 
     # The problems are stored before the rows, so that a kill cannot hide them.
@@ -666,6 +667,7 @@ def _prepare_rows(
     tables, from_counters = add_counts_from_readings(lake, _concat_rows_by_table(files))
     if OBSERVED_COUNTS.name in tables:
         # Only the appended part of these files was read, so their counts add to their stored ones.
+        # If a load with other time bounds (`earlier`) has read that part, they are not added again.
         grown_files = {file.name for file in files if file.part.start and not file.part.earlier}
         tables[OBSERVED_COUNTS.name] = resolve_duplicate_counts(
             lake, tables[OBSERVED_COUNTS.name], grown_files
@@ -889,7 +891,10 @@ def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
 def _link_observed_routes(
     files: Sequence[LoadFile], tables: dict[str, pa.Table], messages: NumberedPuts
 ) -> None:
-    """Give each destination seen in activity trace (`observed_routes`) its message's put_seq."""
+    """Give each destination that MQ recorded (`observed_routes`) the put_seq of its message.
+
+    The routes change in each file, and `tables` then gets the changed routes of all files.
+    """
     # `messages.put_seq` has the numbers of all files' messages, one file after the other.
     first_message = 0
     for file in files:

@@ -195,6 +195,7 @@ class Gatherer:
     def __init__(self, rows: pa.Table) -> None:
         self._schema = rows.schema
         self._batches = [batch for batch in rows.to_batches() if batch.num_rows]
+        # The index of each batch's first row, followed by the total number of rows.
         self._starts = np.cumsum([0, *(batch.num_rows for batch in self._batches)])
 
     def take(self, indices: Longs) -> pa.Table:

@@ -401,6 +401,8 @@ def _check_removable(lake: Lake, rows: Sequence[Row], *, has_problems: bool) -> 
             f"load {_describe_loads(rows)} supplied only counts or events, which unload does not "
             "remove. Delete them from their tables by the column source"
         )
+    # An early release stored no load ID in its rows. So its load cannot be undone while a table
+    # that it wrote to has rows without one.
     for table in WITH_LOAD_ID:
         old_loads = [
             load for load in rows if load[loading.TRANSACTION_ID] is None and load[c.TABLE] == table

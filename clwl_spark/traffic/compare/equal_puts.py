@@ -79,7 +79,8 @@ def _is_compared(file: LoadFile) -> bool:
     """Return whether an input takes part in the search for equal puts.
 
     It must have new puts. A file of MQ's records is left out if any of its puts lacks a message ID,
-    because such calls were already checked for duplicates when they were read.
+    because such calls were already checked for duplicates when they were read. If all have an ID,
+    it takes part, because a user's table may list the same puts without their IDs.
     """
     if not (file.times and file.counts.get(MESSAGES.name)):
         return False
@@ -249,6 +250,7 @@ def _with_lasting_numbers(rows: DataFrame) -> DataFrame:
 
 
 def _has_id() -> Column:
+    """Return the condition that a put has a message ID. It is never null, so it can be negated."""
     return F.coalesce(has_message_id(), F.lit(False))
 
 
@@ -310,6 +312,7 @@ def _read_stored(lake: Lake, files: Sequence[LoadFile], loads: Sequence[Row]) ->
 
     A put_seq that clwl generated is replaced by null, because it does not identify the put.
     """
+    # Without `loads` there are no periods, so nothing is read.
     periods = (map(to_epoch_micros, file.times) for file in files if file.times and loads)
     times = TimeRanges.of((first, last + 1) for first, last in periods).rounded(SECOND)
     rows = lake.read_times(MESSAGES.name, times)
@@ -339,6 +342,7 @@ def _new_puts(lake: Lake, files: Sequence[LoadFile]) -> DataFrame:
 
 
 def _combined(overlap: Overlap, other: Overlap) -> Overlap:
+    """Merge a file's doubts about two loads of the same earlier file into one doubt."""
     return overlap._replace(
         load_ids=[*overlap.load_ids, *other.load_ids],
         puts=overlap.puts + other.puts,

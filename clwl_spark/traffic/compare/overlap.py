@@ -302,7 +302,10 @@ def _read_backed_out(lake: Lake, files: Sequence[LoadFile], since: int) -> Itera
 
 
 def has_message_id() -> Column:
-    """Return the condition that a put's message ID is not only zero bytes and blanks."""
+    """Return the condition that a put has a real message ID, not only zero bytes and blanks.
+
+    The condition is null if the ID is null.
+    """
     # An ID whose first byte is above a blank passes the first test, which is much faster.
     return (F.col(c.MESSAGE_ID) >= F.lit(b"!")) | ~F.hex(c.MESSAGE_ID).rlike("^(00|20)*$")
 
@@ -385,7 +388,7 @@ def _stored_around(lake: Lake, period: tuple[int, int], load_id: str) -> DataFra
 
 
 def _is_put_between(first: int, last: int) -> Column:
-    """Both times are in microseconds, and are included."""
+    """Return the condition that `first` <= put_time <= `last`. Both are in microseconds."""
     start = F.timestamp_micros(F.lit(first))
     end = F.timestamp_micros(F.lit(last))
     return F.col(c.PUT_TIME).between(start, end)

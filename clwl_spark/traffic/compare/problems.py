@@ -161,7 +161,8 @@ class Problems:
     def note_replacing(self, file: LoadFile) -> None:
         """Record the loads that a file is about to replace. `settle` deletes the record.
 
-        If the load is killed, its retry completes the unloading. Until then, there is a doubt.
+        If the load is killed, its retry completes the unloading. Until then, the record is a doubt
+        about the file's period. Its ROWS is 1, because 0 would mark it as harmless.
         """
         first, last = file.times or (None, None)
         problem = {c.KIND: LoadProblem.REPLACING.value, ROWS: 1, c.REASON: file.name}
@@ -229,7 +230,8 @@ class Problems:
     def dismissible(self, target: str) -> list[Row]:
         """Return the problems that `clwl unload TARGET` dismisses.
 
-        The target is a problem's ID, or the name of an unusable file.
+        The target is the name of an unusable file, or the ID of a problem. An ID dismisses only an
+        unusable file or a doubt, and not the rejected records of a file that was loaded.
         """
         unusable = [row for row in self.stored if row[c.KIND] in _WITHOUT_LOAD]
         problems = [row for row in unusable if is_same_file(target, row[FILE])]
@@ -239,7 +241,7 @@ class Problems:
             if named[c.KIND] in _WITHOUT_LOAD:
                 problems.append(named)
             elif named[REPEATS]:
-                # One doubt has a row for each earlier load.
+                # This is a doubt. It has a row for each earlier load, and all of them go.
                 doubt_of = itemgetter(c.KIND, CONTENT, c.REASON, SINCE, UNTIL)
                 problems += [row for row in self.stored if doubt_of(row) == doubt_of(named)]
         return problems
@@ -299,7 +301,8 @@ class Problems:
             # with an open end would put all later nights in doubt.
             after_newest_put = TimeSpan.including(None, self._newest_put()).until
             return TimeSpan.including(after_newest_put, after_newest_put)
-        # They are taken to be from the days of the file's valid records, or else of the load's.
+        # Assume that the rejects are from the same days as the file's valid records, or else as the
+        # load's. The period ends no later than the load's last record.
         first, last = file.times or load_times
         start_of_day = datetime.combine(first, datetime.min.time(), first.tzinfo)
         end_of_day = datetime.combine(last, datetime.max.time(), last.tzinfo)
@@ -430,6 +433,7 @@ def _is_other_export(version: FileVersion, problem: Row, loads_of_puts: set[str]
 
     `loads_of_puts` has the IDs of the loads that supplied messages.
     """
+    # These problems were matched by content, not by name, so the file is certainly the same one.
     if problem[c.KIND] == LoadProblem.REPLACING or problem[LOAD_ID] in version.part.earlier_loads:
         return False
     return problem[LOAD_ID] in loads_of_puts and not version.has_repeats

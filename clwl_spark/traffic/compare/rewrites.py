@@ -256,7 +256,7 @@ def _all_have(sources: Sequence[pa.Table], key: str) -> bool:
 def _hash(puts: pa.Table, kept_keys: Sequence[str]) -> pd.DataFrame:
     """Return the hashes that `decide` compares, with a row for each put.
 
-    `kept_keys` names the kept columns that take part.
+    The puts are hashed in slices, to bound the memory. `kept_keys` names the kept columns to hash.
     """
     parts = [hash_puts(part, kept_keys) for _, part in table_slices(puts)]
     return pd.concat(parts, ignore_index=True)

@@ -442,7 +442,11 @@ def _unsettled_puts(match: _Match) -> tuple[pd.DataFrame, pd.DataFrame]:
 
 
 def _is_alike_as_a_whole(match: _Match, shared: pd.DataFrame) -> bool:
-    """Return whether a file and the matched loads look alike, given the puts that both have."""
+    """Return whether a file and the matched loads may be exports of the same puts.
+
+    They may if they agree exactly, if the file is a new version that shares several put times, or
+    if one side has all puts of the other. `shared` has the file's puts that the loads have too.
+    """
     lake_has_whole_file = len(shared) == len(match.puts)
     file_has_whole_loads = match.is_covered and len(shared) == len(match.stored)
     shares_several_times = shared[_TIME].nunique() >= _SEVERAL_TIMES
@@ -473,9 +477,10 @@ def _has_similar_stream(shared: pd.DataFrame, puts: pd.DataFrame, stored: pd.Dat
 def _skip(decision: Decision, puts: pd.DataFrame, repeats: pd.DataFrame) -> None:
     """Mark the `repeats`, which are some of the file's `puts`, to be skipped.
 
-    The mark in `decision.copies` is how often the file has that put, which `repeated_puts` stores.
+    Only those without a message ID are marked, because `skip_repeats` finds the others later. The
+    mark is a number in `decision.copies`: how many puts the file has with that time and stream.
     """
-    repeats = repeats[repeats[_LACKS_ID]]  # `skip_repeats` finds those with a message ID.
+    repeats = repeats[repeats[_LACKS_ID]]
     copies = puts.groupby([_TIME_KEY, _STREAM], sort=False)[_TIME].transform("size")
     decision.copies[repeats.index] = copies[repeats.index].to_numpy()
 

@@ -109,7 +109,7 @@ def interruption(period: FeedPeriod) -> Row:
     """Return the problem which says that a period's puts are being replaced.
 
     It is stored before the old puts are deleted, and removed when the new ones are written. So it
-    remains only if the delivery is killed in between.
+    remains only if the delivery is killed in between. Its ROWS is 1, because 0 means harmless.
     """
     details = {loading.ROWS: 1, c.REASON: period.label, loading.REPEATS: period.load_id}
     return _problem(period, LoadProblem.REPLACING, details)

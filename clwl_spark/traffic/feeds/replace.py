@@ -371,6 +371,7 @@ def _store_closes(stored: StoredPeriod, delivery: Delivery) -> None:
     lake = stored.lake
     load_id = delivery.period.load_id
     is_rerun = load_id in stored.load_ids
+    # Counting stops at the first row.
     has_earlier_closes = is_rerun and count_rows(
         lake.read_or_empty(CLOSED_HANDLES.name, loading.LOAD_ID, [load_id]), 1
     )

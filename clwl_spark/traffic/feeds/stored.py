@@ -77,7 +77,7 @@ class StoredPeriod:
         own time, the put would seem to have changed.
         """
         repeats = self.rows(REPEATED_PUTS.name)
-        if not count_rows(repeats, 1):
+        if not count_rows(repeats, 1):  # Counting stops at the first row.
             return puts
         aligned = with_aligned_times(puts, repeats.where(has_message_id()))
         return checkpoint(aligned, on_disk=True)

@@ -83,7 +83,7 @@ def _mark_unloaded(stored: StoredPeriod) -> None:
     """Mark as unloaded the feed's loads that lie wholly within the unloaded period.
 
     Their stored MQCLOSEs are deleted too. A load that reaches beyond the period stays, because it
-    can still have puts there.
+    can still have puts outside the period.
     """
     lake = stored.lake
     period = stored.period

@@ -122,6 +122,8 @@ def why_driver_is_needed(lake: Lake, files: Sequence[LoadFile]) -> str:
         return "they may correct, repeat or link to an earlier load of the same period"
     with_ids = [file for file in files if file.remote and file.remote.puts_with_id]
     if len(with_ids) > 1:
+        # The executors' files are compared with the lake as one input. So a put would seem new if
+        # it repeats the already loaded start of another of these files.
         if any(file.part.earlier_loads for file in with_ids):
             return "some of them have grown since they were loaded"
         if _share_a_put(with_ids):
@@ -146,7 +148,7 @@ def _size(source: SourceFile) -> int:
 def _is_table(source: SourceFile) -> bool:
     """Return whether a file, which may be gzipped, is neither an archive nor MQ's records."""
     head = unzipped_head(source)
-    if head is None:
+    if head is None:  # The gzip file is damaged, which the driver will report.
         return False
     _, has_records = identifying_bytes(head)
     return not (has_records or detect_container(head))
@@ -266,7 +268,11 @@ class _Reader:
 
 
 def _needs_driver(file: LoadFile) -> bool:
-    """Return whether a file needs a step that only the driver can take."""
+    """Return whether a file needs a step that only the driver can take.
+
+    Only the driver resumes a killed load, parses MQ's records, links the puts of receiving
+    channels, reports the line of a duplicate put_seq, and applies MQCLOSEs across files.
+    """
     # `part.written` names the tables that a killed load has written.
     is_interrupted = bool(file.part.written)
     # MQ's records are either unparsed `parts`, or rows without `fields`.

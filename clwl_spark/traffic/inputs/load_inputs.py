@@ -114,8 +114,9 @@ class Inputs:
         return file.size > 0 and file.part.content in self._contents
 
     def _add_new(self, source: PlainFile, file: LoadFile) -> None:
+        """List a file with new content, and raise if the load's series now have too many puts."""
         self.files.append(file)
-        if not self.keeps_copies:
+        if not self.keeps_copies:  # Remember the hash, so that `_is_copy` finds later copies.
             self._contents.add(file.part.content)
         self._series_puts += file.series_puts
         if self._series_puts > limits.SERIES_TOTAL_PUTS:
@@ -175,6 +176,7 @@ class InputReader:
     def _add_delta_folders(self, locations: Sequence[Location]) -> None:
         for location in locations:
             table = read_delta_folder(self.lake, location, self.loaded, self.options)
+            # A table has no local file to read again, so its path is a placeholder.
             self.inputs.add(PlainFile(str(location), Path()), table)
 
     def _add_unreadable(self, rejects: Sequence[LoadReject]) -> None:
@@ -186,6 +188,7 @@ class InputReader:
     def _add_catalog_tables(self, names: Sequence[str]) -> None:
         for name in names:
             table = read_catalog_table(self.lake, name, self.loaded, self.options)
+            # A table has no local file to read again, so its path is a placeholder.
             self.inputs.add(PlainFile(name, Path()), table)
 
     def move_to_driver_if_needed(self) -> None:

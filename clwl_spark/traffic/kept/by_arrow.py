@@ -114,7 +114,7 @@ def _type_of_texts(texts: pa.Array, stored_type: str) -> str:
     """Return the type for some text values of a kept column.
 
     That is `stored_type`, the column's type in the lake, if it holds all of them. Otherwise it is a
-    wider type, which in the end is string.
+    wider type, which in the end is string. A column that the lake does not have yet is string.
     """
     has_long_numbers = bool(cells_matching(texts, LONG_NUMBER).true_count)
     if has_long_numbers and stored_type in FLOATS:

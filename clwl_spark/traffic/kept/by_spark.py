@@ -156,6 +156,7 @@ def _has_storable_type(cells: "pd.Series[Any]") -> bool:
 
 
 def _object_as_text(value: object) -> str | None:
+    """Convert a cell of a pandas column that Spark cannot store to text; JSON if it is nested."""
     if isinstance(value, np.ndarray):
         value = value.tolist()
     return as_json(value) if isinstance(value, list | tuple | dict) else str(value)

@@ -321,8 +321,8 @@ def store_types(lake: Lake, columns: Sequence[KeptColumn], changes: KeptTypes) -
     `columns` are all that the user asked to keep, and `changes` has the type of each new or widened
     one.
     """
-    # The load keeps no column that the lake has or gains. Otherwise the tables are prepared even
-    # without `changes`, because the load writes `kept_values`.
+    # There is nothing to do if the load stores no kept column. If it stores only known ones, the
+    # tables must still be prepared, because the load writes `kept_values`.
     if not (changes or any(column.stored_type for column in columns)):
         return
     # The view reads `kept_values` as soon as a column is recorded.

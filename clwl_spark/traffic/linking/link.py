@@ -139,6 +139,7 @@ def _ids_to_link(lake: Lake, new_puts: pa.Table, since: int) -> DataFrame | None
     reading.
     """
     stored_ids = _sighted_ids(lake, since)
+    # Without stored sightings, the lake matters only if a new sighting can follow a stored message.
     if stored_ids is None and not (_has_sightings(new_puts) and lake.exists(MESSAGES.name)):
         return None
     puts = frame_from_arrow(lake.spark, new_puts.drop_columns(c.PUT_TIME))

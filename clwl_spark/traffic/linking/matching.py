@@ -449,4 +449,5 @@ class _Candidates:
         return position
 
     def remove(self, position: int) -> None:
+        """Mark the put at a position as used, so that `first` skips it."""
         self._next[position] = position + 1

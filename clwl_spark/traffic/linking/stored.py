@@ -142,20 +142,20 @@ class Corrections:
         and origins, row by row.
         """
         sightings = with_columns(stored.sightings, of_sightings)
-        is_first_record = stands_for_message(sightings, dead_letter_queues(lake))
+        needs_stand_in = stands_for_message(sightings, dead_letter_queues(lake))
 
-        # Compare the sightings that should be messages with those that are.
-        wanted = _with_copy_numbers(sightings.filter(is_first_record))
+        # Compare the stand-ins that the new links require (`wanted`) with the stored ones.
+        wanted = _with_copy_numbers(sightings.filter(needs_stand_in))
         existing = _with_copy_numbers(stored.stand_ins)
         key = [*IDENTITY, _COPY]
         wanted_routes = wanted.select([*key, c.RECORDED_ROUTE])
-        kept = existing.join(wanted_routes, key, join_type="inner", right_suffix="_new")
-        new_routes = pa.table({c.RECORDED_ROUTE: kept[f"{c.RECORDED_ROUTE}_new"]})
+        remaining = existing.join(wanted_routes, key, join_type="inner", right_suffix="_new")
+        new_routes = pa.table({c.RECORDED_ROUTE: remaining[f"{c.RECORDED_ROUTE}_new"]})
 
         # The recorded route can change for an origin, and for a stand-in that remains one.
         rerouted = [
             _changed(stored.origins, of_origins.select([c.RECORDED_ROUTE])),
-            _changed(kept, new_routes),
+            _changed(remaining, new_routes),
         ]
         return cls(
             sightings=_changed(stored.sightings, of_sightings.select(LINK)),

@@ -257,7 +257,8 @@ class _Numberer:
     def number(self, part: pa.Table, rows: Longs) -> Longs:
         """Return put_seq for the next slice of sorted messages, generating the missing ones.
 
-        `rows` has the index that each message of `part` has among all messages.
+        This also adds the slice's messages to the counts `guessed`, `late` and `reused`. `rows` has
+        the index that each message of `part` has among all messages.
         """
         given = part[c.PUT_SEQ].combine_chunks()
         is_given = given.is_valid().to_numpy(zero_copy_only=False)
@@ -513,7 +514,10 @@ def _plain_periods(stored: DataFrame, qmgrs: Collection[str]) -> dict[str, Plain
 
 
 def _senders_that_reuse_numbers(new: DataFrame, stored: DataFrame) -> set[str]:
-    """Return the senders of new puts whose number also occurs at least an hour away."""
+    """Return the senders that give a new put the number of a put at least an hour apart from it.
+
+    The other put can be new or stored. Equal numbers within an hour are duplicates, not a restart.
+    """
     micros = F.unix_micros(c.PUT_TIME)
     both = new.unionByName(stored.join(new, [c.QMGR, c.PUT_SEQ], "left_semi"))
     gaps = both.groupBy(c.QMGR, c.PUT_SEQ).agg((F.max(micros) - F.min(micros)).alias("gap"))

@@ -134,5 +134,9 @@ def with_separate_opens(puts: DataFrame) -> DataFrame:
 
 
 def _separate_open_id() -> Column:
-    """Return an open_id that differs after each close of its handle."""
+    """Return the open_id with its close stamp (_CLOSED) mixed into the bits above _HANDLE_BITS.
+
+    The result differs after each close of the handle. Before the first close it is the open_id
+    itself, because the stamp is then 0.
+    """
     return F.col(c.OPEN_ID).bitwiseXOR(F.shiftleft(_CLOSED, _HANDLE_BITS))

@@ -230,9 +230,10 @@ class FieldContents:
         return not len(repeated_keys(keys))
 
     def _first_rows_with(self, fields: set[str]) -> pa.Table:
-        """Return a grown file's earlier rows if they have these fields, or else the new rows.
+        """Return the rows from which to decide what these fields of the file mean.
 
-        A file is judged by its first rows, so that each of its loads decides alike.
+        If the file has grown, these are its earlier rows, so that every load of it maps the fields
+        in the same way. The new rows are used only if no earlier rows have all the fields.
         """
         rows = self.table.earlier() if self.table.earlier else self.table.rows
         has_fields = rows.num_rows > 0 and fields <= set(rows.column_names)

@@ -564,7 +564,7 @@ def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
 
 
 def _failures_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> Mask:
-    """Return a mask of activity trace's results that are failed puts or MQOPENs already stored."""
+    """Return a mask of the trace's routes that are failed calls which the lake already has."""
     # A failed call may have no message ID, so it is recognized by its target, its reason and its
     # exact time.
     keys = trace.routes.select(_FAILURE_KEY)

@@ -85,6 +85,7 @@ def resolve_duplicate_counts(lake: Lake, rows: pa.Table, grown: Container[str]) 
     Grain: one row per key.
     """
     new_counts = rows.to_pylist()
+    # The stored counts are needed only for new accounting, because any other new count wins.
     qmgrs = sorted({count[c.QMGR] for count in new_counts if _is_accounting(count)})
     stored_counts = lake.in_memory(OBSERVED_COUNTS.name, c.QMGR, qmgrs).to_pylist() if qmgrs else []
     stored_by_key = {_count_key(count): count for count in stored_counts}
@@ -237,11 +238,12 @@ class _Differences(NamedTuple):
 def _differences(history: list[Row], fresh: Container[Any]) -> _Differences:
     """Derive message counts by subtracting one counter's consecutive readings.
 
-    `history` has its readings in time order. A pair is used only if the key of one of its readings
-    is in `fresh`.
+    The result also has the number of restarts. `history` has the readings in time order, and
+    `fresh` the keys of the new ones. A pair is used only if one of its readings is new.
     """
     counts: list[Row] = []
     first = history[0]
+    # The first reading gives a count by itself, if it is known when the counter started from 0.
     if first[loading.BEGAN] and _reading_key(first) in fresh:
         counts += _count_since_start(first)
 

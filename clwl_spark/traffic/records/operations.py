@@ -417,6 +417,7 @@ def _int32_column(
 def _parse_number(value: object) -> int | None:
     """Parse a trace field as an integer: a number, text, or a JSON object with a value."""
     if isinstance(value, dict):
+        # A constant has its number under "value", and a set of option flags under "options".
         value = value["value"] if "value" in value else value.get("options")
     if value is None or type(value) is int:
         return value

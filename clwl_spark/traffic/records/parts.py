@@ -311,8 +311,8 @@ def split_into_parts(data: Bytes, file: FilePart) -> Iterator[FilePart]:
 def _as_one_part(data: Bytes, file: FilePart) -> FilePart:
     """Return all of a file's new content as one part, which has its own bytes."""
     text = decode_records(data[: file.stop], file.start)
-    # The first line is counted back from the end, because `text` may begin with lines that were
-    # copied from the loaded part.
+    # `text` may begin with lines from the loaded part that are needed to parse the rest, such as an
+    # SMF header. So its first line number is counted back from the end.
     last_line = 1 + count_line_feeds(data, 0, file.stop)
     first_line = max(1, last_line - text.count("\n"))
     return replace(file, line=first_line, data=text.encode(errors="replace"))

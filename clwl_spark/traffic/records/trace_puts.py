@@ -199,7 +199,7 @@ def _slices_in_call_order(
 
 
 def _order_by_sequence(operations: pa.Table) -> Longs:
-    """Return the indices of traced MQI calls, sorted by their event's sequence number."""
+    """Return the indices of traced MQI calls, sorted so that each connection's are in order."""
     sequence = event_order(operations)
     order: Longs = scratch_array(len(sequence))
     order[:] = np.argsort(sequence, kind="stable")
@@ -215,8 +215,8 @@ class _HandleWalk:
         self.units = UnitsOfWork(len(is_duplicate))
         self._is_duplicate = is_duplicate
         self._connections = connections
-        self._open_at: dict[int, int] = {}
-        self._last_time: dict[int, int] = {}
+        self._open_at: dict[int, int] = {}  # The row of each open handle's MQOPEN.
+        self._last_time: dict[int, int] = {}  # The time of each connection's last put so far.
 
     def advance(self, part: pa.Table, rows: Longs) -> None:
         """Record the MQOPEN of each MQPUT in the next slice of an activity trace.
@@ -418,6 +418,10 @@ class _TraceCollector:
     """Collects messages and routes from one slice of operations at a time."""
 
     def __init__(self, handles: Handles, operations: pa.Table, files: Sequence[str]) -> None:
+        """Start with empty results, most of which become the `ActivityRows` field of their name.
+
+        The arrays by message or route have room for every operation, and `result` shortens them.
+        """
         self._handles = handles
         self._opens = Gatherer(operations.select(_OPEN_COLUMNS))
         self._file_names = pa.array(files, pa.string())

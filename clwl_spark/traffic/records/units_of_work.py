@@ -44,7 +44,8 @@ class UnitsOfWork:
         self.is_backed_out: Mask = np.zeros(operations, dtype=np.bool_)
         self.is_pending: Mask = np.zeros(operations, dtype=np.bool_)
         self.is_last_end: Mask = np.zeros(operations, dtype=np.bool_)
-        self._files = scratch_array(operations, np.int32)
+        self._files = scratch_array(operations, np.int32)  # The file index of each put and end.
+        # By connection, the rows of the puts whose commit or backout has not been seen yet.
         self._uncommitted: dict[int, list[Longs]] = defaultdict(list)
 
     def advance(self, part: pa.Table, rows: Longs, connections: Longs, is_new: Mask) -> None:

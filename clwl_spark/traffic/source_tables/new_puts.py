@@ -163,6 +163,7 @@ class TableReader(Generic[Rows]):
 
         loaded_version = file.part.start - 1
         history = self.source.history(loaded_version) if file.part.start else None
+        # `written` has the rows written since the last load, or is None if they cannot be read.
         written = history and self._read_written(history)
         has_only_grown = self._has_only_grown(history)
         # This is the usual case: all appended rows are new, so nothing is compared.
@@ -207,7 +208,7 @@ class TableReader(Generic[Rows]):
 
     @cached_property
     def _hashes(self) -> dict[int, str]:
-        """The hash by which `loads` identifies each version, by version plus one."""
+        """The hash by which `loads` identifies each version. Version n has the key n + 1."""
         return hash_versions(self.source.table_id, self.source.version + 1)
 
     @cached_property
@@ -388,7 +389,10 @@ class TableReader(Generic[Rows]):
         return comparison
 
     def _since_horizon(self, times: TimeRanges) -> TimeRanges:
-        """Leave out the times before the lake's horizon, whose puts it no longer knows."""
+        """Leave out the times before the "horizon", up to which the lake's puts were deleted.
+
+        The table's rows from those times have no stored copies, so they would all seem new.
+        """
         horizon_time = horizon(self.lake)
         if not horizon_time:
             return times

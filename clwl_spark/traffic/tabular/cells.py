@@ -227,7 +227,10 @@ def timestamp_reader(
 
 
 def is_handle_field(name: str) -> bool:
-    """Return whether a field's name suggests MQ's object handles, some of which mean none."""
+    """Return whether a field's name suggests that it has MQ's object handles (Hobj).
+
+    In such a field, 0 and -1 mean that no object is open, so they must not become an open_id.
+    """
     return any(word in name.lower() for word in ("hobj", "handle"))
 
 

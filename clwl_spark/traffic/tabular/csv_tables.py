@@ -211,7 +211,7 @@ class _CsvReader:
         self._line = table.first_line
         text_fields = [(name, pa.string()) for name in names]
         self._schema = pa.schema([*text_fields, (LINES, pa.int64())])
-        self._unclosed: list[int] = []
+        self._unclosed: list[int] = []  # The lines that are accepted despite an unclosed quote.
         self._whole_record = _record_pattern(separator, len(names))
 
     def rows(self, start: int) -> pa.Table:

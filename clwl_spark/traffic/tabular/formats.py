@@ -70,7 +70,7 @@ def _read_parquet_or_arrow(data: Bytes) -> pa.Table:
 
 
 def _read_parquet(source: pa.BufferReader) -> pa.Table:
-    """Read a Parquet file. Many rows go to a temporary file, to keep the memory level."""
+    """Read a Parquet file. A large one is copied to a temporary file, to save memory."""
     file = pq.ParquetFile(source, coerce_int96_timestamp_unit="us")
     if file.metadata.num_rows <= _PARQUET_ROWS_IN_MEMORY:
         return with_valid_utf8(pq.read_table(source, coerce_int96_timestamp_unit="us"))

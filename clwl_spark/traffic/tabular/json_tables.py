@@ -261,6 +261,7 @@ class JsonRecords:
             if self._text[self._cursor] == "[":
                 yield from self._records_in_list(outer, depth)
             else:
+                # A large object has not been parsed, so none of its members is known yet.
                 members = value if isinstance(value, dict) else {}
                 yield from self._records_in_members(members, outer, depth)
             return
@@ -493,8 +494,8 @@ class _JsonReader:
         self._user_mapping = user_mapping
         self._table = table
         self._records = JsonRecords(text, user_mapping, table)
-        self._names: set[str] = set()
-        self._is_full = False
+        self._names: set[str] = set()  # The fields that have been admitted as columns.
+        self._is_full = False  # Whether the user has been warned that there are too many.
 
     def parts(self) -> Iterator[pa.Table]:
         """Yield a JSON file's records in Arrow tables of text, whose columns may differ."""
@@ -607,7 +608,11 @@ class _JsonReader:
 
 
 def _column_as_text(column: pa.ChunkedArray) -> pa.ChunkedArray | pa.Array:
-    """Convert an Arrow column read from JSON to text; raise ValueError if a float lost digits."""
+    """Convert a column that Arrow has read from JSON to the text that the slower reader gives.
+
+    Raise ValueError if a float is so large that Arrow may have lost digits. The caller then leaves
+    the block to the slower reader.
+    """
     if pa.types.is_floating(column.type):
         if pc.any(pc.greater_equal(pc.abs(column), _EXACT)).as_py():
             raise ValueError(column.type)

@@ -151,9 +151,10 @@ def _identifiers(
 
 
 def _open_or_group_numbers(number: Longs, index: Longs, per: Longs) -> pa.Array:
-    """Number the opens or groups of a series, so that `per` consecutive puts share one.
+    """Return the number of each put's open or group, which `per` consecutive puts share.
 
-    The result is null where `per` is 0.
+    `number` is the number of each put's series, and `index` the put's position in it. Each series
+    has its own range of _PER_LINE numbers. The result is null where `per` is 0.
     """
     return pa.array(number * _PER_LINE + index // np.maximum(per, 1), mask=per == 0)
 

@@ -420,6 +420,7 @@ class TimestampReader:
         The separators are inserted, and the result is parsed like any other timestamp.
         """
         with_separators = texts
+        # This quick test saves the replacements if no cell starts like a compact timestamp.
         may_have_some = cells_matching(texts, r"^20|^\d{8}\D").true_count
         if may_have_some:
             for pattern, replacement in _COMPACT:
@@ -507,7 +508,10 @@ class TimestampReader:
         return next(width for width in (0, 4, 6, 8, 9) if width >= longest)
 
     def _with_colons(self, texts: pa.Array) -> pa.Array:
-        """Rewrite times of day that are only digits as HH:MM:SS.fff."""
+        """Rewrite times of day that are only digits as HH:MM:SS.fff; other cells are unchanged.
+
+        For example, 83000 becomes 08:30:00.000 in a file whose times have six digits.
+        """
         is_digits = cells_matching(texts, r"^\d{1,9}$")
         if not is_digits.true_count:
             return texts

@@ -142,7 +142,7 @@ def parse_integer(bits: int, text: str) -> int:
     whole = _WHOLE.fullmatch(text)
     if whole and not has_thousands(text):
         number = int(whole["digits"])
-    # A spreadsheet can write 1000 as 1E+03. From 1E+11 on, it has dropped digits.
+    # A spreadsheet can write 1000 as 1E+03. From 1E+11 on it drops digits, so those do not match.
     elif _EXPONENT.fullmatch(text) and Decimal(text) % 1 == 0:
         number = int(Decimal(text))
     else:

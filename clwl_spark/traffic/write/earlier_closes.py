@@ -92,6 +92,7 @@ def _opens_and_closes(files: Sequence[LoadFile]) -> tuple[list[pa.Table], list[p
     opens = []
     closes = []
     for number, file in enumerate(files):
+        # `closes` is None if the file has none. No file follows the last one to need its closes.
         if isinstance(file.closes, pa.Table) and file is not files[-1]:
             closes.append(_with_file_number(file.closes, number))
         if MESSAGES.name in file.rows:
@@ -100,6 +101,7 @@ def _opens_and_closes(files: Sequence[LoadFile]) -> tuple[list[pa.Table], list[p
 
 
 def _replace_open_ids(file: LoadFile, next_ids: pa.Table) -> None:
+    """Give a file's puts the `next_open_id` of their open, if `next_ids` lists that open."""
     puts = file.rows[MESSAGES.name]
     parts = (_with_next_ids(part, next_ids) for _, part in table_slices(puts))
     file.rows[MESSAGES.name] = spool_tables(puts.schema, parts)

@@ -68,6 +68,7 @@ def _save_as_repeats(lake: Lake, listed: DataFrame) -> None:
     """Copy some messages to `repeated_puts`, unless a killed attempt has done that."""
     same_load = [*_IDENTITY, LOAD_ID]
     saved = lake.read(REPEATED_PUTS.name).select(*same_load)
+    # A row with the load ID LEAVING was saved by a killed attempt, which then overwrote its ID.
     unsaved = listed.where(F.col(LOAD_ID) != LEAVING).join(saved, same_load, "left_anti")
     unsaved = unsaved.withColumn(COPIES, F.count(LOAD_ID).over(Window.partitionBy(*_IDENTITY)))
     lake.append(REPEATED_PUTS.name, unsaved.select(*REPEATED_PUTS.names))

@@ -288,8 +288,11 @@ def write_load(
 ) -> None:
     """Write input files' rows and errors to Delta tables exactly once, and mark them as loaded.
 
-    A row of `loads` has no `loaded_at` until its table is written. The `split` counts are deleted
-    before the readings are written, so that a retry finds them again.
+    The rows of `loads` are stored first, and each gets its `loaded_at` once its table is written.
+    So a retry after a kill can tell which writes to check.
+
+    The stored counts in `split` are deleted. That is done before the new readings are written,
+    because a retry works out from the stored readings which counts they split.
     """
     table_names = _tables_to_write(tables)
     lake.create([*(TABLES[name] for name in table_names), LOADS, LOAD_REJECTS])
@@ -309,7 +312,7 @@ def write_load(
         write_rows(lake, name, tables[name], transaction)
         if name not in _LINKED:
             _mark_written(lake, load_rows, [name])
-    # The other tables count as written only after their puts are linked.
+    # The tables in _LINKED count as written only after their puts are linked with the stored ones.
     _link_written(lake, files)
     _mark_written(lake, load_rows, _LINKED)
 
@@ -470,7 +473,10 @@ def _load_rows_of_file(file: LoadFile, loaded_at: datetime) -> Iterator[Row]:
 
 
 def _load_rows_of_counts(synthetic: SyntheticPuts, loaded_at: datetime) -> Iterator[Row]:
-    """Yield a row for each of MQ's counts that messages were generated for."""
+    """Yield a row of `loads` for each count whose synthetic puts are done.
+
+    A later load finds the count's hash there, and does not generate its puts again.
+    """
     load = {
         loading.BYTES: 0,
         loading.FILE: "",
@@ -479,7 +485,8 @@ def _load_rows_of_counts(synthetic: SyntheticPuts, loaded_at: datetime) -> Itera
         loading.NUMBERED: True,
     }
     for content, rows in synthetic.counts.items():
-        # A count that gives no messages is finished when the count itself is written.
+        # The row names the table whose write completes it. Without any messages, that is the table
+        # of the counts.
         table = MESSAGES.name if rows else OBSERVED_COUNTS.name
         yield {**load, loading.CONTENT: content, c.TABLE: table, loading.ROWS: rows}
 
