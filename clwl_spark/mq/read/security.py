@@ -403,7 +403,7 @@ def _update_rules(
     new_rule = _apply_rule_change(change, old_rule)
     if new_rule is None:
         rules.pop(name, None)
-    elif new_rule.line == change.line:  # Otherwise an ADD left the old rule as it was.
+    elif new_rule is not old_rule:  # Otherwise an ADD left the old rule as it was.
         rules[name] = (new_rule, source)
 
 

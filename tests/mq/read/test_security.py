@@ -168,3 +168,10 @@ def test_a_block_list_grows_and_shrinks():
 @pytest.mark.parametrize("ending", ["USERSRC(NONE)", "ACTION(DROP)", "USRSRC(MAP)", "DESCR('x"])
 def test_an_invalid_rule_is_rejected(ending):
     assert len(read_text(f"{HEAD}{MAPPING} {ending}", "own.mqsc").rejects) == 1
+
+
+def test_a_rule_keeps_its_file_if_another_adds_it_again_on_the_same_line():
+    rule = HEAD + "SET CHLAUTH('A') TYPE(ADDRESSMAP) ADDRESS('*') USERSRC(NOACCESS) ACTION(ADD)\n"
+    reading = read_texts([("first.mqsc", rule), ("second.mqsc", rule)])
+    rules = [row for row in reading.rows["definitions"] if row["kind"] == "chlauth"]
+    assert [row["source"].partition(":")[0] for row in rules] == ["first.mqsc"]
