@@ -169,9 +169,9 @@ class _Drawing:
     def _add_edge(self, edge: Row, share: float) -> None:
         """Add a share to an edge. Equal edges are drawn once, with the sum of their shares."""
         drawn = self.edges.setdefault(tuple(edge.values()), edge | {"share": 0.0})
-        total = (drawn["share"] or 0) + share
         # In a loop that no message leaves, the share is infinite. JSON has no such number.
-        drawn["share"] = total if isfinite(share) else None
+        is_finite = drawn["share"] is not None and isfinite(share)
+        drawn["share"] = drawn["share"] + share if is_finite else None
 
     def _node(self, put: Put) -> Row:
         """Return the diagram's node for a put on a queue manager, creating it if it is new."""
