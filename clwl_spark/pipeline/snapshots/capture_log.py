@@ -129,7 +129,10 @@ def read_log(source: TableSource, snapshot_id: str) -> dict[str, QmgrCapture]:
 
 
 def write_log(lake: Lake, snapshot_id: str, captures: Iterable[QmgrCapture]) -> None:
-    """Record a snapshot's captures. Do this first, so that a kill cannot hide a gap."""
+    """Record a snapshot's captures. Call this before the snapshot is stored.
+
+    Otherwise a kill in between would leave a snapshot without the record that a dump was missing.
+    """
     rows = [asdict(capture) | {c.SNAPSHOT_ID: snapshot_id} for capture in captures]
     lake.create([CAPTURE_LOG])
     lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, rows), c.SNAPSHOT_ID, [snapshot_id])

@@ -180,9 +180,11 @@ def _total_depth(
 
     A capture's depth can include such messages. The result is the greater of the replay's own
     depth, and the captured depth plus the messages that have arrived since (SEMANTICS P65).
+    Each of the `stays` is a number of messages, with the times at which they arrive and leave.
     """
     depths = [_depth(stays, time)]
-    # Use the captured depths that apply to the messages that leave at this time.
+    # Use the capture that was in force when the messages that leave now arrived. `capacity` has
+    # that capture's depth, and its position in the history.
     positions = {history.in_force(stay.since) for stay in stays if stay.until == time}
     for position in positions:
         capacity = history.capacity(*queue, position)
