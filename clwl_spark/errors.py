@@ -40,6 +40,11 @@ _FULL_DISK: Final = re.compile(
     r"No space left on device|Disk quota exceeded|File too large|os error (28|122)\b"
 )
 _CANNOT_WRITE: Final = re.compile(r"Read-only file system|Permission denied|os error (30|13)\b")
+CONFIGURE_DELTA: Final = (
+    "a lake needs a session with spark.sql.extensions=io.delta.sql.DeltaSparkSessionExtension and "
+    "spark.sql.catalog.spark_catalog=org.apache.spark.sql.delta.catalog.DeltaCatalog; set both "
+    "when you create it"
+)
 
 
 class ClwlError(Exception):

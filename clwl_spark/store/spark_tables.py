@@ -16,7 +16,7 @@ from pyspark.errors import AnalysisException, PySparkException
 from pyspark.sql import DataFrame, DataFrameWriter, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import LakeStateError, MissingSchemaError, UsageError
+from clwl_spark.errors import CONFIGURE_DELTA, LakeStateError, MissingSchemaError, UsageError
 from clwl_spark.spark.conf import (
     TIMESTAMPS_AS_MICROS,
     in_one_task,
@@ -398,6 +398,9 @@ def create_schema_statement(schema: str) -> str:
     return f"CREATE SCHEMA IF NOT EXISTS {quoted_name}"
 
 
+_WITHOUT_DELTA_ERRORS: Final = ("EXTERNAL_METADATA_UNSUPPORTED", "DELTA_CONFIGURE_SPARK_SESSION")
+
+
 @contextmanager
 def explaining_ddl_errors(schema: str, table: str, name: str) -> Iterator[None]:
     """If a catalog rejects creating or changing a table, say who can do it, and with which SQL.
@@ -408,6 +411,11 @@ def explaining_ddl_errors(schema: str, table: str, name: str) -> Iterator[None]:
     try:
         yield
     except (PySparkException, Py4JJavaError) as error:
+        # Without Delta's catalog, Spark's own one gets the statement, and rejects its columns.
+        if any(condition in str(error) for condition in _WITHOUT_DELTA_ERRORS):
+            raise LakeStateError(
+                f"table {schema}.{name} cannot be created or changed: {CONFIGURE_DELTA}"
+            ) from error
         renamed = "" if name == table else f" for table {table}, with the name {name}"
         raise LakeStateError(
             f"table {schema}.{name} cannot be created or changed ({_error_summary(error)}). "

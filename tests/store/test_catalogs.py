@@ -9,6 +9,7 @@ from pyspark.errors import PySparkException
 
 from clwl_spark.errors import LakeStateError, MissingSchemaError, UsageError
 from clwl_spark.pipeline.route.hops.migration import hop_lake_at
+from clwl_spark.spark.conf import private_session
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.spark_tables import require_permanent_catalog
 from clwl_spark.tables import MESSAGES
@@ -66,3 +67,13 @@ def test_a_schema_that_is_not_there_is_told_with_its_sql():
     said = str(MissingSchemaError("main.mq", "no right"))
     assert "could not be created (no right)" in said
     assert said.endswith("CREATE SCHEMA `main`.`mq`")
+
+
+@pytest.mark.full
+@pytest.mark.spark
+def test_a_session_without_deltas_catalog_is_told_which_settings_it_lacks(spark):
+    with private_session(spark) as plain:
+        plain.conf.unset("spark.sql.catalog.spark_catalog")
+        lake = Lake(plain, "spark_catalog.default", in_catalog=True)
+        with pytest.raises(LakeStateError, match=r"spark\.sql\.catalog\.spark_catalog=.*Delta"):
+            lake.create([MESSAGES])

@@ -46,15 +46,7 @@ _ADVICE: Final[tuple[tuple[str, str, int], ...]] = (
         ),
         BAD_INPUT,
     ),
-    (
-        r"DELTA_CONFIGURE_SPARK_SESSION",
-        (
-            "a lake needs a session with spark.sql.extensions="
-            "io.delta.sql.DeltaSparkSessionExtension and spark.sql.catalog.spark_catalog="
-            "org.apache.spark.sql.delta.catalog.DeltaCatalog; set both when you create it"
-        ),
-        BAD_INPUT,
-    ),
+    (r"DELTA_CONFIGURE_SPARK_SESSION", errors.CONFIGURE_DELTA, BAD_INPUT),
     (OVERDRAWN, "that changes no row of outcomes or hops", BAD_INPUT),
     (r"DELTA_VIOLATE_CONSTRAINT", "a row violates a table constraint; correct it", BAD_INPUT),
     (r"DELTA_NOT_NULL_CONSTRAINT", "a required column is null; supply a value", BAD_INPUT),
