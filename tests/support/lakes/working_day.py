@@ -145,7 +145,9 @@ def assert_same_rows(found: Path, wanted: Path) -> None:
 
 
 def _rows_if_any(lake: Path, table: str) -> list[str]:
-    return rows(lake, table) if (lake / table).exists() else []
+    found = rows(lake, table) if (lake / table).exists() else []
+    # `loads` has each file's absolute path, and each side runs in a folder of its own.
+    return [row.replace(f"{lake.parent}/../", "../") for row in found]
 
 
 def _anywhere(document: Any, place: str) -> Any:
