@@ -137,7 +137,10 @@ class TableCopy:
 
         A user's `cache()` can hold an older one, whose rows must not be kept under this version.
         """
-        # A serverless session forbids this, but it has no such cache either.
+        # A serverless session forbids this, but it has no such cache either. Without the profile,
+        # only the error shows that the session is one.
+        if serverless_folder(spark):
+            return
         with suppress(PySparkException, Py4JJavaError):
             spark.catalog.refreshTable(self.name)
 
