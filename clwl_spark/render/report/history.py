@@ -213,7 +213,6 @@ class History:
             "progress": self.routed.counts.progress,
             "basis": self.routed.basis.text if self.routed.basis else "",
             "evidence": self.routed.basis and self.routed.basis.trust.to_json(),
-            "puts": self.busiest_puts(),
             "outages": [*self.routed.outages],
             "causes": [cause.to_json() for cause in self.causes],
             **timeline_json(self.routed, self.causes, present.catalog.refs if present else ()),

@@ -185,6 +185,8 @@ class WholePaths:
             by_cause.append(endings[0].to_json() | {"messages": sum(amounts), "qmgrs": qmgrs})
         counts = self.dispositions.to_json() | {"problems_by_cause": by_cause}
         latest = self.history_json() | {"diagnosis": self.diagnosis and self.diagnosis.to_json()}
+        # Only the pages list healthy puts. The JSON of `clwl report` names those with a problem.
+        latest["history"] |= {"puts": self.history.busiest_puts()}
         return self.first_hops.to_json() | counts | self.assessment.to_json() | latest
 
 

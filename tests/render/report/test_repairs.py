@@ -95,6 +95,7 @@ def test_a_healthy_period_does_not_hide_what_is_broken_now(broken, capsys):
     document, statuses = report(broken, capsys, "--until", "2026-01-05T11:00:00Z")
     assert statuses == dict.fromkeys(OBJECTS, "broken")
     assert (document["history"]["not_arrived"], document["now"]["verdict"]) == (0, "harm")
+    assert "puts" not in document["history"]  # Scripts take any name in the JSON for a problem.
 
 
 def test_causes_are_ranked_by_the_periods_messages_and_not_by_queue_depth(tmp_path, capsys):
