@@ -290,6 +290,7 @@ def _build_operation(fields: dict[str, str], line: int) -> Operation:
         line=line,
         message_id=_parse_message_id(fields.get("MsgId", "")),
         at=_local_time_or_none(fields.get("OperationDate", ""), fields.get("OperationTime", "")),
+        shows_destination=True,
         **text_fields,
     )
 
