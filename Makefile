@@ -81,7 +81,7 @@ fuzz: $(TOOLS) ## changed files for MINUTES (10), guided by coverage; FUZZ=inges
 	@$(RUN) -c 'import atheris' 2>/dev/null || $(RUN) -m pip install --quiet --disable-pip-version-check atheris==3.0.0
 	@mkdir -p build && cd build && PYTHONDONTWRITEBYTECODE=1 ../$(RUN) ../tests/support/suite/fuzz.py $(FUZZ) ../data/samples --seconds $$(($(MINUTES) * 60))
 
-bench: $(TOOLS) $(SPARK) ## the engines and commands against their baselines; 10 minutes
+bench: $(TOOLS) $(SPARK) ## the engines and commands against their baselines; benchmarks/publish.py measures the manual's speed table
 	@$(RUN) benchmarks/run.py
 
 lint: $(TOOLS) ## ruff, mypy and the rules on imports

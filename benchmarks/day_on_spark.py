@@ -27,7 +27,6 @@ from tempfile import TemporaryDirectory
 from typing import Final
 from unittest.mock import patch
 
-import publish
 from processes import cpu_ticks
 from pyspark.sql import DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
@@ -214,7 +213,6 @@ def main() -> None:
     parser.add_argument("--files", action="store_true", help="load a file instead of a table")
     parser.add_argument("--slim", action="store_true", help="hide the embedded engine")
     parser.add_argument("--governed", action="store_true", help="only Spark may read the tables")
-    parser.add_argument("--publish", action="store_true", help="update the documentation")
     options = parser.parse_args()
     if options.messages != sorted(options.messages) or not options.messages[1:]:
         parser.error("--messages needs at least two numbers, in ascending order")
@@ -234,10 +232,7 @@ def main() -> None:
             case = {"day": day + 1, "messages": messages, "source": source}
             rows.append(case | figures_of_day(meter, setup))
             print(rows[-1], file=sys.stderr)
-    document = {"machine": publish.machine(), "day_on_spark": rows[1:]}
-    print(json.dumps(document, indent=1))
-    if options.publish:
-        publish.publish([document])
+    print(json.dumps({"day_on_spark": rows[1:]}, indent=1))
 
 
 if __name__ == "__main__":

@@ -406,8 +406,7 @@ def main() -> None:
         for row in PARTS[name](work, options):
             print(name, json.dumps(row), file=sys.stderr, flush=True)
             rows.append(row)
-    published = [{"part": name, **row} for name, rows in document.items() for row in rows]
-    print(json.dumps({**document, "growth": published}, indent=2))
+    print(json.dumps(document, indent=2))
 
 
 if __name__ == "__main__":

@@ -70,6 +70,27 @@ def timed_process(command: Sequence[str], *, reads_json: bool = True, exit_code:
     )
 
 
+def with_baselines(
+    rows: Sequence[dict[str, Any]], baselines: Mapping[str, str]
+) -> list[dict[str, Any]]:
+    """Add the baseline's time at the same size, and the ratio, to each row that has a baseline.
+
+    Args:
+        baselines: for each program, the program that its time is divided by.
+    """
+    seconds = {(row["program"], row["messages"]): row["seconds"] for row in rows}
+
+    def comparison(row: Mapping[str, Any]) -> dict[str, Any]:
+        baseline = baselines.get(row["program"])
+        baseline_seconds = seconds.get((baseline, row["messages"]))
+        if not baseline_seconds:
+            return {}
+        ratio = round(row["seconds"] / baseline_seconds, 2)
+        return {"baseline": baseline, "baseline_seconds": baseline_seconds, "ratio": ratio}
+
+    return [row | comparison(row) for row in rows]
+
+
 @contextmanager
 def watched() -> Iterator[dict[str, float]]:
     """The memory of the programs below this process meanwhile, MiB, as `Run.memory`."""

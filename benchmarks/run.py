@@ -16,11 +16,20 @@ from typing import Any, Final
 
 import duckdb
 import lakes
-import publish
 from deltalake import DeltaTable
-from processes import TREE, Run, timed_process
-from publish import FLOOR, IMPORT, IN_CATALOG, WITH_HOPS
+from processes import TREE, Run, timed_process, with_baselines
 
+FLOOR: Final = "pyarrow copy"
+IMPORT: Final = "import of PySpark's Connect client"
+WITH_HOPS: Final = "embedded, with `--hops 2`"
+IN_CATALOG: Final = "spark, in a catalog"
+BASELINES: Final = {
+    "embedded": FLOOR,
+    WITH_HOPS: "embedded",
+    IN_CATALOG: "spark",
+    "explain": IMPORT,
+    **dict.fromkeys(("validate", "insights", "what-if"), "explain"),
+}
 ROUNDS: Final = {"spark": 2, "embedded": 5, "commands": 5}
 """The groups of programs, and the default number of rounds for each."""
 COMMANDS: Final = {
@@ -60,7 +69,6 @@ def main() -> None:
     parser.add_argument("--small", type=int, default=1_000_000, help="messages of the small lake")
     parser.add_argument("--large", type=int, default=10_000_000, help="messages of the large lake")
     parser.add_argument("--work", type=Path, default=lakes.WORK, help="where lakes are kept")
-    parser.add_argument("--publish", action="store_true", help="update the documentation")
     options = parser.parse_args()
     work, small, large = options.work, options.small, options.large
     checksums: dict[int, object] = {}
@@ -80,10 +88,7 @@ def main() -> None:
         rows += in_turns(programs, options.spark, checksums)
     if options.commands:
         rows += in_turns(commands(work), options.commands, checksums)
-    document = {"machine": publish.machine(), "timings": rows, "ratios": publish.ratios(rows)}
-    print(json.dumps(document, indent=1))
-    if options.publish:
-        publish.publish([document])
+    print(json.dumps({"timings": with_baselines(rows, BASELINES)}, indent=1))
 
 
 def routing(name: str, work: Path, messages: int) -> Program:

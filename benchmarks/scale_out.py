@@ -2,7 +2,7 @@
 
 Spark splits the work as it would for a cluster with one core per partition, but runs one task at a
 time. A task's cost is its CPU time in the event log, plus the CPU time that the Python workers used
-while it ran. Prints one JSON document for `publish.py`, and each row on standard error.
+while it ran. Prints one JSON document, and each row on standard error.
 """
 
 import argparse

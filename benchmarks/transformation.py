@@ -3,7 +3,7 @@
 All programs read a Delta table and write one, in turns, after a small run that warms the JVM up.
 With --gateway, each message takes three hops, and the rows are counted instead of written.
 The peak memory of the Python processes is then measured in a new process for each case (Linux).
-Prints one JSON document for `publish.py`, and each row on standard error.
+Prints one JSON document, and each row on standard error.
 """
 
 import argparse
@@ -21,8 +21,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
-import publish
-from processes import JAVA, TREE, timed_process, watched
+from processes import JAVA, TREE, timed_process, watched, with_baselines
 from pyspark.sql import Column, DataFrame, Observation, SparkSession, Window
 from pyspark.sql import functions as F
 from stages import read_log, recorded
@@ -37,7 +36,14 @@ SENDERS: Final = 50
 QUEUES: Final = 20
 HOSTS: Final = 8
 GATEWAYS: Final = 2
-WARM_UP_MESSAGES: Final = 20_000
+WARM_UP_MESSAGES: Final = 200_000
+"""Enough to compile the routing loop, which a small batch only interprets."""
+ROUND_ROBIN: Final = "hand-written round-robin"
+BASELINES: Final = {
+    ROUND_ROBIN: "Spark copy",
+    "cw.route": ROUND_ROBIN,
+    "lake.route, in a catalog": ROUND_ROBIN,
+}
 _FILES: Final = 8
 _FIRST_PUT_MILLIS: Final = 1_790_000_000_000
 _CONSTANT_OUTCOME: Final = {
@@ -189,7 +195,6 @@ def main() -> None:
         help="share of one sender, for --memory",
     )
     parser.add_argument("--gateway", action="store_true", help="follow hops through gateways")
-    parser.add_argument("--publish", action="store_true", help="store the figures in the docs")
     parser.add_argument("--one-case", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.gateway and options.lake:
@@ -207,11 +212,8 @@ def main() -> None:
         case = [__file__, "--one-case", "--memory", str(messages), "--busy", str(busy)]
         memory.append(timed_process(case + ["--gateway"] * options.gateway).output)
         print(json.dumps(memory[-1]), file=sys.stderr, flush=True)
-    keys = ("gateway", "gateway_memory") if options.gateway else ("transformation", "worker_memory")
-    document = {keys[0]: times, "ratios": publish.ratios(times), keys[1]: memory}
+    document = {"transformation": with_baselines(times, BASELINES), "worker_memory": memory}
     print(json.dumps(document, indent=1))
-    if options.publish:
-        publish.publish([document])
 
 
 def timed(messages: int, rounds: int, *, lake: bool, gateway: bool) -> list[dict[str, Any]]:
@@ -219,7 +221,7 @@ def timed(messages: int, rounds: int, *, lake: bool, gateway: bool) -> list[dict
     with _bench(gateway=gateway) as bench:
         programs = {
             "Spark copy": bench.copy,
-            publish.ROUND_ROBIN: bench.round_robin,
+            ROUND_ROBIN: bench.round_robin,
             "cw.route": bench.route,
             **({"lake.route, in a catalog": bench.lake} if lake else {}),
         }

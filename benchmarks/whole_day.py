@@ -18,7 +18,6 @@ from tempfile import TemporaryDirectory
 from typing import Any, Final
 
 import numpy as np
-import publish
 import pyarrow as pa
 import pyarrow.parquet as pq
 from processes import TREE, timed_process
@@ -116,7 +115,6 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--messages", type=int, default=300_000, help="per day")
     parser.add_argument("--days", type=int, default=1)
-    parser.add_argument("--publish", action="store_true", help="update the documentation")
     options, rows = parser.parse_args(), []
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     with TemporaryDirectory() as folder, chdir(folder):
@@ -131,10 +129,7 @@ def main() -> None:
             rows.append({"program": "daily", **size, "engine": answer["engine"], **cost})
             print(rows[-1], file=sys.stderr)
         rows += [{"program": x, **size, **against_floor(x, 0)[0]} for x in QUESTIONS]
-    document = {"machine": publish.machine(), "whole_day": rows}
-    print(json.dumps(document, indent=1))
-    if options.publish:
-        publish.publish([document])
+    print(json.dumps({"whole_day": rows}, indent=1))
 
 
 if __name__ == "__main__":

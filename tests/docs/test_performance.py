@@ -1,61 +1,118 @@
 """The published figures are the ones that were measured."""
 
 import json
+import sys
 
 import publish
 import pytest
+from processes import with_baselines
 from scale_out import summarise
 from stages import Log, Stage, Task
 
 from clwl_spark import __version__
 
-MEASURED = json.loads(publish.MEASURED.read_text())
-MACHINE = {"cores": 64, "processor": "Other"}
+
+def made_up(program, seconds, **figures):
+    return {"program": program, "messages": 1000, "seconds": seconds, **figures}
 
 
-def timing(program, seconds):
-    return {"program": program, "messages": 10, "seconds": seconds, "mib": 1, "rounds": [seconds]}
+def command(program, day, seconds):
+    return made_up(program, seconds, day=day, mib=1234.56, times_floor=7.25, baseline_seconds=2.0)
 
 
-def test_tables_match_the_measurements():
-    pages = "".join(x.read_text(encoding="utf-8") for x in (publish.PAGE, publish.README))
-    assert publish.with_tables(pages, MEASURED) == pages
-    shown = {y for x, (y, _) in publish.TABLES.items() if f"<!-- measured: {x} -->" in pages}
-    assert shown == {*MEASURED}
+def days_on_spark(program, jobs):
+    figures = {"jobs": jobs, "driver_mib": 500, "times_by_hand": 3.5, "baseline_seconds": 10.0}
+    return [made_up(program, 10.0 * day, day=day, **figures) for day in (2, 3)]
 
 
-def test_a_new_measurement_replaces_only_its_own_part():
-    rows = [timing("spark", 4.0), timing(publish.IN_CATALOG, 7.1)]
-    measured = publish.updated(MEASURED, {"machine": MACHINE, "timings": rows})
-    timings = {"release": __version__, "machine": MACHINE, "rows": rows}
-    assert measured == MEASURED | {"timings": timings}
-    page = publish.with_tables(publish.PAGE.read_text(encoding="utf-8"), measured)
-    assert "7.1 s" in page
-    assert "1.77" in page
-    assert page.count("64 cores") == 1
+ROWS = {
+    "whole_day": [
+        command("daily", 1, 99.0),
+        command("daily", 2, 8.0),
+        command("ask causes", 2, 3.0),
+        command("report --out report", 2, 5.0),
+    ],
+    "managed": days_on_spark("lake.daily, slim, governed", 300),
+    "day_on_spark": days_on_spark("lake.daily", 100),
+    "transformation": [
+        made_up("cw.route", 6.0, jobs=7, baseline_seconds=4.0),
+        made_up("lake.route, in a catalog", 10.0, jobs=30, baseline_seconds=4.0),
+    ],
+}
 
 
-def test_a_partial_run_keeps_the_other_rows_of_the_same_machine():
-    first = {"machine": MACHINE, "timings": [timing("embedded", 4.0), timing("spark", 7.0)]}
-    second = {"machine": MACHINE, "timings": [timing("spark", 6.0)]}
-    measured = publish.updated(publish.updated({}, first), second)
-    assert measured["timings"]["rows"] == [timing("embedded", 4.0), timing("spark", 6.0)]
+@pytest.fixture
+def checkout(tmp_path, monkeypatch):
+    """Two pages with old figures, and benchmarks that print `ROWS` between a JVM's warnings."""
+    monkeypatch.setattr(sys, "argv", ["publish.py"])
+    monkeypatch.setattr(publish, "ROOT", tmp_path)
+    for name in ("MEASURED", "PAGE", "README", "OUTPUTS"):
+        monkeypatch.setattr(publish, name, tmp_path / name)
+    publish.MEASURED.write_text('{"old": 1}')
+    publish.PAGE.write_text("<!-- measured: speed -->\nold\n<!-- end -->\n")
+    publish.README.write_text("<!-- measured: headline -->\nold\n<!-- end -->\n")
+
+    (tmp_path / "benchmarks").mkdir()
+    for name, rows in ROWS.items():
+        output = f"[warning] {{a}}\n{json.dumps({name: rows}, indent=1)}\n[warning] {{b}}"
+        (tmp_path / "benchmarks" / f"{name}.py").write_text(f"print({output!r})")
+    monkeypatch.setattr(publish, "BENCHMARKS", {name: f"{name}.py" for name in ROWS})
+    return tmp_path
 
 
-def test_the_headline_leads_with_the_median_day_and_a_question():
-    runs = [("daily", 30.0), ("daily", 20.0), ("daily", 4.0), ("ask causes", 3.0)]
-    rows = [timing(*x) | {"baseline_seconds": 2.0} for x in runs]
-    measured = publish.updated({}, {"machine": MACHINE, "whole_day": rows})
-    table = publish.with_tables("<!-- measured: headline -->\n<!-- end -->", measured)
-    ratios = [x.split("|")[-2].strip() for x in table.splitlines() if x.startswith("| `")]
-    assert ratios[:2] == ["10.00", "1.50"]
+def figures_on(page):
+    """Return the cells after the task's title, for each row of the page's table."""
+    lines = [line for line in page.read_text().splitlines() if line.startswith("| `")]
+    return [[cell.strip() for cell in line.split("|")[2:-1]] for line in lines]
 
 
-def test_growth_is_shown_at_the_smallest_and_the_largest_size():
-    rows = [{"part": "route", "messages": x, "largest_process_mib": x + 100} for x in (1, 2, 3)]
-    measured = publish.updated({}, {"machine": MACHINE, "growth": rows})
-    table = publish.with_tables("<!-- measured: growth -->\n<!-- end -->", measured)
-    assert "| 1 to 3 messages | 101 MiB | 103 MiB |" in table
+@pytest.mark.parametrize("page", [publish.PAGE, publish.README], ids=lambda page: page.name)
+def test_tables_match_the_measurements(page):
+    text = page.read_text(encoding="utf-8")
+    assert text.count("<!-- measured:") == 1
+    assert publish.with_tables(text, json.loads(publish.MEASURED.read_text())) == text
+
+
+@pytest.mark.usefixtures("checkout")
+def test_a_run_replaces_all_figures():
+    publish.main()
+
+    measured = json.loads(publish.MEASURED.read_text())
+    assert measured == {"release": __version__, "machine": publish.machine(), "benchmarks": ROWS}
+    table = figures_on(publish.PAGE)
+    assert table[0] == ["1,000", "8.0 s", "", "2.0 s", "4.0", "7.2", "1,235 MiB"]
+    assert table[6] == ["1,000", "30.0 s", "300", "10.0 s", "3.0", "3.5", "500 MiB (driver)"]
+    assert table[8] == ["1,000", "10.0 s", "30", "4.0 s", "2.5", "", ""]
+    assert [row[-1] for row in figures_on(publish.README)] == ["4.0", "3.0", "3.0", "1.5"]
+
+
+def test_a_failed_benchmark_publishes_nothing_and_keeps_earlier_outputs(checkout):
+    (checkout / "benchmarks/managed.py").write_text("raise SystemExit(3)")
+    with pytest.raises(SystemExit, match="code 3"):
+        publish.main()
+
+    assert "ask causes" in (publish.OUTPUTS / "whole_day.json").read_text()
+    assert json.loads(publish.MEASURED.read_text()) == {"old": 1}
+
+
+@pytest.mark.usefixtures("checkout")
+def test_pages_are_rebuilt_without_benchmarks_after_a_formatting_error(monkeypatch):
+    with monkeypatch.context() as broken:
+        broken.setattr(publish, "TASKS", [publish.Task("A typo", "whole_day", "dayly")])
+        with pytest.raises(KeyError):
+            publish.main()
+
+    monkeypatch.delattr(publish, "run_benchmark")
+    monkeypatch.setattr(sys, "argv", ["publish.py", "--pages-only"])
+    publish.main()
+    assert len(figures_on(publish.PAGE)) == len(publish.TASKS)
+
+
+def test_a_program_is_compared_with_its_baseline_of_the_same_size():
+    rows = [made_up("copy", 4.0), made_up("route", 6.0), made_up("route", 9.0, messages=5)]
+    compared = with_baselines(rows, {"route": "copy"})
+    assert [row.get("baseline_seconds") for row in compared] == [None, 4.0, None]
+    assert compared[1]["ratio"] == 1.5
 
 
 def test_scale_out_counts_the_python_workers_in_each_task():
