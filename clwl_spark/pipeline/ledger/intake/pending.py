@@ -222,7 +222,7 @@ def _new_message_files(scope: _IntakeScope, before: IntakeMark, upto: IntakeMark
 
     # Appended files have only new rows. Those of other commits may mix old and new ones.
     copies = _copy_unrouted_rows(scope, added.changed, taken=added.appended, rewritten=True)
-    return [*added.appended, *copies]
+    return None if copies is None else [*added.appended, *copies]
 
 
 def _unrouted_by_key(scope: _IntakeScope, upto: IntakeMark) -> Files | None:
@@ -258,18 +258,23 @@ def _unrouted_by_key(scope: _IntakeScope, upto: IntakeMark) -> Files | None:
 
 def _copy_unrouted_rows(
     scope: _IntakeScope, among: Files, taken: Files, *, rewritten: bool = False
-) -> Files:
+) -> Files | None:
     """Copy the messages of the files `among` that are not routed yet, and return the copies.
 
     The messages in the files `taken` are left out, and so are those that an earlier batch has
     routed or rejected. Rows that a killed attempt at this batch has written do not count as routed,
     because the batch is routed again as a whole. `rewritten` is as in `copy_unrouted`.
+
+    The result is None if only Spark can read the earlier results.
     """
     if not among:
         return []
     outcomes = _rows_before_batch(scope.lake, scope.run, OUTCOMES.name)
     rejected = _rows_before_batch(scope.lake, scope.run, REJECTED_MESSAGES.name)
-    routed = [table for table in (outcomes, rejected) if table is not None]
+    # Without either table, its messages would look new, and be routed a second time.
+    if outcomes is None or rejected is None:
+        return None
+    routed = [outcomes, rejected]
     return copy_unrouted(among, taken, routed, scope.scratch / "unrouted", rewritten=rewritten)
 
 

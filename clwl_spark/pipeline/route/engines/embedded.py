@@ -200,8 +200,8 @@ class EmbeddedEngine:
         if pending is None:
             raise LakeStateError(
                 f"the embedded engine cannot determine which messages of lake {lake.root} are "
-                "already routed, because that is recorded only in the Spark checkpoint; use "
-                "--engine spark"
+                "already routed, because that is recorded only in the Spark checkpoint or in a "
+                "table that only Spark can read; use --engine spark"
             )
         return pending
 

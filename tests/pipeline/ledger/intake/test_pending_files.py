@@ -127,6 +127,14 @@ def test_a_recreated_table_is_searched_by_key(lake, run):
     assert needs_keys(lake, other)
 
 
+@pytest.mark.parametrize("results", ["outcomes", "rejected_messages"])
+def test_a_search_by_key_is_left_to_spark_if_only_it_can_read_the_results(lake, run, results):
+    table = DeltaTable(lake.path(results))
+    table.alter.set_table_properties({"delta.enableDeletionVectors": "true"})
+    recreated = replace(run, taken=IntakeMark("another table", 99))
+    assert pending_messages(lake, recreated, Path(lake.root)) is None
+
+
 def test_a_table_older_than_the_routed_version_is_an_error(lake, run):
     with pytest.raises(LakeStateError, match="Delta version 1, but version 2 was already routed"):
         pending(lake, replace(run, taken=replace(run.taken, version=2)))
