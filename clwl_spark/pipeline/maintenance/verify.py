@@ -113,6 +113,7 @@ _IMPORT_DELETED: Final = (
 _EXPIRED: Final = "its older outcomes were deleted, and it has no later saved routing state"
 _NOT_ROUTED: Final = "nothing was routed since its routing state was imported"
 _UNREAD: Final = "use --engine spark to check whether repeated keys were put more than once"
+_BINDINGS_UNREAD: Final = "only Spark can read the messages table, so no binding was compared"
 _EXIT: Final = "exit_function"
 _EXIT_USED: Final = "the choices of later hops cannot be replayed without the workload exit"
 _UNFINISHED: Final = "run clwl route --hops first, to finish or migrate the later hops"
@@ -210,6 +211,8 @@ def _verify_states(lake: Lake, on_progress: OnProgress, at_once: int) -> Verific
     verdict.bindings = len(replay.bindings)
     _compare_states(verdict, stored, replay.result, replay.before)
     _compare_history(lake, verdict, stored)
+    if _stored_bindings(stored) and not lake.reads_directly(MESSAGES.name):
+        verdict.untold["bindings"] = _BINDINGS_UNREAD
     verdict.differences += _wrong_bindings(replay.bindings)
     verdict.differences += replay.doubled
     verdict.differences.sort(key=lambda mismatch: mismatch.qmgr)
@@ -824,7 +827,7 @@ def _messages_with_keys(
     `bindings`, and `kind` BY_OPEN or BY_GROUP.
     """
     messages = lake.dataset(MESSAGES.name)
-    # Only Spark can read the table, so no binding is compared.
+    # Only Spark can read the table, so no binding is compared. The result says so.
     if messages is None:
         return _no_messages_with_keys()
 

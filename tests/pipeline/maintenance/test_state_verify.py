@@ -77,6 +77,18 @@ def test_a_changed_routing_state_is_reported(
     assert all(any(x.what.startswith(y) for x in found) for y in what)
 
 
+def test_bindings_that_cannot_be_compared_are_reported(lake: Lake, monkeypatch) -> None:
+    assert "bindings" not in verify(lake).untold
+    dataset = Lake.dataset
+
+    def unless_messages(self, table, *arguments, **options):
+        """As on Spark, if `messages` has deletion vectors."""
+        return None if table == "messages" else dataset(self, table, *arguments, **options)
+
+    monkeypatch.setattr(Lake, "dataset", unless_messages)
+    assert "bindings" in verify(lake).untold
+
+
 def test_lost_outcomes_are_reported(lake: Lake, routed: Routed) -> None:
     restore(lake, "outcomes", routed.after[0])
     found = verify(lake).differences
