@@ -13,7 +13,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.spark.embedded import is_embedded
-from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow
+from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow, where_greatest
 from clwl_spark.tables import TABLES
 from clwl_spark.tables.declare import to_arrow_schema
 
@@ -125,7 +125,7 @@ class TableSource(ABC):
         frame = self.read(table)
         rows = rows_at_hand(frame)
         if rows is not None:
-            rows = rows.filter(pc.equal(rows[column], pc.max(rows[column])))
+            rows = where_greatest(rows, column)
         else:
             maximum = frame.agg(F.max(column)).collect()[0][0]
             rows = to_arrow(frame.where(F.col(column) == maximum))

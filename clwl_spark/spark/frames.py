@@ -161,6 +161,11 @@ def where_in(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int
     return frame.join(F.broadcast(keys), column, "left_semi")
 
 
+def where_greatest(rows: pa.Table, column: str) -> pa.Table:
+    """Return the Arrow rows that have the greatest value in a column."""
+    return rows.filter(pc.equal(rows[column], pc.max(rows[column])))
+
+
 def count_rows(frame: DataFrame, limit: int | None = None) -> int:
     """Count a frame's rows. A query stops counting at `limit`."""
     rows = rows_at_hand(frame)

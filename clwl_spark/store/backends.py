@@ -19,6 +19,7 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.filesystem.locations import is_store, is_uri
 from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.frames import where_greatest
 from clwl_spark.store import local_reads
 from clwl_spark.store.commits import mark_transaction, why_unwritable
 from clwl_spark.store.creation import delta_table, has_log
@@ -141,8 +142,7 @@ class SparkBackend:
         # The mirror gives None if the files are too large for the driver.
         if rows is None:
             return None
-        maximum = pc.max(rows[column])
-        return rows.filter(pc.equal(rows[column], maximum))
+        return where_greatest(rows, column)
 
     def streams_from_start(self, table: str, *, is_early: bool) -> bool:
         """Return whether a stream can read the table commit by commit, from version 0.

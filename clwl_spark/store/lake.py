@@ -32,7 +32,6 @@ from pathlib import Path
 from typing import Any, Final, Self, TypeVar, cast
 
 import pyarrow as pa
-import pyarrow.compute as pc
 from deltalake import DeltaTable
 from pyarrow.dataset import Dataset
 from pyspark.sql import DataFrame, SparkSession
@@ -50,6 +49,7 @@ from clwl_spark.spark.frames import (
     is_known_empty,
     rows_at_hand,
     to_arrow,
+    where_greatest,
     where_in,
     with_rows,
 )
@@ -658,9 +658,7 @@ class Lake(WritableSource):
     def _greatest_in_copy(self, table: str, column: str) -> pa.Table | None:
         """Return the rows with a column's maximum; None unless Spark's copy has the whole table."""
         rows = None if self._has_mirror(table) else self._copied_rows(table, self._copy(table))
-        if rows is None:
-            return None
-        return rows.filter(pc.equal(rows[column], pc.max(rows[column])))
+        return None if rows is None else where_greatest(rows, column)
 
     def stream(self, table: str, after: int | None = None, *, is_early: bool = False) -> DataFrame:
         """Return `stream_as_stored` with the declared columns and types, as `read` has them."""

@@ -35,7 +35,7 @@ from clwl_spark.filesystem.files import parquet_file, parquet_source
 from clwl_spark.filesystem.locations import base_name, is_store, is_uri, join_path
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import escape_glob
-from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.frames import frame_from_arrow, where_greatest
 from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.store.creation import LOG, has_log
 from clwl_spark.store.delta_log import classify_actions, parse_commit
@@ -289,8 +289,7 @@ def greatest_rows(folder: str, column: str) -> pa.Table | None:
         # A small table is in memory already. For a large one this is None.
         rows = cached_rows(table)
         if rows is not None and column in rows.column_names:
-            greatest = pc.max(rows[column])
-            return rows.filter(pc.equal(rows[column], greatest))
+            return where_greatest(rows, column)
 
         files = add_actions(table)
         statistic = f"max.{column}"

@@ -1,6 +1,6 @@
 """Keep what Spark has read of a Delta table, until the table has another commit.
 
-Spark needs a job to replay each version of a log, and two more to read the rows. A command reads
+Spark needs a job to replay each version of a log, and another to read the rows. A command reads
 dozens of small tables hundreds of times. So the answers to its queries are kept with the version
 that they are about, and our own writes are applied to the kept rows.
 
