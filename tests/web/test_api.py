@@ -48,6 +48,16 @@ def test_the_server_shows_an_incident_as_soon_as_it_is_ingested(spark, tmp_path)
 
 
 @pytest.mark.slow
+def test_the_edges_of_an_endless_loop_have_no_share(client):
+    ring = [
+        f"DEFINE QREMOTE(RING) RNAME(RING) RQMNAME(QM{to}) ON QM{at}" for to, at in ("23", "32")
+    ]
+    path = client.get("path", qmgr="QM2", object_name="RING", change=ring)
+    shares = [edge["share"] for edge in path["request"]["edges"]]
+    assert None in shares
+    json.dumps(path, allow_nan=False)
+
+
 def test_a_changed_trace_is_not_taken_from_the_cache_of_the_snapshot(client):
     unchanged = client.get("trace", **ORDERS)
     traces = client.get("what-if/trace", **ORDERS, change=FIX)
