@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 
 import pandas as pd
 import pyarrow as pa
+import structlog
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
@@ -159,6 +160,7 @@ def checked_frames(
     frames = {}
     invalid = []
     for each in open_tables(source.spark, inputs, fields):
+        _warn_of_unused_columns(each)
         texts = _collected_if_small(each.texts)
         _require_one_snapshot(each.table, texts)
         if isinstance(texts, DataFrame):
@@ -179,6 +181,19 @@ def checked_frames(
             "by table name, such as queue_managers, cluster_channels and queues"
         )
     return inspection
+
+
+def _warn_of_unused_columns(table: UserTable) -> None:
+    """One of them may be an attribute, such as PUT, that would silently get MQ's default."""
+    if not table.ignored:
+        return
+    why = (
+        "some columns of a topology table are not used. If one has an MQ attribute, map it with "
+        "fields={...}. Otherwise, leave it out of the table"
+    )
+    structlog.get_logger().warning(
+        "unused columns", table=table.table.name, columns=tuple(table.ignored), why=why
+    )
 
 
 def in_snapshot(rows: pa.Table, snapshot: str) -> pa.Table:

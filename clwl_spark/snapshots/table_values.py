@@ -78,7 +78,10 @@ class InvalidRowsError(TopologyError):
             if len(rows) > len(shown):
                 lines.append(f"  It has {len(rows) - len(shown):,} more.")
         if any(row.reason == _REPEATED and f"{AS_OF}=" not in row.row for row in self.rows):
-            lines.append("If a table is a history, name its time column with --as-of.")
+            lines.append(
+                "If a table is a history, select the rows of one time. `daily` can read all of "
+                "them if you name the time column with --as-of."
+            )
         return "\n".join([*lines, "Nothing was written. Correct the rows and try again"])
 
 

@@ -186,7 +186,13 @@ def _run_rule(rule: SqlRule, tables: GateInput, max_rows: int) -> GateResult:
         why=rule.words.why,
         remedy=rule.words.remedy,
         quarantine=rule.words.quarantine,
+        compares=_reads_previous_snapshot(rule),
     )
+
+
+def _reads_previous_snapshot(rule: SqlRule) -> bool:
+    # Built-in rules are not parsed. Those that compare are in the suite `previous`.
+    return rule.suite == "previous" or bool(PREVIOUS_TABLES.keys() & names_read_by_gate(rule))
 
 
 def require_evaluated(results: Sequence[GateResult]) -> None:

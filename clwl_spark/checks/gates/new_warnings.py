@@ -54,7 +54,7 @@ def _compared_with_last_job(
     lake: TableSource, reports: Sequence[ValidationReport], last_job: datetime | None
 ) -> list[NewWarning]:
     """Compare each report with the last one of its scope up to `last_job`, if there is one."""
-    reports = [report for report in reports if report.having(GateVerdict.FAILED, Severity.WARN)]
+    reports = [report for report in reports if any(_warnings_of(report))]
     earlier = _earlier_validations(lake, reports, last_job) if reports else {}
     if not earlier:
         return []
@@ -66,14 +66,32 @@ def _compared_with_last_job(
     for report in reports:
         if report.scope not in earlier:
             continue
-        for result in report.having(GateVerdict.FAILED, Severity.WARN):
-            known = set(standing[result.gate])
-            rows = [row for row in result.found.rows if _identity(row) not in known]
+        for warning in _warnings_of(report):
+            known = set(standing[warning.gate])
+            rows = [row for row in warning.rows if _identity(row) not in known]
             # If the earlier rows were cut off, a row that is not among them need not be new.
-            is_comparable = len(standing[result.gate]) < KEPT_ROWS
-            if rows and is_comparable and result.gate not in (*_SHOWN_WITH_THE_VERDICT, _LOST_ROWS):
-                warnings.append(NewWarning(result.gate, result.title, rows))
+            is_comparable = len(standing[warning.gate]) < KEPT_ROWS
+            is_shown_elsewhere = warning.gate in (*_SHOWN_WITH_THE_VERDICT, _LOST_ROWS)
+            if rows and is_comparable and not is_shown_elsewhere:
+                warnings.append(warning._replace(rows=rows))
     return warnings
+
+
+def _warnings_of(report: ValidationReport) -> Iterator[NewWarning]:
+    """Yield a report's warnings, after those about changes in the job's other snapshots.
+
+    A gate that compares two snapshots warns only once, so the last report does not repeat it.
+    """
+    changes: dict[str, NewWarning] = {}
+    for other in report.others:
+        for result in other.having(GateVerdict.FAILED, Severity.WARN):
+            if result.compares:
+                warning = changes.setdefault(result.gate, NewWarning(result.gate, result.title, []))
+                warning.rows.extend({"snapshot": other.subject, **row} for row in result.found.rows)
+    yield from changes.values()
+
+    for result in report.having(GateVerdict.FAILED, Severity.WARN):
+        yield NewWarning(result.gate, result.title, list(result.found.rows))
 
 
 def _earlier_validations(

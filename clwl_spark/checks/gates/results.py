@@ -70,6 +70,7 @@ class GateResult:
         engine: pandas, sqlite or spark.
         seconds: for an expectation, an equal share of its table's time.
         quarantine: false for a policy, whose failure leaves the snapshot in use.
+        compares: the gate reads the previous snapshot, so it fails only where a change occurs.
     """
 
     gate: str
@@ -83,6 +84,7 @@ class GateResult:
     why: str
     remedy: str
     quarantine: bool = True
+    compares: bool = False
 
     @property
     def verdict(self) -> GateVerdict:
@@ -95,6 +97,7 @@ class GateResult:
         """Return one quality gate's verdict, severity and failing rows as a dict for `--json`."""
         fields = asdict(self)
         finding = fields.pop("found")
+        del fields["compares"]
         return fields | {
             "severity": self.severity.value,
             "verdict": self.verdict.value,

@@ -347,7 +347,8 @@ def read_frame(
     if unused:
         why = (
             "some columns of the DataFrame are not stored. Name those that you want in the view "
-            "puts with keep_columns=[...], or map them to clwl's columns with fields={...}"
+            "puts with keep_columns=[...], or map them to clwl's columns with fields={...}. "
+            "Drop the others from the DataFrame"
         )
         structlog.get_logger().warning(
             "unused columns", table=MESSAGES.name, columns=unused, why=why

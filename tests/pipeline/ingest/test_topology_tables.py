@@ -2,9 +2,11 @@
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from unittest.mock import Mock
 
 import pandas as pd
 import pytest
+import structlog
 
 import clwl_spark as cw
 from clwl_spark import cli
@@ -365,6 +367,37 @@ def test_the_job_warns_of_a_table_that_lost_most_of_its_rows(tmp_path, monkeypat
     (warning,) = (line for line in capsys.readouterr().out.splitlines() if "previous.rows" in line)
     assert "2026-09-14T050000Z" in warning
     assert "queues" in warning
+
+
+@pytest.mark.core
+def test_the_job_shows_a_change_that_a_gate_found_before_its_last_snapshot(lake, tmp_path):
+    gates = tmp_path / "changes.yml"
+    gates.write_text(
+        "suite: changes\nrules:\n  - id: newly-disabled\n    severity: warn\n"
+        "    title: No queue is newly put-disabled.\n    sql: >\n"
+        "      SELECT qmgr, queue FROM queues WHERE NOT put_enabled\n"
+        "      EXCEPT SELECT qmgr, queue FROM queues_before WHERE NOT put_enabled\n"
+    )
+
+    def new_warnings(west_put):
+        job = lake.daily(tables(west_put, {0: "RUNNING"}), as_of="taken", gates=gates)
+        return {warning["gate"]: warning["rows"] for warning in job.new_warnings}
+
+    assert new_warnings({0: "ENABLED"}) == {}
+    disabled_at_noon = {0: "ENABLED", 12: "DISABLED", 20: "ENABLED"}
+    row = {"snapshot": "2026-09-14T120000Z", "qmgr": "WEST", "queue": "ORDERS.IN"}
+    assert new_warnings(disabled_at_noon) == {"newly-disabled": [row]}
+    assert new_warnings(disabled_at_noon) == {}
+
+
+def test_a_topology_warns_of_columns_that_may_be_unmapped_attributes(spark, monkeypatch):
+    logger = Mock()
+    monkeypatch.setattr(structlog, "get_logger", lambda: logger)
+    renamed = definitions() | {"queues": queues().rename(columns={"put": "accepts"})}
+    cw.topology(renamed, fields={"queues.put_enabled": "accepts"}, spark=spark)
+    logger.warning.assert_not_called()
+    cw.topology(renamed, spark=spark)
+    assert logger.warning.call_args.kwargs["columns"] == ("accepts",)
 
 
 @pytest.mark.slow
