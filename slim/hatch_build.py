@@ -13,7 +13,7 @@ MAIN = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
 
 
 class Metadata(MetadataHookInterface):
-    """The main distribution's metadata, without the libraries in `leave-out`."""
+    """The main distribution's metadata, without the libraries in `leave-out`, and with `add`."""
 
     def update(self, metadata: dict[str, Any]) -> None:
         """Fill in the dynamic fields."""
@@ -24,6 +24,7 @@ class Metadata(MetadataHookInterface):
             for x in project["dependencies"]
             if Requirement(x).name not in self.config["leave-out"]
         ]
+        metadata["dependencies"] += self.config["add"]
         metadata["optional-dependencies"] = {
             x: project["optional-dependencies"][x] for x in self.config["extras"]
         }

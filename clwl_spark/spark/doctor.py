@@ -150,7 +150,7 @@ def check_jars(env: Mapping[str, str]) -> Check:
     """Check that the Delta JARs are in the cache, complete and unchanged."""
     cache = cache_folder(env)
     faults = jar_faults(cache)
-    finding = "; ".join(faults) or f"both whole, in {jars_folder(cache)}"
+    finding = "; ".join(faults) or f"both are intact, in {jars_folder(cache)}"
     remedy = "run `python -m clwl_spark.spark.runtime` with access to Maven Central"
     remedy = install_command("pyspark") if pyspark_fault() else remedy
     return _check_result("delta jars", finding, not faults, remedy)

@@ -9,6 +9,7 @@ import shlex
 import sys
 from collections.abc import Mapping
 from functools import cache
+from importlib import metadata
 from typing import Final
 
 import structlog
@@ -27,13 +28,24 @@ REQUIREMENTS: Final[Mapping[str, str]] = {
     "pyspark": "pyspark[connect]>=4.0,<4.3",
 }
 """The requirement that provides each module, as in `pyproject.toml`."""
+PYARROW_FOR_NUMPY_1: Final = "pyarrow>=18,<26"
+"""pyarrow 26 cannot be imported with numpy 1.x, but its metadata does not tell pip so."""
 TESTED_SPARK: Final = ("3.5", "4.0", "4.1", "4.2", "4.3")
 OLDEST_SPARK: Final = (3, 5)
 
 
 def install_command(module: str) -> str:
     """Return the `pip install` command for the supported version of a dependency."""
-    return f"pip install {shlex.quote(REQUIREMENTS[module])}"
+    needs_older_pyarrow = module == "pyarrow" and _has_numpy_1()
+    requirement = PYARROW_FOR_NUMPY_1 if needs_older_pyarrow else REQUIREMENTS[module]
+    return f"pip install {shlex.quote(requirement)}"
+
+
+def _has_numpy_1() -> bool:
+    try:
+        return metadata.version("numpy").startswith("1.")
+    except metadata.PackageNotFoundError:
+        return False
 
 
 def release_of(version: str) -> tuple[int, ...]:
@@ -57,6 +69,8 @@ def describe_import_error(error: ImportError) -> str:
     version = getattr(sys.modules.get("pyspark"), "__version__", "")
     if version and (problem := spark_too_old(version)):
         return problem
+    if "pyarrow requires NumPy" in str(error):
+        return f"{error}; run: {install_command('pyarrow')}"
     if module not in REQUIREMENTS:
         return (
             f"{error}; run `pip check` to list missing libraries, or `clwl doctor` to check "

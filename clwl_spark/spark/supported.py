@@ -1,6 +1,7 @@
 """Reject a Spark or Delta Lake that this package cannot work with, before a query fails on it."""
 
 import os
+from pathlib import Path
 from typing import Final
 
 import pyspark
@@ -42,9 +43,16 @@ def require_local_start() -> None:
     if IS_SPARK_3:
         raise SetupError(
             f"clwl does not start Spark itself with pyspark {pyspark.__version__}. Run the command "
-            "with `spark-submit jobs/clwl.py`, or create a SparkSession before you call clwl. "
-            f"Outside a managed platform, you can instead run: {install_command('pyspark')}"
+            f"with `spark-submit {_submit_script()}`, or create a SparkSession before you call "
+            f"clwl. Outside a managed platform, you can instead run: {install_command('pyspark')}"
         )
+
+
+def _submit_script() -> Path:
+    """Return the script that runs a command on Spark, in the package or in a checkout."""
+    package = Path(__file__).parents[1]
+    packaged = package / "jobs" / "clwl.py"
+    return packaged if packaged.is_file() else package.parent / "jobs" / "clwl.py"
 
 
 def require_delta(spark: SparkSession) -> None:

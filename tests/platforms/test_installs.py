@@ -100,6 +100,15 @@ def test_a_plain_install_runs_the_main_job_without_a_jvm(source, tmp_path):
     assert (tmp_path / "report" / "report.html").is_file()
 
 
+def test_the_slim_install_replaces_an_old_pyarrow_with_one_that_suits_numpy_1(tmp_path):
+    programs = environment(tmp_path / "venv", "numpy==1.26.4", "pyarrow==15.0.2")
+    run(programs / "pip", "install", "--no-compile", wheel_of_this(tmp_path / "dist", "slim"))
+    versions = "import numpy, pyarrow; print(numpy.__version__, pyarrow.__version__)"
+    numpy, pyarrow = run(programs / "python", "-c", versions).stdout.split()
+    assert numpy == "1.26.4"
+    assert int(pyarrow.partition(".")[0]) >= 18
+
+
 @pytest.mark.parametrize("spark_version", PLATFORMS)
 def test_the_slim_install_leaves_a_platform_alone_and_runs_on_its_spark(spark_version, tmp_path):
     artifact, delta, pyarrow = PLATFORMS[spark_version]

@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from clwl_spark.errors import SetupError
+from clwl_spark.spark import libraries
 from clwl_spark.spark.libraries import spark_too_old
 
 WITHOUT_PYARROW = "import sys; sys.modules['pyarrow'] = None"
@@ -27,6 +28,18 @@ def run(program, folder):
 )
 def test_spark_3_5_is_the_oldest(version, is_too_old):
     assert bool(spark_too_old(version)) is is_too_old
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        ImportError("pyarrow requires NumPy 2.0 or newer, found 1.26.4"),
+        ImportError("No module named 'pyarrow'", name="pyarrow"),
+    ],
+)
+def test_with_numpy_1_the_remedy_is_a_pyarrow_that_works_with_it(error, monkeypatch):
+    monkeypatch.setattr(libraries.metadata, "version", lambda _: "1.26.4")
+    assert "'pyarrow>=18,<26'" in libraries.describe_import_error(error)
 
 
 @pytest.mark.full
