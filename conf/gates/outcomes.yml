@@ -24,8 +24,8 @@ rules:
     title: Every message that a run processed has an outcome or was rejected.
     why: Routing never drops a message, so rows must have been deleted from outcomes.
     remedy: >-
-      Restore outcomes with Delta time travel. DESCRIBE HISTORY shows who deleted the rows. To check
-      filtered results with cw.check, pass partial=True.
+      In a lake, restore outcomes with Delta time travel. DESCRIBE HISTORY shows who deleted the
+      rows. To check filtered results with cw.check, pass partial=True.
     runs_on: any
     sql: |
       SELECT m.qmgr, m.put_seq, l.counted || ' messages have no outcome or reject, ' || w.counted
@@ -245,7 +245,7 @@ rules:
       FROM disposition_counts WHERE is_harm GROUP BY 1, 2, 3 ORDER BY 4 DESC, 1, 2, 3
   - id: outcomes.reasons
     severity: warn
-    title: At most 5% of a queue manager's messages fail to arrive on any day.
+    title: At most 5% of a queue manager's messages fail to arrive on any UTC day.
     why: >-
       Many failures suggest an outage, an object that is missing from the topology, or applications
       that use the wrong name.

@@ -57,7 +57,7 @@ rules:
   - id: starved-instance
     kind: lint
     severity: warn
-    title: No rank, suspension or unshared queue keeps messages from an instance.
+    title: No rank, priority, suspension or unshared queue keeps messages from an instance.
     why: Such settings can be deliberate, but are often left over from maintenance or a test.
     remedy: If the setting is no longer needed, run clwl diagnose for the command that undoes it.
     runs_on: any
