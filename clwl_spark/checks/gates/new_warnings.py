@@ -53,7 +53,7 @@ def _lost_rows(reports: Sequence[ValidationReport]) -> Iterator[NewWarning]:
 def _compared_with_last_job(
     lake: TableSource, reports: Sequence[ValidationReport], last_job: datetime | None
 ) -> list[NewWarning]:
-    """Compare each report with the last one of its scope up to `last_job`, if there is one."""
+    """Compare each report with the last one of its scope up to `last_job`."""
     reports = [report for report in reports if any(_warnings_of(report))]
     earlier = _earlier_validations(lake, reports, last_job) if reports else {}
     if not earlier:
@@ -101,9 +101,12 @@ def _earlier_validations(
     # Every validation has a row for the first built-in gate, so the others need not be read.
     gates = [report.results[0].gate for report in reports]
     rows = lake.in_memory(GATE_RESULTS.name, "gate", gates, names=[_VALIDATION, "scope", JUDGED_AT])
-    limit = last_job or min(report.judged_at for report in reports)
-    rows = rows.filter(pc.field(JUDGED_AT) < limit).sort_by(JUDGED_AT)
-    return {row["scope"]: row[_VALIDATION] for row in rows.to_pylist()}
+    of_this_job = [each for report in reports for each in (*report.others, report)]
+    first = min(of_this_job, key=lambda report: report.judged_at)
+    rows = rows.filter(pc.field(JUDGED_AT) < (last_job or first.judged_at)).sort_by(JUDGED_AT)
+    earlier = {row["scope"]: row[_VALIDATION] for row in rows.to_pylist()}
+    # A lake's first job has nothing earlier, so its first snapshot sets the standard.
+    return {first.scope.value: first.validation_id} | earlier
 
 
 def _identity(row: Row) -> tuple[str, ...]:

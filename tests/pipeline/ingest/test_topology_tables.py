@@ -370,7 +370,8 @@ def test_the_job_warns_of_a_table_that_lost_most_of_its_rows(tmp_path, monkeypat
 
 
 @pytest.mark.core
-def test_the_job_shows_a_change_that_a_gate_found_before_its_last_snapshot(lake, tmp_path):
+@pytest.mark.parametrize("is_first_job", [False, True])
+def test_the_job_shows_a_change_before_its_last_snapshot(lake, tmp_path, is_first_job):
     gates = tmp_path / "changes.yml"
     gates.write_text(
         "suite: changes\nrules:\n  - id: newly-disabled\n    severity: warn\n"
@@ -383,7 +384,8 @@ def test_the_job_shows_a_change_that_a_gate_found_before_its_last_snapshot(lake,
         job = lake.daily(tables(west_put, {0: "RUNNING"}), as_of="taken", gates=gates)
         return {warning["gate"]: warning["rows"] for warning in job.new_warnings}
 
-    assert new_warnings({0: "ENABLED"}) == {}
+    if not is_first_job:
+        assert new_warnings({0: "ENABLED"}) == {}
     disabled_at_noon = {0: "ENABLED", 12: "DISABLED", 20: "ENABLED"}
     row = {"snapshot": "2026-09-14T120000Z", "qmgr": "WEST", "queue": "ORDERS.IN"}
     assert new_warnings(disabled_at_noon) == {"newly-disabled": [row]}
