@@ -32,7 +32,9 @@ def build(lake, folder):
 
 
 def test_its_models_are_the_views_of_those_names(week_lake, tmp_path):
-    lake = week_lake
+    lake = shutil.copytree(week_lake, tmp_path / "lake")
+    # The project tests the results of the gates, which a daily job would have stored.
+    assert main(["validate", "--lake", str(lake), "--quiet"]) == 0
     done = build(lake, tmp_path / "dbt")
     assert done.returncode == 0, done.stdout[-3000:]
     with duckdb.connect(tmp_path / "dbt" / "clwl.duckdb", read_only=True) as built:

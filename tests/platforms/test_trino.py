@@ -85,7 +85,20 @@ def trino(tmp_path_factory):
         for x in store.store().list_with_delimiter("lake")["common_prefixes"]:
             name = x.removeprefix("lake/")
             rows_from(port, f"CALL system.register_table('mq', '{name}', '{LAKE}/{name}')")
+        wait_for_a_worker(port)
         yield lambda statement: rows_from(port, statement)
+
+
+def wait_for_a_worker(port):
+    """Trino accepts statements a few seconds before it finds a node that can read the catalog."""
+    end = time.monotonic() + 120
+    while True:
+        try:
+            return rows_from(port, "SELECT * FROM runs")
+        except AssertionError as error:
+            if "No nodes available" not in str(error) or time.monotonic() > end:
+                raise
+            time.sleep(1)
 
 
 def clwl(*words):
