@@ -391,6 +391,22 @@ def test_the_job_shows_a_change_before_its_last_snapshot(lake, tmp_path, is_firs
     assert new_warnings(disabled_at_noon) == {"newly-disabled": [row]}
     assert new_warnings(disabled_at_noon) == {}
 
+    # The same change on another day is new again, although its object is known.
+    for hour in (22, 44):
+        disabled_at_noon |= {hour - 1: "ENABLED", hour: "DISABLED"}
+        (row,) = new_warnings(disabled_at_noon)["newly-disabled"]
+        assert row["snapshot"] == f"{at(hour):%FT%H%M%SZ}"
+
+
+def test_a_retry_shows_the_change_that_a_failed_job_has_validated(lake):
+    lake.daily(tables({0: "ENABLED"}, {0: "RUNNING"}), puts()[:2], as_of="taken")
+    cut_short = tables({0: "ENABLED", 12: "ENABLED", 20: "ENABLED"}, {0: "RUNNING"})
+    cut_short["queues"] = cut_short["queues"].iloc[[0, 1, 2, 4, 6, 7, 8]]
+    with pytest.raises(cw.ClwlError):
+        lake.daily(cut_short, puts().drop(columns="put_time"), as_of="taken")
+    retry = lake.daily(cut_short, puts()[2:4], as_of="taken")
+    assert [warning["gate"] for warning in retry.new_warnings] == ["previous.rows"]
+
 
 def test_a_topology_warns_of_columns_that_may_be_unmapped_attributes(spark, monkeypatch):
     logger = Mock()
