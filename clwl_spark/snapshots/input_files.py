@@ -194,7 +194,7 @@ def _readable_files(paths: Iterable[Path]) -> tuple[list[Path], list[PassedOver]
     skipped: list[PassedOver] = []
     for path in paths:
         if not path.exists():
-            raise IngestError(f"no such file or folder: {path}; {_REMEDY}")
+            raise IngestError(f"no such file or folder: {path}. Check the path")
         for file in _list_files(path):
             if why := _why_unreadable(file, path):
                 skipped.append(PassedOver(_storable_name(file), why))
