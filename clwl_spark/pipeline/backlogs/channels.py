@@ -298,15 +298,24 @@ class ChannelHistory:
         """Return whether a snapshot says something new about a link's status.
 
         A status that is only inherited proves nothing about the snapshot's own time. A step says
-        something new if it changes the status. A capture does unless its status rows are those of
-        its *base*, the snapshot from which it copies whatever its own files lack.
+        something new if an event changes the status. A capture does unless its status rows are
+        those of its *base*, the snapshot from which it copies whatever its own files lack.
         """
         snapshot = self.catalog.valid[position]
         state = self.state(link, position)
         if not is_capture(snapshot):
-            return state.effective_status != self.state(link, position - 1).effective_status
+            has_changed = state.effective_status != self.state(link, position - 1).effective_status
+            return has_changed and not self._is_inferred(position)
         base = self.positions.get(snapshot.base or "")
         return base is None or state.rows != self.state(link, base).rows
+
+    def _is_inferred(self, position: int) -> bool:
+        """Return whether a step stands for a run of a channel that no event reported (S5).
+
+        Such a step lasts only for the microsecond before the channel stops again.
+        """
+        is_last = position + 1 == len(self.times)
+        return not is_last and self.times[position + 1] - self.times[position] == 1
 
     def shows_running(self, link: Link, position: int) -> bool:
         """Return whether a snapshot's own evidence shows that a link's channel is RUNNING."""
@@ -381,7 +390,7 @@ class ChannelHistory:
             return False
         # If the sender was down, only the event that shows it RUNNING dates its recovery.
         was_down = self.state(link, position - 1).is_down
-        return not was_down or self.state(link, position).status == _RUNNING
+        return not was_down or self.shows_running(link, position)
 
     def _confirms(self, link: Link, position: int, since: int) -> bool:
         """Return whether the capture at `position` proves that an outage has lasted until then.

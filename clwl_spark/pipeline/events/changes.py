@@ -49,7 +49,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.loading import AT, ATTRIBUTES, CHANGE
+from clwl_spark.tables.loading import AT, ATTRIBUTES, CHANGE, ORIGIN
 from clwl_spark.tables.topology import ADDED, CHANGED, REMOVED
 
 NEW_ROWS: Final = "new_rows"
@@ -251,6 +251,9 @@ def _added_or_changed(table: str, old: Row | None, new: Row) -> RowChange:
     return RowChange(table, new, change, str(new[c.SOURCE] or ""))
 
 
+UNREPORTED: Final = "UNREPORTED"
+"""The origin of the status that separates two outages whose start event is missing."""
+
 _CLUSTER_CHANNEL_TYPES: Final = (ChannelType.CLUSSDR.value, ChannelType.CLUSRCVR.value)
 _RUNNING: Final = "RUNNING"
 _SENDING: Final = ("CLUSSDR", "SDR", "SVR")
@@ -341,9 +344,11 @@ class Statuses:
     def apply(self, event: Row) -> bool:
         """Update channel statuses from a channel event; False if the channel is not known."""
         keys = self.affected_keys(event)
+        # A start that is only inferred does not outrank what a receiver has reported.
+        is_reported_start = event[c.STATUS] == _RUNNING and event.get(ORIGIN) != UNREPORTED
         for key in keys:
             self._set_status(key, event)
-            if event[c.STATUS] == _RUNNING and key.is_sending:
+            if is_reported_start and key.is_sending:
                 self._start_receivers(key, event)
         return bool(keys)
 

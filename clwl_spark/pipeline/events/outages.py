@@ -17,7 +17,7 @@ from typing import Final
 from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, TIER_OF_WAITING
 from clwl_spark.paths.network import Network
-from clwl_spark.pipeline.events.changes import Estate, StatusKey, is_status_event
+from clwl_spark.pipeline.events.changes import UNREPORTED, Estate, StatusKey, is_status_event
 from clwl_spark.pipeline.events.gaps import Gap, GapKind
 from clwl_spark.rows import Row
 from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS
@@ -26,8 +26,6 @@ from clwl_spark.tables.loading import AT, ORIGIN
 
 CAPTURE: Final = "CAPTURE"
 """The origin of a status of the next capture, which was taken before that snapshot starts."""
-UNREPORTED: Final = "UNREPORTED"
-"""The origin of the status that separates two outages whose start event is missing."""
 
 _RUNNING: Final = "RUNNING"
 _RETRYING: Final = "RETRYING"
@@ -127,8 +125,11 @@ class OutageReader:
             if key.is_sending and is_down(self._statuses.status(key)) and key not in self._cut_off:
                 since = self._down_since.get(key, self._start)
                 self._note_gap(GapKind.MISSING_START, key, since, stop[AT])
+                # An idle cluster sender starts by itself. Any other may need a trigger or a
+                # command, so it would not send its backlog as INACTIVE.
+                status = DEFAULT_STATUS if key.is_cluster_channel else _RUNNING
                 just_before = {AT: stop[AT] - _INSTANT, ORIGIN: UNREPORTED}
-                yield _with_status(stop, key, DEFAULT_STATUS) | just_before
+                yield _with_status(stop, key, status) | just_before
 
     def _reported(self, event: Row) -> Iterator[Row]:
         """Yield an ordinary channel event, and note when an outage that it starts began."""

@@ -13,7 +13,7 @@ evidence that its timeline was built from. A *gap* is a time that this evidence 
 
 import json
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from typing import Any, Final, NamedTuple
@@ -22,9 +22,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import LakeStateError
+from clwl_spark.pipeline.events.changes import UNREPORTED
 from clwl_spark.pipeline.events.evidence import Evidence
 from clwl_spark.pipeline.events.gaps import Gap, GapKind, write_gaps
-from clwl_spark.pipeline.events.outages import UNREPORTED
 from clwl_spark.pipeline.events.periods import (
     EVENT_TABLES,
     Events,
@@ -162,7 +162,7 @@ def _apply_evidence(
     """
     steps = []
     applied = []
-    for _, events in groupby(evidence.changes(), lambda event: _step_of(event, step)):
+    for events in _group_into_steps(evidence.changes(), step):
         for event in events:
             is_known = evidence.estate.apply(event)
             applied.append((event, is_known))
@@ -176,17 +176,22 @@ def _apply_evidence(
     return steps, applied
 
 
-def _step_of(event: Row, step: int) -> int:
-    """Return the time, in microseconds, by which events are grouped into one snapshot.
+def _group_into_steps(events: Iterable[Row], step: int) -> Iterator[Iterator[Row]]:
+    """Yield the events of each snapshot, which share a time or an interval of `step` seconds."""
+    exact_times: set[int] = set()
 
-    That is the event's time, rounded down to a multiple of `step` seconds.
-    """
-    time = to_epoch_micros(event[AT])
-    # An UNREPORTED event separates two outages. It keeps its own time, or the second outage would
-    # overwrite it within the same snapshot.
-    if step == AUTOMATIC or event.get(ORIGIN) == UNREPORTED:
-        return time
-    return time - time % (step * SECOND)
+    def step_of(event: Row) -> tuple[str, int]:
+        time = to_epoch_micros(event[AT])
+        # An UNREPORTED event separates two outages, and the second starts a microsecond later. Both
+        # keep their times, or the run between them would be overwritten, or would seem to last.
+        if event.get(ORIGIN) == UNREPORTED:
+            exact_times.update((time, time + 1))
+        if step == AUTOMATIC or time in exact_times:
+            return "time", time
+        return "interval", time // (step * SECOND)
+
+    for _, group in groupby(events, step_of):
+        yield group
 
 
 def _count_unchanged(

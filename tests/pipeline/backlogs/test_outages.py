@@ -6,7 +6,7 @@ from datetime import datetime
 from functools import partial
 
 import pytest
-from support.estates.outage_estate import Capture, at, load, put
+from support.estates.outage_estate import Capture, at, event_text, load, put
 from support.kills.writes import killed_after
 from support.lakes.counted_progress import stored_progress
 
@@ -107,6 +107,42 @@ def test_a_queue_overflows_only_in_a_proven_outage_and_then_for_all_its_channels
     day(down._replace(minute=2880, shown={"BANK.EAST": "XQMSGSA(5)"}))
     found = Counter((x.disposition, x.reason) for x in lake.view("puts").collect())
     assert found == {("waiting", 0): 5, ("refused", 2053): 4, ("dead_lettered", 2053): 1}
+
+
+SHOP_DOWN = {"SHOP.GATE": "RETRYING"}
+SECOND_STOP = (30, "SHOP.GATE", "RETRYING")
+SHOP_PUTS = [put(minute, "SHOP", "ORDERS") for minute in (1, 2, 3, 40)]
+
+
+def progress(lake):
+    return Counter(row.progress for row in lake.view("puts").collect())
+
+
+@pytest.mark.parametrize(
+    "attribute",
+    [pytest.param("NOTRIGGER", marks=pytest.mark.core), "GET(DISABLED)", "MAXDEPTH(2)"],
+)
+def test_a_sender_that_stops_again_has_sent_its_backlog(lake, day, attribute):
+    """The second stop does not prove that the outage lasted, so a small queue refuses no put."""
+    capture = Capture(0, SHOP_DOWN, {"SHOP": f"ALTER QLOCAL(GATE) {attribute}"})
+    day(capture, puts=SHOP_PUTS, events=[SECOND_STOP])
+    assert progress(lake) == {"arrived_late": 3, "waiting": 1}
+    assert lake.view("doubts").count() > 0
+
+
+def test_a_second_stop_proves_no_overflow_in_a_timeline_with_steps(lake, tmp_path):
+    Capture(0, SHOP_DOWN, {"SHOP": "ALTER QLOCAL(GATE) MAXDEPTH(2)"}).ingest(lake, tmp_path)
+    load(lake, tmp_path, SHOP_PUTS, [SECOND_STOP, (30.5, "BANK.WEST", "STOPPED")])
+    lake.load(timeline="s0", step="5m")
+    lake.route(hops=8)
+    assert progress(lake) == {"arrived_late": 3, "waiting": 1}
+
+
+def test_a_second_stop_sends_nothing_to_a_receiver_that_is_stopped(lake, day, tmp_path):
+    (tmp_path / "receiver.json").write_text(event_text(at(20), "GATE", "SHOP.GATE", "STOPPED"))
+    lake.load(tmp_path / "receiver.json")
+    day(Capture(0, SHOP_DOWN), puts=SHOP_PUTS, events=[SECOND_STOP])
+    assert progress(lake) == {"waiting": 4}
 
 
 @pytest.mark.core
