@@ -7,6 +7,7 @@ its stored one, as it does after a wait.
 
 from collections import defaultdict
 from functools import partial
+from typing import Final
 
 import pyarrow as pa
 from pyspark.sql import Column, DataFrame, SparkSession
@@ -26,7 +27,39 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import OPTIONS
 from clwl_spark.tables.counts import PATH_ID, STEP
 from clwl_spark.tables.declare import from_arrow_schema
-from clwl_spark.tables.hops import CLASS_ID, ENDING_ID, FIRST_PLAN_ID, HOP
+from clwl_spark.tables.hops import (
+    CAME_BACK,
+    CLASS_ID,
+    DECIDING_RULE,
+    ENDING_ID,
+    ENDS,
+    FIRST_PLAN_ID,
+    HOP,
+    READER_STATE,
+)
+
+_HASHED: Final = (
+    c.QMGR,
+    HOP,
+    c.SNAPSHOT_ID,
+    c.VIA,
+    c.REASON,
+    c.CHANNEL,
+    c.CLUSTER,
+    c.XMITQ,
+    c.BOUND,
+    c.ROUTE_SOURCE,
+    DECIDING_RULE,
+    CAME_BACK,
+    ENDS,
+    READER_STATE,
+    ENDING_ID,
+)
+"""The columns that tell the paths of one plan apart.
+
+The plan does not determine them. A late event can change a snapshot without changing its name, and
+its stale hops then have the same plan IDs as the new ones.
+"""
 
 
 def hop_hash(plan_id: Column) -> Column:
@@ -38,8 +71,7 @@ def hop_hash(plan_id: Column) -> Column:
     # The destination is hashed only for a cluster channel. Any other can differ between the two
     # tables, because `paths` may have a name pattern where `hops` has the real name.
     host = F.when(F.col(c.CHANNEL).isNotNull(), F.col(c.DEST_QMGR))
-    names = (c.QMGR, HOP, c.SNAPSHOT_ID, c.CHANNEL, c.REASON, c.BOUND, ENDING_ID)
-    return F.xxhash64(plan_id, host, *names, c.ROUTE_SOURCE).alias(HOP_HASH)
+    return F.xxhash64(plan_id, host, *_HASHED).alias(HOP_HASH)
 
 
 def follow_messages(

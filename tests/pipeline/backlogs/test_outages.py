@@ -226,6 +226,15 @@ def test_timelines_are_rebuilt_when_a_snapshot_is_ingested_or_dropped(spark, lak
     assert run_day(lake, tmp_path, puts=to_east([35, 45]))["progress"]["waiting"] == 2
 
 
+@pytest.mark.core
+def test_stale_and_new_messages_of_one_snapshot_wait_on_their_own_paths(lake, day):
+    """After the late event, a snapshot of the same name gives the same hosts by another rule."""
+    capture = Capture(0, SHOP_DOWN | {"BANK.NORTH": "RETRYING"})
+    day(capture, puts=[put(21, "SHOP", "ORDERS")], events=[(20, "BANK.NORTH", "RUNNING")])
+    day(puts=[put(41, "SHOP", "ORDERS")], events=[(10, "BANK.WEST", "STOPPED")])
+    assert ends(lake) == {("waiting", "SHOP"): 2}
+
+
 def test_events_that_an_earlier_release_ignored_change_no_stored_choice(spark, lake, tmp_path):
     with cw.lake(tmp_path / "lake", spark=spark, settings={"apply_events": False}) as earlier:
         run_day(

@@ -62,9 +62,7 @@ from clwl_spark.tables.backlogs import (
 from clwl_spark.tables.counts import BUCKET, PATH_ID, STEP
 from clwl_spark.tables.hops import (
     CLASS_ID,
-    DECIDING_RULE,
     ENDING_ID,
-    ENDS,
     FIRST_PLAN_ID,
     HAPPENS,
     HOP,
@@ -239,7 +237,7 @@ def _signature(plan_id: Column) -> Column:
 
     A message has the same signature as the path that it takes.
     """
-    hop = F.xxhash64(hop_hash(plan_id), c.VIA, c.CLUSTER, DECIDING_RULE, ENDS)
+    hop = hop_hash(plan_id)
     # XOR does not depend on the order of the hops. Equal hops cancel out, so their number is hashed
     # too.
     return F.xxhash64(F.bit_xor(hop), F.count(HOP)).alias(_SIGNATURE)
