@@ -1,7 +1,8 @@
 """Find the messages whose result depends on a time that no evidence shows.
 
 A *gap* is a row of `timeline_gaps`: a period in which the state of a channel, queue or queue
-manager is not certain. Messages *meet* a gap if they use its object during that period.
+manager is not certain. Messages *meet* a gap if they use its object during that period, which
+can be long after their put if they have waited.
 
 A gap's `hop_name` is the channel or queue that an affected hop names. `held_paths` has a row for
 each wait of the messages that an outage holds up, and `held_counts` has their numbers.
@@ -15,11 +16,13 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.silences import met_silences
 from clwl_spark.pipeline.account.unplaced import DELETION, unplaced_changes
 from clwl_spark.pipeline.backlogs.corrections.trust import undecided_hops
+from clwl_spark.pipeline.counts.held import without_delay
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.events.gaps import GapKind
 from clwl_spark.spark.frames import frame_from_arrow
@@ -27,6 +30,7 @@ from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import HOPS, TIMELINE_GAPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
+    DELAYED_UNTIL,
     DOWN_SINCE,
     DOWN_UNTIL,
     HELD_COUNTS,
@@ -38,7 +42,7 @@ from clwl_spark.tables.backlogs import (
     WaitEnd,
 )
 from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, WEIGHT
-from clwl_spark.tables.hops import AT_QMGR, HAPPENS, HOP
+from clwl_spark.tables.hops import AT_QMGR, DISPOSITION, HAPPENS, HOP
 from clwl_spark.tables.timestamps import LAST, format_timestamp, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
@@ -56,6 +60,14 @@ _OUTAGE_TEXTS: Final = {
             "shows its start. Its messages ({count:,}) count as sent just before that stop"
         ),
         "Load all channel events of {qmgr}, which needs CHLEV(ENABLED)",
+    ),
+    GapKind.BRIEF_RUN: (
+        (
+            "channel {name} on {qmgr} started at {time}, stopped within a minute, and has a "
+            "backlog in the next capture. Its messages ({count:,}) count as sent, but may still "
+            "be waiting"
+        ),
+        "Look for the channel in the error log of {qmgr}, and check its transmission queue",
     ),
     GapKind.INACTIVE_QMGR: (
         "{qmgr} was not active from {time}, but messages ({count:,}) count as reaching it then",
@@ -81,7 +93,7 @@ def incomplete_changes(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield a doubt for each change of a definition whose time or content is not fully known."""
     # The time of these changes is unknown. For those in the loop below, the content is.
     yield from unplaced_changes(inquiry, DoubtKind.INCOMPLETE_CHANGE)
-    for gap in _gaps(inquiry, [GapKind.UNKNOWN_CLUSTERS]).to_pylist():
+    for gap in _gaps(inquiry, [GapKind.UNKNOWN_CLUSTERS], inquiry.span).to_pylist():
         yield Doubt(
             DoubtKind.INCOMPLETE_CHANGE,
             f"an event shares {gap[c.OBJECT]} on {gap[c.QMGR]} through a cluster namelist, but "
@@ -103,16 +115,18 @@ def gaps_met_by(inquiry: Inquiry, read_hops: Callable[[], DataFrame]) -> Iterato
     yield from _met_gaps(inquiry, DoubtKind.INCOMPLETE_CHANGE, _CHANGE_TEXTS, read_hops)
 
 
-def _gaps(inquiry: Inquiry, kinds: Collection[GapKind], *, has_hops: bool = False) -> pa.Table:
-    """Return the rows of `timeline_gaps` that overlap the period.
+def _gaps(
+    inquiry: Inquiry, kinds: Collection[GapKind], span: TimeSpan, *, has_hops: bool = False
+) -> pa.Table:
+    """Return the rows of `timeline_gaps` that overlap a span of time.
 
     The result is empty if there are no hops, either in the lake or from the caller (`has_hops`).
     """
     gaps = inquiry.whole_lake.in_memory(TIMELINE_GAPS.name, c.KIND, [kind.value for kind in kinds])
-    if inquiry.span.since:
-        gaps = gaps.filter(pc.field("until").is_null() | (pc.field("until") > inquiry.span.since))
-    if inquiry.span.until:
-        gaps = gaps.filter(pc.field("since") < inquiry.span.until)
+    if span.since:
+        gaps = gaps.filter(pc.field("until").is_null() | (pc.field("until") > span.since))
+    if span.until:
+        gaps = gaps.filter(pc.field("since") < span.until)
     # Without hops, no message can be shown to have met a gap.
     can_be_met = gaps.num_rows and (has_hops or inquiry.lake.exists(HOPS.name))
     return gaps if can_be_met else gaps.slice(0, 0)
@@ -130,11 +144,12 @@ def _met_gaps(
         texts: the templates of the detail and the remedy, for each kind of gap to look for.
         read_hops: returns the hops to check; None = those of the lake.
     """
-    gaps = _gaps(inquiry, texts, has_hops=read_hops is not None)
+    # A message that waits can meet a gap after the end of the period in which it was put.
+    from_period_on = TimeSpan(inquiry.span.since, None)
+    gaps = _gaps(inquiry, texts, from_period_on, has_hops=read_hops is not None)
     if not gaps.num_rows:
         return
-    # Of the lake's hops, those of messages whose end MQ has recorded are not in doubt.
-    hops = read_hops() if read_hops else undecided_hops(read_counts(inquiry.lake, grain=BUCKET))
+    hops = without_delay(read_hops()) if read_hops else _hops_in_doubt(inquiry)
     totals = _sum_by_gap(hops, frame_from_arrow(inquiry.lake.spark, gaps))
     for _snapshot_id, gap_kind, qmgr, subject, gap_start, first, last, count in totals.collect():
         time = format_timestamp(from_epoch_micros(gap_start), "seconds")
@@ -152,6 +167,16 @@ def _met_gaps(
         )
 
 
+def _hops_in_doubt(inquiry: Inquiry) -> DataFrame:
+    """Return the period's hops that a gap can make uncertain, as they are after their waits.
+
+    A message is not in doubt if MQ has recorded its end. Nor is a hop that still waits, because it
+    does not count as sent.
+    """
+    hops = undecided_hops(read_counts(inquiry.lake, grain=BUCKET), after_waits=True)
+    return hops.where(~F.col(DISPOSITION).eqNullSafe(Disposition.WAITING.value))
+
+
 def _sum_by_gap(hops: DataFrame, gaps: DataFrame) -> DataFrame:
     """Sum the hops that use an object during its gaps, with their first and last put time.
 
@@ -165,6 +190,7 @@ def _sum_by_gap(hops: DataFrame, gaps: DataFrame) -> DataFrame:
         F.array(c.CHANNEL, c.XMITQ, c.OBJECT_NAME, c.DEST_OBJECT).alias("names"),
         F.unix_micros(c.PUT_TIME).alias(FIRST_PUT),
         F.unix_micros(LAST_PUT).alias(LAST_PUT),
+        F.unix_micros(DELAYED_UNTIL).alias(DELAYED_UNTIL),
         HOP,
         WEIGHT,
     )
@@ -173,9 +199,12 @@ def _sum_by_gap(hops: DataFrame, gaps: DataFrame) -> DataFrame:
     name = F.col("hop_name")
     # A gap without a name is of the whole queue manager, and concerns all that arrives there.
     is_used = F.when(name == "", F.col(HOP) > 1).otherwise(F.array_contains("names", name))
+    # DELAYED_UNTIL is when the hop took place if the message has waited, and is otherwise null.
+    first_use = F.coalesce(DELAYED_UNTIL, FIRST_PUT)
+    last_use = F.coalesce(DELAYED_UNTIL, LAST_PUT)
     return (
         hops.join(F.broadcast(gaps), c.QMGR)
-        .where(is_used & (F.col(LAST_PUT) >= since) & (F.col(FIRST_PUT) < until))
+        .where(is_used & (last_use >= since) & (first_use < until))
         .groupBy(c.SNAPSHOT_ID, c.KIND, c.QMGR, c.OBJECT)
         .agg(F.min(since), F.min(FIRST_PUT), F.max(LAST_PUT), F.sum(WEIGHT))
     )

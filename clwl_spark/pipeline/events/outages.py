@@ -20,7 +20,7 @@ from clwl_spark.paths.network import Network
 from clwl_spark.pipeline.events.changes import UNREPORTED, Estate, StatusKey, is_status_event
 from clwl_spark.pipeline.events.gaps import Gap, GapKind
 from clwl_spark.rows import Row
-from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS
+from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS, QUEUE_STATUS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ORIGIN
 
@@ -30,6 +30,8 @@ CAPTURE: Final = "CAPTURE"
 _RUNNING: Final = "RUNNING"
 _RETRYING: Final = "RETRYING"
 _INSTANT: Final = timedelta(microseconds=1)
+_BRIEF_RUN: Final = timedelta(minutes=1)
+"""A sender that fails again within this time may not have sent its backlog."""
 
 
 def is_down(status: str) -> bool:
@@ -61,6 +63,9 @@ class OutageReader:
         self._following: dict[int, Row] = {}  # By an event's id(), the next one of its channel.
         self._down_since: dict[StatusKey, datetime] = {}
         self._inactive_since: dict[str, datetime] = {}
+        self._recovered_at: dict[StatusKey, datetime] = {}
+        # The first start and the last stop of the brief runs that a sender has had in a row.
+        self._brief_runs: dict[StatusKey, tuple[datetime, datetime]] = {}
         # The senders to inactive queue managers, with the status that they return to.
         self._cut_off: dict[StatusKey, str] = {}
 
@@ -81,6 +86,11 @@ class OutageReader:
         # These queue managers have not started again, so their gaps stay open.
         for qmgr, since in self._inactive_since.items():
             self.gaps.append(Gap(GapKind.INACTIVE_QMGR, since, None, qmgr))
+        for key, (first_start, last_stop) in self._brief_runs.items():
+            has_started_since = key in self._recovered_at
+            if not has_started_since and self._has_backlog_at_next_capture(key):
+                # A gap excludes its end, and a run can stop in the second in which it starts.
+                self._note_gap(GapKind.BRIEF_RUN, key, first_start, last_stop + _INSTANT)
 
     def _note_following(self, events: Sequence[Row]) -> None:
         """Link each channel event to the next one of the same channel."""
@@ -144,7 +154,37 @@ class OutageReader:
             self._cut_off.pop(key, None)
             if not is_down(self._statuses.status(key)):
                 self._down_since[key] = event[AT]
+            if key.is_sending:
+                self._track_run(key, event)
         yield event
+
+    def _track_run(self, key: StatusKey, event: Row) -> None:
+        """Note when a sender recovers from an outage, and whether it soon fails again."""
+        if event[c.STATUS] == _RUNNING:
+            if is_down(self._statuses.status(key)):
+                self._recovered_at[key] = event[AT]
+            return
+        start = self._recovered_at.pop(key, None)
+        if start is None:
+            return
+        if is_down(event[c.STATUS]) and event[AT] - start < _BRIEF_RUN:
+            first_start, _ = self._brief_runs.get(key, (start, start))
+            self._brief_runs[key] = (first_start, event[AT])
+        else:  # This run has sent whatever the brief ones had left.
+            self._brief_runs.pop(key, None)
+
+    def _has_backlog_at_next_capture(self, key: StatusKey) -> bool:
+        """Return whether the next capture shows a sender down, with messages on its queue."""
+        capture = self._next_capture
+        if capture is None:
+            return False
+        table = CHANNEL_STATUS if key.is_cluster_channel else MESSAGE_CHANNEL_STATUS
+        for status in capture.rows(table, key.qmgr, c.CHANNEL, key.channel):
+            xmitq = status[c.XMITQ] or capture.channel(key.qmgr, key.channel).get(c.XMITQ) or ""
+            depth = capture.row(QUEUE_STATUS, key.qmgr, c.QUEUE, xmitq).get(c.CURDEPTH)
+            if is_down(status[c.STATUS]) and (status[c.BACKLOG] or depth):
+                return True
+        return False
 
     def _captured(self, status: Row) -> Iterator[Row]:
         """Yield a status of the next capture, if it starts or ends an outage.

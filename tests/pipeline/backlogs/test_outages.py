@@ -118,6 +118,10 @@ def progress(lake):
     return Counter(row.progress for row in lake.view("puts").collect())
 
 
+def doubts(lake):
+    return [(row.kind, row.subject, row.size) for row in lake.view("doubts").collect()]
+
+
 @pytest.mark.parametrize(
     "attribute",
     [pytest.param("NOTRIGGER", marks=pytest.mark.core), "GET(DISABLED)", "MAXDEPTH(2)"],
@@ -127,7 +131,45 @@ def test_a_sender_that_stops_again_has_sent_its_backlog(lake, day, attribute):
     capture = Capture(0, SHOP_DOWN, {"SHOP": f"ALTER QLOCAL(GATE) {attribute}"})
     day(capture, puts=SHOP_PUTS, events=[SECOND_STOP])
     assert progress(lake) == {"arrived_late": 3, "waiting": 1}
-    assert lake.view("doubts").count() > 0
+    assert ("UNPROVEN_OUTAGE", "SHOP.GATE", 3) in doubts(lake)
+
+
+@pytest.mark.core
+def test_a_backlog_from_before_the_capture_is_in_doubt_after_a_second_stop(lake, day):
+    day(Capture(0, SHOP_DOWN), puts=SHOP_PUTS)
+    day(Capture(1440, SHOP_DOWN), events=[(1500, "SHOP.GATE", "RETRYING")])
+    assert progress(lake) == {"arrived_late": 4}
+    assert doubts(lake) == [("UNPROVEN_OUTAGE", "SHOP.GATE", 4)]
+
+
+@pytest.mark.parametrize(("released_at", "in_doubt"), [(100, 2), (200, 0)])
+def test_a_late_message_meets_the_gaps_of_the_time_of_its_hop(lake, day, released_at, in_doubt):
+    """One message is put before the gap on the second channel, and the other during it."""
+    events = [(released_at, "SHOP.GATE", "RUNNING"), (150, "BANK.EAST", "RUNNING")]
+    events += [(50, "BANK.EAST", "RETRYING"), (120, "BANK.EAST", "RETRYING")]
+    only_east = dict.fromkeys(("NORTH", "WEST"), "ALTER QLOCAL(LOANS) PUT(DISABLED)")
+    puts = [put(minute, "SHOP", "ORDERS") for minute in (1, 60)]
+    day(Capture(0, SHOP_DOWN, only_east), puts=puts, events=events)
+    assert ends(lake) == {("arrived_late", "EAST"): 2}
+    assert sum(size for _, _, size in doubts(lake)) == in_doubt
+
+
+@pytest.mark.parametrize(
+    ("changes", "shown", "is_in_doubt"),
+    [
+        pytest.param({30.1: "RETRYING"}, "XQMSGSA(3)", True, marks=pytest.mark.core),
+        ({30.1: "RETRYING"}, "XQMSGSA(0)", False),
+        ({35: "RETRYING"}, "XQMSGSA(3)", False),
+        ({30.1: "RETRYING", 50: "RUNNING", 60: "RETRYING"}, "XQMSGSA(3)", False),
+        ({30.1: "RETRYING", 50: "RUNNING"}, "XQMSGSA(3)", False),
+    ],
+)
+def test_a_captured_backlog_puts_a_brief_run_in_doubt(lake, day, changes, shown, is_in_doubt):
+    events = [(30, "SHOP.GATE", "RUNNING")]
+    events += [(minute, "SHOP.GATE", status) for minute, status in changes.items()]
+    day(Capture(0, SHOP_DOWN), puts=SHOP_PUTS[:3], events=events)
+    day(Capture(1440, SHOP_DOWN, shown={"SHOP.GATE": shown}))
+    assert doubts(lake) == [("UNPROVEN_OUTAGE", "SHOP.GATE", 3)] * is_in_doubt
 
 
 def test_a_second_stop_proves_no_overflow_in_a_timeline_with_steps(lake, tmp_path):
@@ -143,6 +185,7 @@ def test_a_second_stop_sends_nothing_to_a_receiver_that_is_stopped(lake, day, tm
     lake.load(tmp_path / "receiver.json")
     day(Capture(0, SHOP_DOWN), puts=SHOP_PUTS, events=[SECOND_STOP])
     assert progress(lake) == {"waiting": 4}
+    assert doubts(lake) == []
 
 
 @pytest.mark.core
