@@ -17,6 +17,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.pipeline.account.brief_runs import without_explained_runs
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.silences import met_silences
@@ -147,6 +148,7 @@ def _met_gaps(
     # A message that waits can meet a gap after the end of the period in which it was put.
     from_period_on = TimeSpan(inquiry.span.since, None)
     gaps = _gaps(inquiry, texts, from_period_on, has_hops=read_hops is not None)
+    gaps = without_explained_runs(inquiry.whole_lake, gaps)
     if not gaps.num_rows:
         return
     hops = without_delay(read_hops()) if read_hops else _hops_in_doubt(inquiry)

@@ -7,7 +7,7 @@ may not show the real state of a channel, queue manager or other object.
 from collections.abc import Sequence
 from datetime import datetime
 from enum import StrEnum
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TIMELINE_GAPS
@@ -28,6 +28,14 @@ class GapKind(StrEnum):
     POSTPONED_CHANGE = "POSTPONED_CHANGE"
     ORDER_OF_CHANGES = "ORDER_OF_CHANGES"
     """Only release 1.5 wrote this. Its timeline can have harm that neither capture shows."""
+
+
+OUTAGE_GAPS: Final = (
+    GapKind.UNREPORTED_START,
+    GapKind.MISSING_START,
+    GapKind.BRIEF_RUN,
+    GapKind.INACTIVE_QMGR,
+)
 
 
 class Gap(NamedTuple):

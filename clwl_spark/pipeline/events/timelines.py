@@ -22,9 +22,11 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import LakeStateError
+from clwl_spark.pipeline.backlogs.release import unsettled_waits
+from clwl_spark.pipeline.counts.held import has_held
 from clwl_spark.pipeline.events.changes import UNREPORTED
 from clwl_spark.pipeline.events.evidence import Evidence
-from clwl_spark.pipeline.events.gaps import Gap, GapKind, write_gaps
+from clwl_spark.pipeline.events.gaps import OUTAGE_GAPS, Gap, GapKind, write_gaps
 from clwl_spark.pipeline.events.periods import (
     EVENT_TABLES,
     Events,
@@ -33,6 +35,7 @@ from clwl_spark.pipeline.events.periods import (
     stored_events,
 )
 from clwl_spark.pipeline.ledger.horizon import horizon
+from clwl_spark.pipeline.ledger.journal import record_changed
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.runs import is_running
 from clwl_spark.pipeline.ledger.staleness import record_stale
@@ -43,9 +46,11 @@ from clwl_spark.pipeline.snapshots.write import (
     require_unused_names,
     write_timeline,
 )
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.time_ranges import END, TimeRanges
 from clwl_spark.tables import (
     CAPTURE_TIMES,
     EVENT_MARKS,
@@ -55,6 +60,9 @@ from clwl_spark.tables import (
     TIMELINE_GAPS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import WAIT_CHANNEL
+from clwl_spark.tables.counts import FIRST_PUT
+from clwl_spark.tables.hops import AT_QMGR
 from clwl_spark.tables.loading import AT, EVENTS_DIGEST, ORIGIN, STEP_SECONDS
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.tables.timestamps import (
@@ -113,8 +121,39 @@ class TimelineUpdate:
                 # A deleted step can have had the same name, and routing would reuse its plans.
                 forget_plans(lake, [step.snapshot_id for step in self.added])
                 write_timeline(lake, read_timeline(lake, self.base), self.added)
+            _announce_new_gaps(lake, self.base, self.gaps)
             write_gaps(lake, self.base, self.gaps)
             _write_marks(lake, [_Mark(self.base, self.step, self.digest)])
+
+
+def _announce_new_gaps(lake: Lake, base: str, gaps: Sequence[Gap]) -> None:
+    """Make the next job's verdict cover the routed puts that a new gap of an outage can concern.
+
+    Such a gap need not change any result, so nothing else would report its doubt.
+    """
+    outages = [gap for gap in gaps if gap.kind in OUTAGE_GAPS]
+    if not outages:
+        return
+    columns = (c.KIND, "since", c.QMGR, c.OBJECT)
+    rows = lake.in_memory(TIMELINE_GAPS.name, c.SNAPSHOT_ID, [base], names=columns)
+    stored = set(as_tuples(rows))
+    new = [gap for gap in outages if (gap.kind, gap.since, gap.qmgr, gap.object) not in stored]
+    first_put = min((_first_put_to_meet(lake, gap) for gap in new), default=END)
+    if first_put <= _newest_put(lake):
+        record_changed(lake, TimeRanges.of([(first_put, END)]))
+
+
+def _first_put_to_meet(lake: Lake, gap: Gap) -> int:
+    """Return the start of a gap, or the earlier put time of a message that waits for it then."""
+    start = to_epoch_micros(gap.since)
+    if not has_held(lake):
+        return start
+    waits = unsettled_waits(lake, start - 1, put_before=start).to_pylist()
+    channel = (gap.qmgr, gap.object)
+    put_times = [
+        wait[FIRST_PUT] for wait in waits if (wait[AT_QMGR], wait[WAIT_CHANNEL]) == channel
+    ]
+    return int(min(put_times, default=start))
 
 
 def plan_timeline(lake: Lake, period: Period, events: Events, step: int) -> TimelineUpdate:

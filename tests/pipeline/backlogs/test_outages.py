@@ -6,7 +6,7 @@ from datetime import datetime
 from functools import partial
 
 import pytest
-from support.estates.outage_estate import Capture, at, event_text, load, put
+from support.estates.outage_estate import SCTQ, Capture, at, event_text, load, put
 from support.kills.writes import killed_after
 from support.lakes.counted_progress import stored_progress
 
@@ -15,6 +15,7 @@ from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.reading import read_account
 from clwl_spark.pipeline.backlogs import release
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.ledger.journal import open_journal, unreported_changes
 from clwl_spark.settings import read_settings
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
@@ -170,6 +171,37 @@ def test_a_captured_backlog_puts_a_brief_run_in_doubt(lake, day, changes, shown,
     day(Capture(0, SHOP_DOWN), puts=SHOP_PUTS[:3], events=events)
     day(Capture(1440, SHOP_DOWN, shown={"SHOP.GATE": shown}))
     assert doubts(lake) == [("UNPROVEN_OUTAGE", "SHOP.GATE", 3)] * is_in_doubt
+
+
+@pytest.mark.parametrize(("backlog", "is_in_doubt"), [(1, False), (2, True)])
+def test_later_puts_explain_a_backlog_after_a_brief_run(lake, day, backlog, is_in_doubt):
+    events = [(30, "SHOP.GATE", "RUNNING"), (30.1, "SHOP.GATE", "RETRYING")]
+    later = Capture(1440, SHOP_DOWN, shown={"SHOP.GATE": f"XQMSGSA({backlog})"})
+    day(Capture(0, SHOP_DOWN), later, puts=SHOP_PUTS, events=events)
+    assert bool(doubts(lake)) == is_in_doubt
+
+
+@pytest.mark.parametrize(("depth", "is_in_doubt"), [(4, False), (6, True)])
+def test_another_channel_explains_a_shared_depth(lake, day, depth, is_in_doubt):
+    shown = {
+        "BANK.EAST": f"XMITQ({SCTQ}) XQMSGSA(0)",
+        "BANK.WEST": f"XMITQ({SCTQ}) XQMSGSA(4)\n"
+        f"AMQ8450I: Display queue status details.\n   QUEUE({SCTQ}) TYPE(QUEUE) CURDEPTH({depth})",
+    }
+    later = Capture(1440, EAST_DOWN | {"BANK.WEST": "RETRYING"}, shown=shown)
+    events = [(30, "BANK.EAST", "RUNNING"), (30.1, "BANK.EAST", "RETRYING")]
+    day(Capture(0, EAST_DOWN), later, puts=to_east([1, 2]), events=events)
+    assert bool(doubts(lake)) == is_in_doubt
+
+
+@pytest.mark.core
+def test_the_next_job_covers_the_puts_that_a_later_capture_puts_in_doubt(lake, day):
+    events = [(30, "SHOP.GATE", "RUNNING"), (30.1, "SHOP.GATE", "RETRYING")]
+    day(Capture(0, SHOP_DOWN), puts=SHOP_PUTS[:3], events=events)
+    open_journal(lake.tables)
+    later = Capture(1440, SHOP_DOWN, shown={"SHOP.GATE": "XQMSGSA(3)"})
+    day(later, puts=to_east([1500]))
+    assert unreported_changes(lake.tables).since <= at(1)
 
 
 def test_a_second_stop_proves_no_overflow_in_a_timeline_with_steps(lake, tmp_path):
