@@ -8,7 +8,7 @@ import pytest
 from support.random_cases.seed import SEED
 
 import clwl_spark as cw
-from clwl_spark.planning.name_classes import TopicClasses
+from clwl_spark.planning.name_classes import _MAX_TOPIC_CLASSES, TopicClasses
 from clwl_spark.planning.topic_strings import topic_matches
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
@@ -72,7 +72,10 @@ def test_character_wildcards_have_an_example_of_every_string():
         patterns = strings(3, "abc/*?")
         examples = found.examples(patterns)
         assert all(found.matches(y, patterns) == x for x, y in examples.items()), SEED
-        assert {found.matches(x, patterns) for x in strings(50, "abcd/*")} <= {*examples}, SEED
+        drawn = {found.matches(x, patterns) for x in strings(50, "abcd/*")}
+        # The number of planned strings is limited, and the tree's own classes come first.
+        has_room = len(found.names()) < _MAX_TOPIC_CLASSES
+        assert drawn <= {*examples} or not has_room, SEED
 
 
 @pytest.mark.quick

@@ -128,7 +128,12 @@ def test_mq_accepts_the_back_out_and_the_export_of_a_random_change(spark, tmp_pa
     before = network(spark, tmp_path, START + "\n".join(x.text for x in accepted))
     verbs = ["DEFINE", "DEFINE", "ALTER", "ALTER", "DELETE"]
     run, undo = undone(before, "\n".join(random_command(random, verbs) for _ in range(80)))
-    assert undo.verified, (SEED, undo.limits)
+    restored = run_scripts(Network(run.snapshot), {"QM1.mqsc": undo.scripts["QM1"]}, None)
+    assert [x.summary for x in restored.concerns] == [], SEED
+    assert [x for x in edits_between(before.snapshot, restored.snapshot) if not x.is_status] == []
+    # A queue or subscription that has to be defined again is missing between two commands.
+    interrupts_puts = any("until a later command has run" in limit for limit in undo.limits)
+    assert undo.verified != interrupts_puts, (SEED, undo.limits)
 
     rows = {x: run.snapshot.select(x, lambda col: col("qmgr") == "QM1") for x in DEFINING_TABLES}
     (text,), _ = qmgr_file_contents("QM1", {x: y.to_pylist() for x, y in rows.items()})
