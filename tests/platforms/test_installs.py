@@ -101,7 +101,8 @@ def test_a_plain_install_runs_the_main_job_without_a_jvm(source, tmp_path):
 
 
 def test_the_slim_install_replaces_an_old_pyarrow_with_one_that_suits_numpy_1(tmp_path):
-    programs = environment(tmp_path / "venv", "numpy==1.26.4", "pyarrow==15.0.2")
+    platform = ("numpy==1.26.4", "pandas==1.5.3", "pyarrow==15.0.2")
+    programs = environment(tmp_path / "venv", *platform)
     run(programs / "pip", "install", "--no-compile", wheel_of_this(tmp_path / "dist", "slim"))
     versions = "import numpy, pyarrow; print(numpy.__version__, pyarrow.__version__)"
     numpy, pyarrow = run(programs / "python", "-c", versions).stdout.split()
