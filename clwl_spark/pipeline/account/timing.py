@@ -23,7 +23,6 @@ from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.silences import met_silences
 from clwl_spark.pipeline.account.unplaced import DELETION, unplaced_changes
 from clwl_spark.pipeline.backlogs.corrections.trust import undecided_hops
-from clwl_spark.pipeline.counts.held import without_delay
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.events.gaps import GapKind
 from clwl_spark.spark.frames import frame_from_arrow
@@ -110,7 +109,8 @@ def incomplete_changes(inquiry: Inquiry) -> Iterator[Doubt]:
 def gaps_met_by(inquiry: Inquiry, read_hops: Callable[[], DataFrame]) -> Iterator[Doubt]:
     """Yield the doubts about the gaps that some hops meet, for hops that the lake does not store.
 
-    `read_hops` returns them with their weights. It is called only if the period has gaps.
+    `read_hops` returns them as they are after their waits, with their weights. It is called only if
+    the period has gaps.
     """
     yield from _met_gaps(inquiry, DoubtKind.UNPROVEN_OUTAGE, _OUTAGE_TEXTS, read_hops)
     yield from _met_gaps(inquiry, DoubtKind.INCOMPLETE_CHANGE, _CHANGE_TEXTS, read_hops)
@@ -151,7 +151,7 @@ def _met_gaps(
     gaps = without_explained_runs(inquiry.whole_lake, gaps)
     if not gaps.num_rows:
         return
-    hops = without_delay(read_hops()) if read_hops else _hops_in_doubt(inquiry)
+    hops = read_hops() if read_hops else _hops_in_doubt(inquiry)
     totals = _sum_by_gap(hops, frame_from_arrow(inquiry.lake.spark, gaps))
     for _snapshot_id, gap_kind, qmgr, subject, gap_start, first, last, count in totals.collect():
         time = format_timestamp(from_epoch_micros(gap_start), "seconds")
@@ -172,11 +172,9 @@ def _met_gaps(
 def _hops_in_doubt(inquiry: Inquiry) -> DataFrame:
     """Return the period's hops that a gap can make uncertain, as they are after their waits.
 
-    A message is not in doubt if MQ has recorded its end. Nor is a hop that still waits, because it
-    does not count as sent.
+    A message is not in doubt if MQ has recorded its end.
     """
-    hops = undecided_hops(read_counts(inquiry.lake, grain=BUCKET), after_waits=True)
-    return hops.where(~F.col(DISPOSITION).eqNullSafe(Disposition.WAITING.value))
+    return undecided_hops(read_counts(inquiry.lake, grain=BUCKET), after_waits=True)
 
 
 def _sum_by_gap(hops: DataFrame, gaps: DataFrame) -> DataFrame:
@@ -185,9 +183,12 @@ def _sum_by_gap(hops: DataFrame, gaps: DataFrame) -> DataFrame:
     A row has the gap's snapshot, kind, queue manager and object, then its start, the first and the
     last put time in microseconds, and the number of messages.
     """
-    # HAPPENS is false for a hop that the message never reaches. A row stands for WEIGHT messages,
-    # which were put from `put_time` to LAST_PUT.
-    hops = hops.where(HAPPENS).select(
+    # HAPPENS is false for a hop that the message never reaches, and a hop that still waits does not
+    # count as sent.
+    is_waiting = F.col(DISPOSITION).eqNullSafe(Disposition.WAITING.value)
+    taken = hops.where(F.col(HAPPENS) & ~is_waiting)
+    # A row stands for WEIGHT messages, which were put from `put_time` to LAST_PUT.
+    hops = taken.select(
         F.col(AT_QMGR).alias(c.QMGR),
         F.array(c.CHANNEL, c.XMITQ, c.OBJECT_NAME, c.DEST_OBJECT).alias("names"),
         F.unix_micros(c.PUT_TIME).alias(FIRST_PUT),

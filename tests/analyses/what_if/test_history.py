@@ -1,7 +1,7 @@
 """`what-if --method history` replays a period with its outages."""
 
 import pytest
-from support.estates.outage_estate import Capture, at
+from support.estates.outage_estate import Capture, at, put
 from support.lakes.replayed_days import (
     ENABLE,
     ONLY_WEST,
@@ -97,6 +97,25 @@ def test_overflow_in_an_outage_of_unknown_length_is_a_doubt(empty, tmp_path):
     result = empty.what_if_history(deepen(10))
     assert counts(result, "after") == (0, 30, 0, 0)
     assert (result.verdict, doubts(result)) == ("unknown", {"UNPROVEN_OUTAGE"})
+
+
+@pytest.mark.parametrize(
+    ("put_at", "released_at", "is_in_doubt"),
+    [pytest.param(1, 100, True, marks=pytest.mark.core), (60, 200, False)],
+)
+def test_a_diverted_message_meets_the_gaps_of_the_time_of_its_hop(
+    empty, tmp_path, put_at, released_at, is_in_doubt
+):
+    """Nothing shows when the channel to EAST ran between its two stops."""
+    events = [(50, "BANK.EAST", "RETRYING"), (120, "BANK.EAST", "RETRYING")]
+    events += [(150, "BANK.EAST", "RUNNING"), (released_at, "SHOP.GATE", "RUNNING")]
+    capture = Capture(0, {"SHOP.GATE": "RETRYING"}, ONLY_WEST)
+    fill(empty, tmp_path, [capture], [put(put_at, "SHOP", "ORDERS")], events)
+    assert empty.view("doubts").count() == 0
+
+    result = empty.what_if_history("ALTER QLOCAL(LOANS) PUT(ENABLED) CLWLRANK(9) ON EAST")
+    assert counts(result, "after") == (0, 1, 0, 0)
+    assert ("UNPROVEN_OUTAGE" in doubts(result)) == is_in_doubt
 
 
 @pytest.mark.quick
