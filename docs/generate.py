@@ -62,6 +62,7 @@ GUIDE_VIEWS: Final = (
 """The further views that the guides query. The rest serve the built-in questions."""
 INTERNAL_TABLES: Final = frozenset(
     {
+        "_clwl_properties",
         "archive_files",
         "capture_times",
         "table_captures",

@@ -10,6 +10,7 @@ Opening a lake:
 - `backends`: the operations that differ between delta-rs and Spark.
 - `sessions`: chooses the engine, and starts its session.
 - `creation`: creates tables, and keeps their CHECK constraints current.
+- `properties`: facts about the whole lake, such as its format.
 
 With delta-rs:
 

@@ -61,6 +61,7 @@ from clwl_spark.tables.routing import (
 from clwl_spark.tables.runs import (
     BALANCE_HISTORY,
     DATA_CHANGES,
+    LAKE_PROPERTIES,
     ROUTER_MEMORY,
     RUNS,
     SAVED_STATES,
@@ -132,6 +133,7 @@ __all__ = [
     "INGEST_REJECTS",
     "JOB_JOURNAL",
     "KEPT_COLUMNS",
+    "LAKE_PROPERTIES",
     "LISTENERS",
     "LOADS",
     "LOAD_PROBLEMS",
@@ -288,5 +290,6 @@ TABLES: Final[dict[str, Table]] = {
         EVENT_MARKS,
         TIMELINE_GAPS,
         COUNTER_READINGS,
+        LAKE_PROPERTIES,
     )
 }

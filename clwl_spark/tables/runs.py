@@ -24,6 +24,11 @@ _NULL_OPEN_ID: Final = (
     "How ON_OPEN messages without an open_id are treated: own (each is a separate "
     "open) or shared; fixed by the first run; null = own"
 )
+LAKE_PROPERTIES: Final = Table(
+    "_clwl_properties",
+    "One row per fact about the whole lake, such as its format",
+    (key("name", "Name of the property"), text("value", "Its value")),
+)
 BALANCE_HISTORY: Final = Table(
     "balance_history",
     "One row per channel that a queue manager has chosen, as of the last routed batch",
