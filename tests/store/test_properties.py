@@ -5,8 +5,9 @@ import pytest
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.properties import read_property, write_property
 
+pytestmark = pytest.mark.core
 
-@pytest.mark.core
+
 def test_a_property_is_replaced_and_leaves_the_others(spark, tmp_path):
     writer = Lake(spark, str(tmp_path))
     write_property(writer, "colour", "red")
