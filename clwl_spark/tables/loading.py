@@ -341,7 +341,7 @@ EVENT_MARKS: Final = Table(
     "One row per ingested snapshot that events follow, with those that were applied to it",
     (
         key(c.SNAPSHOT_ID, "Snapshot that the timeline starts from"),
-        Column(STEP_SECONDS, "bigint", "Value of --step; 0 = the timeline is automatic"),
+        Column(STEP_SECONDS, "bigint", "Seconds of events in each snapshot; 0 = each has its own"),
         text(EVENTS_DIGEST, "Hash of the snapshot's version and the events; blank = being applied"),
     ),
 )

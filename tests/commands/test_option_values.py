@@ -10,7 +10,7 @@ from clwl_spark.cli.parser import _build_options
 from clwl_spark.commands.share_queue import ShareQueueOptions
 from clwl_spark.errors import ClwlError, UsageError
 from clwl_spark.settings import parse_time_zone
-from clwl_spark.traffic.options import parse_time_bounds, parse_timeline_options
+from clwl_spark.traffic.options import parse_time_bounds
 
 NOON = "2026-09-14T12:00:00Z"
 GROUP = """
@@ -41,19 +41,6 @@ def test_bounds_are_compared_as_moments_whatever_their_zones():
 def test_bounds_with_nothing_between_them_are_refused(until):
     with pytest.raises(UsageError, match="--until must be later than --since"):
         parse_time_bounds(NOON, until)
-
-
-@pytest.mark.parametrize(("step", "seconds"), [("1000ms", 1), ("1h30m", 5400), ("2d", 172_800)])
-def test_a_step_is_whole_seconds_in_any_unit(step, seconds):
-    found = parse_timeline_options("S1", step)
-    assert (found.base, found.step) == ("S1", seconds)
-    assert parse_timeline_options(None, step) is None
-
-
-@pytest.mark.parametrize("step", ["0s", "999ms", "1s500ms"])
-def test_a_step_of_nothing_or_with_a_fraction_is_refused(step):
-    with pytest.raises(UsageError, match=f"--step {step}: use a whole number"):
-        parse_timeline_options("S1", step)
 
 
 @pytest.mark.parametrize(

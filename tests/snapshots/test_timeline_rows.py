@@ -9,14 +9,13 @@ from support.estates.topology_frames import write_snapshot
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import put_rows
 
-from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.ingest.drop import drop_snapshot
 from clwl_spark.pipeline.snapshots.write import (
     RowChange,
     SnapshotRow,
     TimelineStep,
     first_used,
-    read_timeline,
     require_no_later_steps,
     require_no_timeline,
     write_timeline,
@@ -51,8 +50,8 @@ def rooted(spark, folder):
 def with_line(spark, folder):
     """Z, M and B follow S1, written in two parts; their names are not in their order."""
     lake = rooted(spark, folder)
-    write_timeline(lake, read_timeline(lake, "S1"), [moment("Z", 1, STOP), moment("M", 2, WEIGHT)])
-    write_timeline(lake, read_timeline(lake, "S1"), [moment("B", 3, WEIGHT, GONE)])
+    write_timeline(lake, "S1", [moment("Z", 1, STOP), moment("M", 2, WEIGHT)])
+    write_timeline(lake, "S1", [moment("B", 3, WEIGHT, GONE)])
     return lake
 
 
@@ -63,18 +62,6 @@ def lake(spark, tmp_path_factory):
 
 def of(lake, table, snapshot_id):
     return lake.rows(table, "snapshot_id", [snapshot_id])
-
-
-def test_a_line_ends_with_the_last_that_was_written_or_else_with_its_root(lake):
-    line = read_timeline(lake, "S1")
-    assert (line.root.snapshot_id, line.last) == ("S1", "B")
-    assert line.last_from - read_timeline(lake, "APART").last_from == timedelta(hours=4)
-    assert read_timeline(lake, "APART").last == "APART"
-
-
-def test_a_line_is_not_begun_in_its_middle(lake):
-    with pytest.raises(UsageError, match="timeline starts from, 'S1'"):
-        read_timeline(lake, "M")
 
 
 def test_each_has_the_one_before_as_its_base_as_that_was_loaded(lake):
@@ -107,9 +94,9 @@ def test_a_snapshot_is_read_with_all_changes_up_to_it(lake):
 
 def test_changes_that_a_killed_run_left_without_a_head_are_written_anew(spark, tmp_path):
     lake = rooted(spark, tmp_path)
-    write_timeline(lake, read_timeline(lake, "S1"), [moment("Z", 1, STOP)])
+    write_timeline(lake, "S1", [moment("Z", 1, STOP)])
     lake.delete("snapshots", "snapshot_id", "Z")
-    write_timeline(lake, read_timeline(lake, "S1"), [moment("Z", 1, WEIGHT)])
+    write_timeline(lake, "S1", [moment("Z", 1, WEIGHT)])
     assert [x["table"] for x in of(lake, "snapshot_changes", "Z")] == ["cluster_channels"]
 
 
@@ -129,7 +116,7 @@ def test_what_is_followed_says_by_how_many_and_which_to_drop_first(lake, name, l
 def test_the_end_of_a_line_is_dropped_with_its_changes_and_others_stay(spark, tmp_path):
     lake = with_line(spark, tmp_path)
     assert drop_snapshot(lake, "B") == drop_snapshot(lake, "APART") == []
-    assert read_timeline(lake, "S1").last == "M"
+    assert set(lake.steps()) == {"Z", "M"}
     assert of(lake, "snapshot_changes", "B") == of(lake, "cluster_channels", "APART") == []
     assert len(of(lake, "cluster_channels", "M")) == 2
 

@@ -14,13 +14,13 @@ from support.random_cases.worlds import put_rows
 from clwl_spark.cli import main
 from clwl_spark.mq.traffic.read import parse_mq_records
 from clwl_spark.pipeline.events.changes import Definitions
+from clwl_spark.pipeline.events.clock_differences import clock_differences
 from clwl_spark.pipeline.snapshots.write import write_topology
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, ROUTE_CANDIDATES, SNAPSHOT_CHANGES, SNAPSHOTS, TOPOLOGY
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.synthetic.generate import generate_messages, generate_topology
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
-from clwl_spark.traffic.timeline import clock_differences, find_out_of_order
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -152,7 +152,7 @@ def test_a_timeline_routes_like_the_equivalent_full_snapshots(lake, load, tmp_pa
     generated(lake, spec_of(SEED))
     events = definition_events(lake) + drawn(lake, random.Random(SEED), 15)
     path = write(tmp_path / "events.jsonl", sorted(events, key=_second))
-    load(path, "--timeline", "S1", "--step", "1s")
+    load(path)
     changed = {snapshot["changed_tables"] for snapshot in lake.rows("snapshots")}
     assert {"channel_status", None} < changed
     assert any("queues" in (tables or "") for tables in changed)
@@ -169,7 +169,7 @@ def _second(document):
     return document["eventCreation"]["epoch"] - int(START.timestamp())
 
 
-def small(lake, load, tmp_path, events, *words, code=0, base=()):
+def small(lake, load, tmp_path, events, base=()):
     """Load events onto the snapshot of two queue managers that send to each other."""
     if not lake.exists("snapshots"):
         text = tmp_path / "qm.mqsc"
@@ -189,7 +189,12 @@ def small(lake, load, tmp_path, events, *words, code=0, base=()):
                          START.isoformat(), "--lake", lake.root, "--quiet"]) == 0  # fmt: skip
         put_rows(lake, "channel_status", [{"snapshot_id": "S", **x} for x in base])
     path = tmp_path / f"{random.random()}.jsonl"
-    return load(write(path, events), "--timeline", "S", *words, code=code)
+    return load(write(path, events))
+
+
+def steps(lake):
+    """Return the names of the snapshots that events have created, in order."""
+    return sorted(lake.steps())
 
 
 def statuses(lake, snapshot_id):
@@ -199,11 +204,8 @@ def statuses(lake, snapshot_id):
 
 @pytest.mark.core
 def test_an_event_for_a_channel_without_a_status_adds_a_sender_to_its_owner(lake, load, tmp_path):
-    said_ = small(lake, load, tmp_path, [event(30, "QM1", "TO.QM2", "RETRYING")])
-    assert said_["timeline"] | {"clocks": []} == {
-        "base": "S", "snapshots": 1, "changes": 1, "events": 1, "elsewhere": 0,
-        "last": "S@2026-03-02T08:00:30Z", "last_from": "2026-03-02T08:00:30Z", "clocks": [],
-    }  # fmt: skip
+    small(lake, load, tmp_path, [event(30, "QM1", "TO.QM2", "RETRYING")])
+    assert steps(lake) == ["S@2026-03-02T08:00:30Z"]
     assert statuses(lake, "S") == {}
     assert statuses(lake, "S@2026-03-02T08:00:30Z") == {
         ("QM1", "TO.QM2", "CLUSSDR", "QM2"): "RETRYING"
@@ -213,11 +215,12 @@ def test_an_event_for_a_channel_without_a_status_adds_a_sender_to_its_owner(lake
 
 
 @pytest.mark.core
-def test_a_channel_that_ran_within_a_step_loses_its_known_backlog(lake, load, tmp_path):
+def test_a_channel_that_ran_loses_its_known_backlog(lake, load, tmp_path):
     channel = {"qmgr": "QM1", "channel": "TO.QM2", "chltype": "CLUSSDR", "remote_qmgr": "QM2"}
     base = [{**channel, "status": "RETRYING", "backlog": 5}]
     events = [event(x, "QM1", "TO.QM2", y) for x, y in ((10, "RUNNING"), (20, "RETRYING"))]
-    last = small(lake, load, tmp_path, events, "--step", "1m", base=base)["timeline"]["last"]
+    small(lake, load, tmp_path, events, base=base)
+    last = steps(lake)[-1]
     (now,) = lake.in_memory("channel_status", c.SNAPSHOT_ID, [last]).to_pylist()
     assert (now["status"], now["backlog"]) == ("RETRYING", None)
 
@@ -229,19 +232,18 @@ def test_stopping_a_receiver_stops_all_its_instances(lake, load, tmp_path):
         event(2, "QM2", "TO.QM2", "RUNNING"),
         event(70, "QM2", "TO.QM2", "STOPPED"),
     ]
-    found = small(lake, load, tmp_path, events)
-    assert found["timeline"]["snapshots"] == 2
-    assert set(statuses(lake, found["timeline"]["last"]).values()) == {"STOPPED"}
+    small(lake, load, tmp_path, events)
+    assert set(statuses(lake, steps(lake)[-1]).values()) == {"STOPPED"}
 
 
 @pytest.mark.core
 def test_repeated_events_change_nothing_and_new_ones_extend_the_timeline(lake, load, tmp_path):
     first = [event(30, "QM1", "TO.QM2", "RETRYING"), event(300, "QM1", "TO.QM2", "RUNNING")]
-    assert small(lake, load, tmp_path, first)["timeline"]["snapshots"] == 2
-    assert small(lake, load, tmp_path, first[::1])["timeline"]["snapshots"] == 0
+    assert small(lake, load, tmp_path, first)["event_snapshots"] == 2
+    assert "event_snapshots" not in small(lake, load, tmp_path, first)
     more = [*first, event(600, "QM1", "TO.QM2", "STOPPED"), event(660, "QM1", "NO.SUCH", "RUNNING")]
     found = small(lake, load, tmp_path, more)
-    assert (found["timeline"]["snapshots"], found["timeline"]["elsewhere"]) == (1, 1)
+    assert found["event_snapshots"] == 1
     assert found["rejects"] == []
     rows = lake.rows("snapshots")
     assert [x["base"] for x in sorted(rows, key=lambda x: x["valid_from"])] == [
@@ -249,33 +251,12 @@ def test_repeated_events_change_nothing_and_new_ones_extend_the_timeline(lake, l
     ]  # fmt: skip
 
 
-@pytest.mark.parametrize(
-    ("seconds", "line", "why"),
-    [
-        ([10, 86_000, 20, 30], 2, "clock of QM1 jumped forward"),
-        ([10, 20, 5, 30], 3, "was set back, or the file is not in order"),
-    ],
-)
-def test_an_event_with_an_implausible_time_is_rejected(lake, load, tmp_path, seconds, line, why):
-    words = ["RETRYING", "RUNNING"] * 2
-    events = [event(x, "QM1", "TO.QM2", y) for x, y in zip(seconds, words, strict=False)]
-    refused = small(lake, load, tmp_path, events, "--strict", code=2)
-    assert why in refused
-    found = small(lake, load, tmp_path, events)
-    (reject,) = found["rejects"]
-    assert reject["line"] == line
-    assert why in reject["reason"]
-    assert "TO.QM2" in reject["text"]
-    assert len(lake.in_memory("status_events")) == len(events) - 1
-    assert len(lake.in_memory("load_rejects")) == 1
-
-
 @pytest.mark.core
 def test_a_late_event_is_inserted_into_the_timeline(lake, load, tmp_path):
     small(lake, load, tmp_path, [event(300, "QM1", "TO.QM2", "RETRYING")])
     found = small(lake, load, tmp_path, [event(200, "QM2", "TO.QM2", "STOPPED")])
-    assert (found["rejects"], found["timeline"]["snapshots"]) == ([], 2)
-    assert sorted(statuses(lake, found["timeline"]["last"]).values()) == ["RETRYING", "STOPPED"]
+    assert (found["rejects"], found["event_snapshots"]) == ([], 2)
+    assert sorted(statuses(lake, steps(lake)[-1]).values()) == ["RETRYING", "STOPPED"]
 
 
 def whole_snapshot(lake, name, seconds):
@@ -284,22 +265,17 @@ def whole_snapshot(lake, name, seconds):
 
 
 @pytest.mark.core
-def test_a_timeline_ends_where_a_newer_snapshot_takes_effect(lake, load, tmp_path, capsys):
+def test_a_timeline_ends_where_a_newer_snapshot_takes_effect(lake, load, tmp_path):
     small(lake, load, tmp_path, [event(30, "QM1", "TO.QM2", "RETRYING")])
     whole_snapshot(lake, "T", 200)
     events = [event(x, "QM1", "TO.QM2", y) for x, y in ((100, "RUNNING"), (200, "STOPPED"))]
     found = small(lake, load, tmp_path, events)
-    assert (found["timeline"]["last"], found["rejects"]) == ("S@2026-03-02T08:01:40Z", [])
+    assert found["rejects"] == []
+    assert steps(lake) == ["S@2026-03-02T08:00:30Z", "S@2026-03-02T08:01:40Z"]
     assert len(lake.in_memory("status_events")) == 3
-    assert (
-        main(["load", "--timeline", "S", "--lake", lake.root, "--set", "apply_events=false"]) == 0
-    )
-    said = capsys.readouterr().err
-    assert "1 events were not applied" in said
-    assert "`clwl load --timeline T`" in said
     whole_snapshot(lake, "BETWEEN", 50)
-    found = small(lake, load, tmp_path, [event(150, "QM1", "TO.QM2", "RETRYING")])
-    assert found["timeline"]["snapshots"] == 0
+    small(lake, load, tmp_path, [event(150, "QM1", "TO.QM2", "RETRYING")])
+    assert [name for name in steps(lake) if name.startswith("S@")] == ["S@2026-03-02T08:00:30Z"]
 
 
 @pytest.mark.core
@@ -309,21 +285,36 @@ def test_a_load_reports_the_snapshots_that_its_events_add(lake, load, tmp_path):
     assert [load(later).get("event_snapshots", 0) for _ in range(2)] == [1, 0]
 
 
-def test_a_snapshot_that_others_build_on_cannot_be_dropped_or_changed(lake, load, tmp_path, capsys):
+def test_a_step_that_others_build_on_cannot_be_dropped_or_changed(lake, load, tmp_path, capsys):
     events = [event(x, "QM1", "TO.QM2", y) for x, y in ((30, "RETRYING"), (300, "RUNNING"))]
-    last = small(lake, load, tmp_path, events)["timeline"]["last"]
-    for name in ("S", "S@2026-03-02T08:00:30Z"):
-        assert main(["snapshots", "--lake", lake.root, "--drop", name]) == 2
-        assert "were built on it" in capsys.readouterr().err
+    small(lake, load, tmp_path, events)
+    first, last = steps(lake)
+    assert main(["snapshots", "--lake", lake.root, "--drop", first]) == 2
+    assert "were built on it" in capsys.readouterr().err
     text = tmp_path / "more.mqsc"
     text.write_text("DEFINE QLOCAL(MORE) CLUSTER(K)\n")
-    for name in ("S", last):
-        words = ["ingest", str(text), "--snapshot", name, "--observer", "QM2", "--lake", lake.root]
-        assert main(words) == 2
-        assert "is part of a timeline" in capsys.readouterr().err
-    assert main(["snapshots", "--lake", lake.root, "--drop", last, "--quiet"]) == 0
-    assert len(lake.in_memory(SNAPSHOT_CHANGES.name)) == 1
-    assert small(lake, load, tmp_path, events[1:])["timeline"]["snapshots"] == 1
+    words = ["ingest", str(text), "--snapshot", last, "--observer", "QM2", "--lake", lake.root]
+    assert main(words) == 2
+    assert "is part of a timeline" in capsys.readouterr().err
+
+
+@pytest.mark.core
+def test_a_load_warns_of_clocks_that_differ(lake, load, tmp_path, capsys):
+    sender = {"qmgr": "QM1", "channel": "TO.QM2", "chltype": "CLUSSDR", "remote_qmgr": "QM2"}
+    small(
+        lake,
+        load,
+        tmp_path,
+        [event(1, "QM1", "NO.SUCH", "RUNNING")],
+        base=[sender | {"status": "INACTIVE"}],
+    )
+    starts = [
+        event(seconds + ahead, qmgr, "TO.QM2", "RUNNING")
+        for seconds in (100, 400, 900)
+        for qmgr, ahead in (("QM1", 0), ("QM2", 40))
+    ]
+    assert main(["load", str(write(tmp_path / "starts.jsonl", starts)), "--lake", lake.root]) == 0
+    assert "QM1 and QM2 differ by +40 seconds" in " ".join(capsys.readouterr().err.split())
 
 
 def rows_of(lake, table, snapshot_id):
@@ -340,16 +331,16 @@ def test_an_object_takes_the_attributes_of_its_after_change_event(lake, load, tm
         before,
         config(10, "QM2", "Queue", queueName="ORDERS", queueType="Local", clusterName="K",
                clwlQueueRank=3, clwlUseq="Useq As Queue Mgr", usage="Normal"),
-        config(70, "QM2", "Channel", 2367, **receiver, clwlChannelWeight=20),
-        event(75, "QM1", "NEW.QM2", "RUNNING"),
-        config(76, "QM1", "Channel", 2369, **receiver | {"channelName": "TO.QM1"}),
+        config(77, "QM2", "Channel", 2367, **receiver, clwlChannelWeight=20),
+        event(77, "QM1", "NEW.QM2", "RUNNING"),
+        config(77, "QM1", "Channel", 2369, **receiver | {"channelName": "TO.QM1"}),
         config(77, "QM1", "Channel", 2367, **receiver | {"channelName": "NEW.QM1"}),
         config(200, "QM1", "Channel", **receiver | {"channelName": "NEW.QM1", "clusterName": "L"}),
         config(200, "QM2", "Queue", queueName="ORDERS", queueType="Local", clusterName=""),
         config(300, "QM2", "Queue", 2369, queueName="ORDERS", queueType="Local"),
     ]  # fmt: skip
     found = small(lake, load, tmp_path, events)
-    assert (found["rows"]["config_events"], found["timeline"]["snapshots"]) == (7, 4)
+    assert (found["rows"]["config_events"], found["event_snapshots"]) == (7, 4)
     first, second, third, fourth = sorted(
         x["snapshot_id"] for x in lake.rows("snapshots") if x["base"]
     )
@@ -406,22 +397,6 @@ FIELDS = st.dictionaries(
 def test_any_configuration_event_is_either_read_rejected_or_skipped(kind, reason, data):
     found = parse_mq_records(json.dumps(config(1, "QM1", kind, reason, **data)))
     assert len(found.records) + len(found.refused) + found.needless.total() == 1
-
-
-MOMENTS = st.lists(st.integers(0, 40).map(lambda x: START + timedelta(seconds=x)), max_size=30)
-
-
-@pytest.mark.quick
-@settings(deadline=None)
-@given(MOMENTS)
-def test_the_fewest_events_are_removed_to_put_the_rest_in_order(moments):
-    refused = {x.at for x in find_out_of_order(moments)}
-    kept = [x for at, x in enumerate(moments) if at not in refused]
-    assert kept == sorted(kept)
-    best = [1] * len(moments)
-    for at, moment in enumerate(moments):
-        best[at] += max((best[x] for x in range(at) if moments[x] <= moment), default=0)
-    assert len(kept) == max(best, default=0)
 
 
 @pytest.mark.quick

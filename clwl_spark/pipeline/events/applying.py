@@ -1,4 +1,4 @@
-"""Turn a lake's new events into snapshots, and warn of those that have no effect.
+"""Turn a lake's new events into snapshots, and warn of unknown channels and of clocks that differ.
 
 A *timeline* is the snapshots that events derive from an ingested one.
 """
@@ -6,7 +6,8 @@ A *timeline* is the snapshots that events derive from an ingested one.
 import structlog
 
 from clwl_spark.errors import first_names
-from clwl_spark.pipeline.events.timelines import update_timelines
+from clwl_spark.pipeline.events.clock_differences import channel_start_times, clock_differences
+from clwl_spark.pipeline.events.timelines import TimelineUpdate, update_timelines
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import columns as c
 
@@ -29,4 +30,20 @@ def apply_new_events(lake: Lake) -> int:
             "channels, so no message waits for them. Ingest their definitions"
         )
         structlog.get_logger().warning("unknown channels", why=why)
+    for update in updates:
+        _warn_of_clock_differences(update)
     return sum(len(update.added) for update in updates)
+
+
+def _warn_of_clock_differences(update: TimelineUpdate) -> None:
+    starts = channel_start_times(event for event, _ in update.events)
+    differences = [
+        f"{skew.qmgr} and {skew.other} differ by {skew.seconds:+.0f} seconds"
+        for skew in clock_differences(starts, update.senders)
+    ]
+    if differences:
+        why = (
+            f"channel starts show that the clocks of {first_names(differences)}. Event timestamps "
+            "are not corrected, so synchronize the clocks"
+        )
+        structlog.get_logger().warning("clocks differ", why=why)

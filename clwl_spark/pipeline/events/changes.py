@@ -692,15 +692,14 @@ class Estate:
             source = start[c.SOURCE] or ""
             self._emptied.append(RowChange(QUEUE_STATUS.name, depth, REMOVED, source))
 
-    def pop_changes(self, *, only_if_significant: bool) -> list[RowChange]:
+    def pop_changes(self) -> list[RowChange]:
         """Return the rows that have changed since they were last returned.
 
-        With `only_if_significant`, nothing is returned while only routine statuses have changed.
-        Those are kept for a later call.
+        Nothing is returned while only routine statuses have changed. Those stay for a later call.
         """
         object_changes = [*self._definitions.pop_changes(), *self._emptied]
         self._emptied = []
-        if only_if_significant and not (object_changes or self.statuses.is_significant):
+        if not (object_changes or self.statuses.is_significant):
             return []
         return [*self.statuses.pop_changes(), *object_changes]
 

@@ -33,7 +33,6 @@ from clwl_spark.tables import (
     STATUS_EVENTS,
     STATUS_TABLES,
     TABLE_CAPTURES,
-    TABLES,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ATTRIBUTES, ORIGIN
@@ -47,13 +46,10 @@ EVENT_TABLES: Final = (STATUS_EVENTS.name, CONFIG_EVENTS.name)
 
 
 class Events:
-    """A lake's events, with any `new` ones that are not stored yet."""
+    """A lake's stored events."""
 
-    def __init__(self, lake: Lake, new: Mapping[str, pa.Table] | None = None) -> None:
-        new = new or {}
+    def __init__(self, lake: Lake) -> None:
         self._tables = {table: lake.in_memory(table) for table in EVENT_TABLES}
-        for table in self._tables.keys() & new.keys():
-            self._tables[table] = _merged(table, self._tables[table], new[table])
         # MQ writes the same event for START CHANNEL as for a channel that connects. This sets
         # ORIGIN to say which it is.
         self._tables[STATUS_EVENTS.name] = resolve_starts(self._tables[STATUS_EVENTS.name])
@@ -93,13 +89,6 @@ class Events:
 def _event_order(event: Row) -> tuple[object, ...]:
     """Sort by time. At the same time, configuration events come before status events."""
     return event[AT], is_status_event(event), event[c.QMGR], event.get(c.CHANNEL) or ""
-
-
-def _merged(table: str, stored: pa.Table, new: pa.Table) -> pa.Table:
-    """Add new events to the stored ones. Of those with the same key, the last one stays."""
-    rows = pa.concat_tables([stored, new.select(stored.column_names).cast(stored.schema)])
-    keys = rows.select(TABLES[table].keys).to_pandas()
-    return rows.filter(~keys.duplicated(keep="last").to_numpy())
 
 
 def _times_of(tables: Iterable[pa.Table]) -> NDArray[np.int64]:

@@ -31,7 +31,6 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import EVENT_MARKS, GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.gates import JUDGED_AT, SNAPSHOT_LOADED_AT
-from clwl_spark.tables.loading import STEP_SECONDS
 from clwl_spark.tables.runs import OMITTED_HASH, OMITTED_SNAPSHOTS
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tables.topology import ADDED, CHANGE, REMOVED
@@ -231,12 +230,12 @@ def automatic_steps(lake: TableSource) -> dict[str, str]:
     """Map each step of an automatic timeline to its root, the whole snapshot that it starts from.
 
     A step is a snapshot that is stored as changes. A timeline is automatic if it was derived from
-    loaded events, and not requested with --timeline.
+    loaded events.
     """
     steps = lake.steps() if isinstance(lake, Lake) else {}
     marks = lake.in_memory(EVENT_MARKS.name).to_pylist() if steps else ()
-    # `event_marks` has a row for each root. Its STEP_SECONDS is 0 unless --timeline built it.
-    roots = {mark[c.SNAPSHOT_ID] for mark in marks if not mark[STEP_SECONDS]}
+    # `event_marks` has a row for each root.
+    roots = {mark[c.SNAPSHOT_ID] for mark in marks}
     return {step_id: step.root for step_id, step in steps.items() if step.root in roots}
 
 

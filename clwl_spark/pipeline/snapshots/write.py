@@ -23,11 +23,11 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import InputError, LakeStateError, TopologyError, UsageError
+from clwl_spark.errors import InputError, LakeStateError, TopologyError
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.snapshots.listing import automatic_steps
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import SnapshotHead, SnapshotRef, snapshot_catalog
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import stored_values
 from clwl_spark.snapshots.inspection import (
     IS_DELETED,
@@ -143,7 +143,7 @@ def _compare_heads(heads: _Heads, stored_heads: _Heads) -> _HeadChanges:
 
 
 def _require_unused(lake: Lake, snapshot_ids: frozenset[str]) -> None:
-    """Raise if a snapshot cannot change, as routing used it or a `--timeline` includes it."""
+    """Raise if a snapshot cannot change, as routing used it or a timeline includes it."""
     if not snapshot_ids:
         return
     require_no_timeline(lake, snapshot_ids)
@@ -444,26 +444,10 @@ class TimelineStep:
     changes: Sequence[RowChange]
 
 
-@dataclass(frozen=True, slots=True)
-class SnapshotLine:
-    """A whole snapshot, and the timeline that follows it as changes.
-
-    Attributes:
-        last: the timeline's last snapshot; the root if none follows.
-        last_from: when that one comes into force.
-        successor: the next valid whole snapshot, at which the timeline must end; None = none.
-    """
-
-    root: SnapshotHead
-    last: str
-    last_from: datetime
-    successor: SnapshotRef | None
-
-
-def write_timeline(lake: Lake, line: SnapshotLine, steps: Sequence[TimelineStep]) -> None:
+def write_timeline(lake: Lake, base: str, steps: Sequence[TimelineStep]) -> None:
     """Store a series of topology snapshots, each as its changes to the previous one.
 
-    Rows that a killed attempt has left are replaced.
+    They continue the timeline of `base`. Rows that a killed attempt has left are replaced.
     """
     if not steps:
         return
@@ -474,7 +458,7 @@ def write_timeline(lake: Lake, line: SnapshotLine, steps: Sequence[TimelineStep]
     changes = [row for step in steps for row in change_rows(step)]
     lake.append(SNAPSHOT_CHANGES.name, lake.arrow_rows(SNAPSHOT_CHANGES.name, changes))
 
-    heads = _heads_of_steps(steps, base=_read_head(lake, line.last))
+    heads = _heads_of_steps(steps, base=_read_head(lake, _last_of_timeline(lake, base)))
     lake.append(SNAPSHOTS.name, _as_head_table(lake, heads))
 
 
@@ -516,34 +500,12 @@ def _source_files(step: TimelineStep) -> str:
     return "; ".join(dict.fromkeys(files))
 
 
-def read_timeline(lake: Lake, base: str) -> SnapshotLine:
-    """Return the last snapshot that `clwl load --timeline` has built on snapshot `base`.
-
-    The result also has the next full snapshot, at which that series must end.
-    """
-    catalog = snapshot_catalog(lake)
-    # This raises an error if the snapshot is missing or half written.
-    root = catalog.whole(base)
-    steps = lake.steps()
-    if base in steps:
-        raise UsageError(
-            f"--timeline cannot start from snapshot '{base}' in {lake.root}, because an earlier "
-            "--timeline generated it. Specify the snapshot that that timeline starts from, "
-            f"'{steps[base].root}'"
-        )
-
+def _last_of_timeline(lake: Lake, base: str) -> str:
+    """Return the last step of a snapshot's timeline, or the snapshot itself if it has none."""
     # A step's `place` is its position after the root.
-    steps_on_base = [step for step in steps.values() if step.root == base]
-    last_step = max(steps_on_base, key=lambda step: step.place, default=None)
-    last_id = base if last_step is None else last_step.snapshot_id
-    last_head = _read_head(lake, last_id)
-
-    root_start = root.valid_from or 0
-    later_whole_snapshots = (
-        ref for ref in catalog.refs if ref.valid_from > root_start and ref.snapshot_id not in steps
-    )
-    successor = next(later_whole_snapshots, None)
-    return SnapshotLine(root, last_id, last_head[c.VALID_FROM], successor)
+    steps = [step for step in lake.steps().values() if step.root == base]
+    last_step = max(steps, key=lambda step: step.place, default=None)
+    return base if last_step is None else last_step.snapshot_id
 
 
 def _read_head(lake: Lake, snapshot_id: str) -> Row:
@@ -556,14 +518,14 @@ def require_unused_names(lake: Lake, steps: Iterable[TimelineStep]) -> None:
     for step in steps:
         if step.snapshot_id in existing:
             raise LakeStateError(
-                f"--timeline needs to create a snapshot named '{step.snapshot_id}', but that "
+                f"the events need to create a snapshot named '{step.snapshot_id}', but that "
                 f"already exists in {lake.root}; nothing was written. Drop it first with "
                 "`clwl snapshots --drop`."
             )
 
 
 def require_no_timeline(lake: Lake, snapshot_ids: Iterable[str]) -> None:
-    """Raise if a snapshot is in, or is the base of, a series built by `clwl load --timeline`."""
+    """Raise if a snapshot is in, or is the base of, a timeline that is not derived again."""
     names = sorted(snapshot_ids)
     steps = lake.steps() if names else {}
     if not steps:
@@ -574,8 +536,8 @@ def require_no_timeline(lake: Lake, snapshot_ids: Iterable[str]) -> None:
     for name in names:
         if name in steps or name in roots:
             raise LakeStateError(
-                f"snapshot '{name}' in {lake.root} is part of a timeline (a series built by `clwl "
-                "load --timeline`), so changing it would also change the later snapshots; "
+                f"snapshot '{name}' in {lake.root} is part of a timeline of events, so "
+                "changing it would also change the later snapshots; "
                 "nothing was written. Use another snapshot name."
             )
 
@@ -595,6 +557,6 @@ def require_no_later_steps(lake: Lake, snapshot_id: str) -> None:
         last = max(later, key=lambda step: step.place)
         raise LakeStateError(
             f"cannot drop snapshot '{snapshot_id}' in {lake.root}, because {len(later)} later "
-            "snapshot(s) were built on it by `clwl load --timeline`. Drop those first, starting "
+            "snapshot(s) were built on it from events. Drop those first, starting "
             f"with the last, '{last.snapshot_id}'; nothing was deleted"
         )

@@ -204,14 +204,6 @@ def test_the_next_job_covers_the_puts_that_a_later_capture_puts_in_doubt(lake, d
     assert unreported_changes(lake.tables).since <= at(1)
 
 
-def test_a_second_stop_proves_no_overflow_in_a_timeline_with_steps(lake, tmp_path):
-    Capture(0, SHOP_DOWN, {"SHOP": "ALTER QLOCAL(GATE) MAXDEPTH(2)"}).ingest(lake, tmp_path)
-    load(lake, tmp_path, SHOP_PUTS, [SECOND_STOP, (30.5, "BANK.WEST", "STOPPED")])
-    lake.load(timeline="s0", step="5m")
-    lake.route(hops=8)
-    assert progress(lake) == {"arrived_late": 3, "waiting": 1}
-
-
 def test_a_second_stop_sends_nothing_to_a_receiver_that_is_stopped(lake, day, tmp_path):
     (tmp_path / "receiver.json").write_text(event_text(at(20), "GATE", "SHOP.GATE", "STOPPED"))
     lake.load(tmp_path / "receiver.json")
@@ -280,18 +272,13 @@ def test_replies_keep_their_names_and_long_messages_fail_after_the_wait(lake, da
 
 
 @pytest.mark.core
-def test_timelines_are_rebuilt_when_a_snapshot_is_ingested_or_dropped(spark, lake, tmp_path):
+def test_timelines_are_rebuilt_when_a_snapshot_is_ingested_or_dropped(lake, tmp_path):
     def names():
         return sorted(x.snapshot_id[:4] for x in lake.table("snapshots").collect())
 
-    with cw.lake(tmp_path / "lake", spark=spark, settings={"apply_events": False}) as unapplied:
-        Capture(0).ingest(unapplied, tmp_path)
-        load(
-            unapplied,
-            tmp_path,
-            events=[(5, "BANK.WEST", "INACTIVE"), (30, "BANK.EAST", "RETRYING")],
-        )
-    assert names() == ["s0"]
+    Capture(0).ingest(lake, tmp_path)
+    load(lake, tmp_path, events=[(5, "BANK.WEST", "INACTIVE"), (30, "BANK.EAST", "RETRYING")])
+    assert names() == ["s0", "s0@2"]
     Capture(20).ingest(lake, tmp_path)
     assert names() == ["s0", "s20", "s20@"]
     lake.drop_snapshot("s20")
@@ -308,13 +295,3 @@ def test_stale_and_new_messages_of_one_snapshot_wait_on_their_own_paths(lake, da
     day(capture, puts=[put(21, "SHOP", "ORDERS")], events=[(20, "BANK.NORTH", "RUNNING")])
     day(puts=[put(41, "SHOP", "ORDERS")], events=[(10, "BANK.WEST", "STOPPED")])
     assert ends(lake) == {("waiting", "SHOP"): 2}
-
-
-def test_events_that_an_earlier_release_ignored_change_no_stored_choice(spark, lake, tmp_path):
-    with cw.lake(tmp_path / "lake", spark=spark, settings={"apply_events": False}) as earlier:
-        run_day(
-            earlier, tmp_path, Capture(0), puts=to_east([9]), events=[(5, "BANK.EAST", "STOPPED")]
-        )
-    shutil.rmtree(tmp_path / "lake/event_marks")
-    assert lake.restate().to_json()["messages"] == 0
-    assert ends(lake) == {("arrived", "EAST"): 1}

@@ -175,27 +175,3 @@ def test_a_doubt_counts_only_the_messages_of_its_time(results):
 def test_a_wait_ends_when_the_status_was_taken_and_not_with_the_last_dump(results):
     puts, _ = results
     assert max(put.delay_seconds or 0 for put in puts if put.qmgr == "NO_START") == 12 * 3600
-
-
-@pytest.mark.full
-@pytest.mark.slow
-def test_a_timeline_in_steps_follows_the_same_evidence(spark, tmp_path):
-    stops = Case(DELAY, (stop(9), stop(13.01), start(14)))
-    cases = {"ALTERED": CASES["ALTERED"], "TWO_STOPS": stops}
-    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
-        store_days(lake, tmp_path, cases)
-        lake.load(tmp_path / "records", timeline="day0")
-        lake.route(hops=8)
-        puts = lake.view("puts").collect()
-    for name, case in cases.items():
-        assert Counter(put.progress for put in puts if put.qmgr == name) == case.progress
-
-
-@pytest.mark.full
-def test_a_capture_ingested_without_dating_changes_stays_undated(spark, tmp_path):
-    path = tmp_path / "lake"
-    with cw.lake(path, spark=spark, create=True, settings={"date_changes": False}) as lake:
-        store_days(lake, tmp_path, {"ALTERED": CASES["ALTERED"]})
-    with cw.lake(path, spark=spark) as lake:
-        lake.ingest(tmp_path / "dumps1", "day1", valid_from="captured", time_zone=ZONE.key)
-        assert lake.table("snapshots").count() == 2
