@@ -110,6 +110,12 @@ RUNS: Final = Table(
             "null = duplicates are routed again",
             optional=True,
         ),
+        Column(
+            "duplicates_by_id",
+            "boolean",
+            "True if a duplicate had to have a message ID and the same object; null = false",
+            optional=True,
+        ),
         text("null_open_id", _NULL_OPEN_ID, optional=True),
         Column(
             "own_opens",
