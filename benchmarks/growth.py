@@ -42,7 +42,7 @@ START = datetime(2026, 1, 1, tzinfo=UTC)
 DAYS = 30
 BATCH = 20
 """Messages in a small batch."""
-CLWL = (sys.executable, "-P", "-m", "clwl_spark.cli")
+CLWL = (sys.executable, "-P", "-m", "clwl_spark")
 LIMITS = ("--set", "worker_memory_mib=64", "--set", "embedded_memory_mib=256")
 """Small limits, so that lakes of a few million messages exceed them."""
 Figures = dict[str, Any]

@@ -10,7 +10,7 @@ from clwl_spark.pipeline.route.run import WRITTEN
 from clwl_spark.store.creation import create_in_folder
 
 WORK: Final = Path("build/bench")
-CLWL: Final = ("-m", "clwl_spark.cli")
+CLWL: Final = ("-m", "clwl_spark")
 _CLUSTER: Final = ("--qmgrs", "50", "--queues", "20", "--instances", "8")
 
 

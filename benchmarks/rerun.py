@@ -37,7 +37,7 @@ def run_job(lake: str, puts: pa.Table, engine: str, added: int) -> Cost:
     period = f"{times['min'].date()}/{times['max'].date() + timedelta(days=1)}"
     job = "daily --topology dumps --records orders.parquet --feed orders --since changed --json"
     options = (f"--period={period}", f"--lake={lake}", f"--engine={engine}")
-    cost, result = measure("-m", "clwl_spark.cli", *job.split(), *options)
+    cost, result = measure("-m", "clwl_spark", *job.split(), *options)
     change = result["load"]["feed"]
     if (change["added"], change["removed"]) != (added, 0):
         sys.exit(f"expected {added} added puts, got {change}")

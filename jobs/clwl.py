@@ -1,7 +1,7 @@
 """Run any command as a spark-submit job: `spark-submit jobs/clwl.py COMMAND ...`.
 
 The job uses spark-submit's session, master and memory. Options, output and exit codes are the same
-as for `clwl COMMAND`. The other scripts in this folder each run one command.
+as for `clwl COMMAND`.
 """
 
 import sys

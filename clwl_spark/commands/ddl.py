@@ -104,7 +104,7 @@ def main(common: Common, options: DdlOptions) -> int:
     """Print the SQL that creates a lake's tables, without running it.
 
     Use this when someone else has to create the tables for you. With --catalog, the SQL also
-    creates the schema and the views. `clwl init --ddl` prints the same statements.
+    creates the schema and the views.
 
     [bold]Examples[/bold]
 

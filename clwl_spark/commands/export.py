@@ -36,11 +36,6 @@ class ExportOptions(Options):
         "Export only this queue manager's own definitions and the cluster objects that it knows "
         "about.",
     )
-    format: str = flag("--format FORMAT", "Output format. Only mqsc is supported.", default="mqsc")
-
-    def __post_init__(self) -> None:
-        if self.format != "mqsc":
-            raise UsageError(f"--format {self.format} is not supported; use mqsc")
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl export` reads: those that hold snapshots' MQ objects."""
@@ -54,14 +49,12 @@ class ExportResult:
     """The files or texts of an export, and the rows that MQSC cannot express."""
 
     snapshot_id: str
-    format: str
     summary: ExportSummary
 
     def to_json(self) -> dict[str, Any]:
         """Return the MQSC files written and the rows left out, for `clwl export --json`."""
         return {
             "snapshot_id": self.snapshot_id,
-            "format": self.format,
             "files": [str(path) for path in self.summary.files],
             "rows": self.summary.rows,
             "left_out": [asdict(omission) for omission in self.summary.left_out],
@@ -75,7 +68,7 @@ def run(context: Context, options: ExportOptions) -> ExportResult:
     from clwl_spark.snapshots.export import export_snapshot
 
     summary = export_snapshot(context.source, options.snapshot, options.qmgr, options.out)
-    result = ExportResult(options.snapshot, options.format, summary)
+    result = ExportResult(options.snapshot, summary)
     logged = result.to_json() | {"left_out": len(summary.left_out)}
     structlog.get_logger().info("exported", **logged)
     return result

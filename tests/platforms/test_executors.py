@@ -150,7 +150,7 @@ def test_the_daily_job_in_s3_survives_a_killed_executor_and_driver(store, tmp_pa
 
 
 def test_the_remedy_is_named(tmp_path):
-    words = [JOBS / "route.py", "--lake", generated(tmp_path / "lake"), "--engine", "spark"]
+    words = [JOBS / "clwl.py", "route", "--lake", generated(tmp_path / "lake"), "--engine", "spark"]
     words += ["--set", "state_partitions=2"]
     few = [*FEW_TASKS, *(f"--conf={x}={y}" for x, y in INTERPRETED.items())]
     done = submitted(tmp_path, "local[1]", python_without_clwl(tmp_path), *few, *words)

@@ -77,8 +77,8 @@ def test_the_example_job_needs_no_delta(platform, tmp_path):
 
 @pytest.mark.parametrize(("delta", "exit_code"), [(None, 3), ("3.1.0", 3), ("3.2.1", 0)])
 def test_a_job_for_a_lake_needs_delta_3_2(delta, exit_code, platform, tmp_path):
-    job = ROOT / "jobs" / "init.py"
-    done = platform.run(tmp_path, *platform.submit(delta), job, "--lake=lake")
+    job = ROOT / "jobs" / "clwl.py"
+    done = platform.run(tmp_path, *platform.submit(delta), job, "init", "--lake=lake")
     is_rejected = exit_code == SetupError.exit_code
     assert done.returncode == exit_code, done.stderr[-3000:]
     assert ("Delta Lake 3.2 or 3.3" in done.stderr) is is_rejected

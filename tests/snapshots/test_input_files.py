@@ -6,10 +6,11 @@ import sys
 from pathlib import Path
 
 import pytest
+from support.estates.readings import read_sources
 
 from clwl_spark.errors import IngestError
 from clwl_spark.snapshots import input_files
-from clwl_spark.snapshots.input_files import find_sources, read_sources
+from clwl_spark.snapshots.input_files import find_sources
 from clwl_spark.snapshots.qmgr_update import Neighbours
 
 QUEUE = "DEFINE QLOCAL(APP.Q)\n"

@@ -9,14 +9,14 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from support.estates.readings import combine, read_text
+from support.estates.readings import combine, read_sources, read_text
 from support.random_cases.seed import SEED
 
 from clwl_spark.analyses.assertions.files import load_assertions
 from clwl_spark.checks.gates.suite_files import read_yaml
 from clwl_spark.logs import ignore_progress
 from clwl_spark.paths.changes.parser import parse_change
-from clwl_spark.snapshots.input_files import find_sources, read_sources
+from clwl_spark.snapshots.input_files import find_sources
 from clwl_spark.text import limits
 from clwl_spark.text.encoding import decode
 from clwl_spark.text.limits import LimitError

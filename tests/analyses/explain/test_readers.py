@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 from mq.read.mqsc_texts import HEADER, session, two_columns
+from support.gates_on_rows import run_gates_on_rows
 
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers
 from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
@@ -14,7 +15,6 @@ from clwl_spark.analyses.incident.evidence import PutFilter
 from clwl_spark.analyses.incident.incident import IncidentQuestion, investigate_incident
 from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
-from clwl_spark.checks.gates.validate import run_gates_on_rows
 from clwl_spark.checks.gates.views import read_gate_tables
 from clwl_spark.paths.network import open_network
 from clwl_spark.paths.readers import readers_at
@@ -121,8 +121,7 @@ def test_unknown_triggered_aliased_shared_and_transmission_queues(lake, name, st
 def test_lint_names_the_same_instances(lake):
     gates = load_gates(GateScope.TOPOLOGY).only_lint()
     rows = {
-        x.gate: x.found.rows
-        for x in run_gates_on_rows(None, read_gate_tables(lake, "S1", 999), gates)
+        x.gate: x.found.rows for x in run_gates_on_rows(read_gate_tables(lake, "S1", 999), gates)
     }
     unread = {(x["qmgr"], x["queue"]) for x in rows["instance-without-reader"]}
     assert unread == {("C", "WORK"), ("C", "IDLE"), ("B", "BASE")}

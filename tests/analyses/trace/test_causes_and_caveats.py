@@ -6,7 +6,7 @@ from support.estates.readings import read_texts
 
 from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain_cached
 from clwl_spark.analyses.trace import TraceRequest, trace
-from clwl_spark.api.answers import Traced
+from clwl_spark.api.results import TraceResult
 from clwl_spark.paths.model import Put
 from clwl_spark.snapshots import snapshot
 from clwl_spark.snapshots.channel_links import channel_links
@@ -234,13 +234,13 @@ def test_a_sender_leads_to_the_receiver_of_its_name_unless_that_is_ambiguous(lak
 
 
 def test_an_alias_of_a_topic_is_followed_to_the_subscribers(lake):
-    found = Traced(trace(lake, TraceRequest(Put("APP", "TICKER"))))
+    found = TraceResult(trace(lake, TraceRequest(Put("APP", "TICKER"))))
     assert found.subscriptions[["qmgr", "sub_name"]].to_numpy().tolist() == [["STORE", "WATCH"]]
     assert "WATCH" in repr(found)
 
 
 def test_the_copy_of_a_streaming_queue_is_traced_apart_from_the_message(lake):
-    found = Traced(trace(lake, TraceRequest(Put("APP", "LEDGER"))))
+    found = TraceResult(trace(lake, TraceRequest(Put("APP", "LEDGER"))))
     document = found.trace.to_json()
     (copy,) = document["copies"]
     assert (ends(document), ends(copy)) == ({("APP", "LEDGER"): 1}, {("STORE", "ORDERS"): 1})

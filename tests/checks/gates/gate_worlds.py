@@ -20,11 +20,11 @@ from support.estates.small_worlds import (
     sender,
     topic,
 )
+from support.gates_on_rows import run_gates_on_rows
 
 from clwl_spark.checks.gates import views
 from clwl_spark.checks.gates.results import GateResult, GateVerdict
 from clwl_spark.checks.gates.suites import Gates
-from clwl_spark.checks.gates.validate import run_gates_on_rows
 from clwl_spark.checks.gates.views import (
     QUEUE_STATUS_BEFORE,
     SNAPSHOT_TABLES,
@@ -164,7 +164,7 @@ def judged(world: World, gates: Gates, spark=None) -> list[GateResult]:
     good = good_world()
     there = tuple(x for x in gates.expectations if world[x.table] != good[x.table])
     gates = Gates(there, gates.rules)
-    return run_gates_on_rows(None, rows_of(world, spark), gates)  # type: ignore[arg-type]  (all is in memory)
+    return run_gates_on_rows(rows_of(world, spark), gates)
 
 
 def complaints(world: World, gates: Gates, spark=None) -> set[str]:

@@ -12,10 +12,10 @@ from checks.gates.gate_worlds import (
 )
 from checks.gates.mutants import LINT, MUTANTS, ON_PATHS
 from support.estates.small_worlds import alias, qmgr, queue, rcvr, remote, sender
+from support.gates_on_rows import run_gates_on_rows
 
 from clwl_spark.checks.gates.results import GateScope, GateVerdict
 from clwl_spark.checks.gates.suites import Gates, load_gates
-from clwl_spark.checks.gates.validate import run_gates_on_rows
 
 GATES = load_gates(GateScope.TOPOLOGY)
 LARGE_CLUSTERS = {"cluster-size", "channels-of-queue-manager"}
@@ -47,7 +47,7 @@ def test_every_gate_has_a_mutant():
 
 
 def test_no_gate_says_anything_of_a_good_snapshot():
-    results = run_gates_on_rows(None, rows_of(good_world()), GATES)
+    results = run_gates_on_rows(rows_of(good_world()), GATES)
     assert {x.gate: x.found.error for x in results if x.verdict != GateVerdict.PASSED} == {}
     assert [x.gate for x in results] == GATES.ids
 

@@ -1,33 +1,17 @@
-import importlib.util
+import runpy
+import sys
 from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.quick
 
-JOBS = Path(__file__).parents[3] / "jobs"
-COMMANDS = sorted(set(JOBS.glob("*.py")) - set(JOBS.glob("*_orders.py")))
-
-
-def job(name):
-    spec = importlib.util.spec_from_file_location(f"job_{name}", JOBS / f"{name}.py")
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module.main
+SCRIPT = Path(__file__).parents[3] / "jobs" / "clwl.py"
 
 
-@pytest.mark.usefixtures("spark")
-def test_the_ingest_job_ends_with_the_commands_exit_code(capsys, tmp_path):
-    missing = str(tmp_path / "none.txt")
-    words = [missing, "--snapshot", "s", "--lake", str(tmp_path / "lake")]
-    assert job("ingest")(words) == 2
-    assert capsys.readouterr().err.startswith("clwl: ")
-
-
-@pytest.mark.quick
-@pytest.mark.parametrize("path", COMMANDS, ids=lambda path: path.stem)
-def test_a_job_is_the_command_of_its_name(capsys, path):
-    is_any = path.stem == "clwl"
-    assert job(path.stem)([*(["route"] if is_any else []), "--help"]) == 0
-    named = "route" if is_any else path.stem.strip("_").replace("_", "-")
-    assert f"Usage: clwl {named} " in capsys.readouterr().out
+@pytest.mark.parametrize(("option", "exit_code"), [("--help", 0), ("--no-such-option", 2)])
+def test_the_script_exits_with_the_code_of_its_command(monkeypatch, option, exit_code):
+    monkeypatch.setattr(sys, "argv", [str(SCRIPT), "route", option])
+    with pytest.raises(SystemExit) as exited:
+        runpy.run_path(str(SCRIPT), run_name="__main__")
+    assert exited.value.code == exit_code

@@ -1,7 +1,7 @@
 """One script and qm.ini give a uniform cluster, however the files are arranged."""
 
 import pytest
-from support.estates.readings import combine
+from support.estates.readings import combine, read_sources
 
 from clwl_spark.errors import IngestError, UsageError
 from clwl_spark.logs import ignore_progress
@@ -186,5 +186,5 @@ def test_many_files_are_ingested_and_exported_as_a_uniform_cluster(spark, tmp_pa
     assert summary.rows["cluster_channels"] == 2
     export_snapshot(lake, "S", None, tmp_path / "out")
     sources = input_files.find_sources([tmp_path / "out"])
-    reading = combine(input_files.read_sources(sources, ignore_progress))
+    reading = combine(read_sources(sources, ignore_progress))
     assert cells(reading, "queue_managers", "uniform_cluster") == [("Farm",)] * 2

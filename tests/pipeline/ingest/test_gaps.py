@@ -7,12 +7,13 @@ from pathlib import Path
 import pytest
 from support.estates.nightly import at
 from support.estates.nightly_dumps import DUMP_FAULTS, HOSTS, cut, list_members, write_capture
+from support.estates.readings import read_sources
 from support.random_cases.seed import SEED
 
 from clwl_spark.logs import ignore_progress
 from clwl_spark.pipeline.ingest.gaps import GapPolicy, GapSearch, Previous
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
-from clwl_spark.snapshots.input_files import find_definition_sources, read_sources
+from clwl_spark.snapshots.input_files import find_definition_sources
 from clwl_spark.snapshots.reading import read_snapshot
 
 pytestmark = pytest.mark.core

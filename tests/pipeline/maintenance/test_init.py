@@ -120,18 +120,12 @@ def test_existing_tables_keep_their_rows_and_get_the_optional_columns(capsys, la
 
 
 def test_ddl_is_printed_as_json_and_needs_a_named_lake(capsys):
-    told = document(capsys, ["init", "--ddl", "--catalog", "a.b"])
+    told = document(capsys, ["ddl", "--catalog", "a.b"])
     assert told["ddl"].keys() == TABLES.keys()
     assert told["schema"] == "CREATE SCHEMA IF NOT EXISTS `a`.`b`"
     assert told["views"].keys() == all_views().keys()
-    assert main(["init", "--ddl"]) == 2
+    assert main(["ddl"]) == 2
     assert "no lake specified" in capsys.readouterr().err
-
-
-def test_the_ddl_command_prints_the_same_as_init_with_ddl(capsys):
-    told = document(capsys, ["ddl", "--catalog", "main.mq"])
-    assert told["ddl"].keys() == TABLES.keys()
-    assert told == document(capsys, ["init", "--ddl", "--catalog", "main.mq"])
 
 
 def test_tags_are_quoted_and_allowed_only_for_catalogs(capsys):

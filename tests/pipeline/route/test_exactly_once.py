@@ -91,7 +91,7 @@ def test_another_algorithm_is_refused(killed: Killed) -> None:
 def test_only_one_of_two_concurrent_runs_routes(killed: Killed, tmp_path: Path) -> None:
     """The other one ends with a sentence, or finds nothing left."""
     world = killed.copy(tmp_path / "lake")
-    command = ["-m", "clwl_spark.cli", "route", "--lake", world.lake.root, "--engine", "embedded"]
+    command = ["-m", "clwl_spark", "route", "--lake", world.lake.root, "--engine", "embedded"]
     command.append(f"--hops={world.hops}")
     both = [
         subprocess.Popen([sys.executable, *command], stderr=subprocess.PIPE, stdout=subprocess.PIPE)

@@ -51,12 +51,12 @@ def test_a_wheel_has_what_a_platform_runs_and_what_its_commands_read(two):
     (wheel,) = [x for x in two[0] if x.suffix == ".whl"]
     names = set(zipfile.ZipFile(wheel).namelist())
     wanted = {
-        "jobs/clwl.py", "jobs/route.py", "conf/cluster.toml", "conf/platforms/databricks.yml",
+        "jobs/clwl.py", "conf/cluster.toml", "conf/platforms/databricks.yml",
         "conf/monitoring/grafana.json", "notebooks/before_a_change.ipynb", "default.toml",
         "gates/health.yml", "pipeline/views/sql/routed_messages.sql",
     }  # fmt: skip
     assert {f"clwl_spark/{x}" for x in wanted} <= names
     info = next(x for x in names if x.endswith("/METADATA"))
     text = zipfile.ZipFile(wheel).read(info).decode()
-    for extra in ("all", "embedded", "gates", "report", "spark"):
+    for extra in ("all", "spark"):
         assert f"Provides-Extra: {extra}\n" in text

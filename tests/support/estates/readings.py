@@ -5,9 +5,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from clwl_spark.errors import IngestError
+from clwl_spark.logs import OnProgress
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.mq.read.records import FileState, Reject
 from clwl_spark.mq.read.texts import FileReading, parse_file
+from clwl_spark.snapshots.input_files import Sources, read_with_notes
 from clwl_spark.snapshots.qmgr_rows import row_owner
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, UpdatedRows, apply_qmgr_files
 
@@ -122,3 +124,8 @@ def _key(table: str, row: Mapping[str, Any]) -> tuple[Any, ...]:
 
 def _told(row: Mapping[str, Any]) -> list[str]:
     return [x for x in row if x not in ("source", "altered")]
+
+
+def read_sources(sources: Sources, on_progress: OnProgress) -> list[FileReading]:
+    readings, _notes = read_with_notes(sources, on_progress)
+    return readings

@@ -131,7 +131,7 @@ def clwl(
     """
     if not (fault or alone):
         return _here(*words)
-    program = [str(_FAULTY_SCRIPT), fault] if fault else ["-m", "clwl_spark.cli"]
+    program = [str(_FAULTY_SCRIPT), fault] if fault else ["-m", "clwl_spark"]
     command = [sys.executable, *program, *words]
     return subprocess.run(
         command,

@@ -88,7 +88,7 @@ def test_untidy_rows_are_normalized_whenever_they_arrive(spark, tmp_path, monkey
         return result
 
     monkeypatch.setattr(PlanProvider, step, step_then_append)
-    summary = _routed(lake, "arrow")  # an alias of spark
+    summary = _routed(lake, "spark")
 
     assert (summary.engine, summary.outcomes, summary.rejected) == ("spark", 12, 2)
     assert _results(lake) == _results(embedded)
