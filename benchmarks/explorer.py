@@ -36,7 +36,9 @@ class Server:
     """A running `clwl serve`."""
 
     def __init__(self, url: str, pid: int) -> None:
-        self._url, self._process, self._session = url, psutil.Process(pid), requests.Session()
+        self._url, _, token = url.partition("?token=")
+        self._process, self._session = psutil.Process(pid), requests.Session()
+        self._session.headers["Authorization"] = f"Bearer {token}"
         self._session.trust_env = False
 
     def get(self, path: str, **parameters: object) -> Any:  # noqa: ANN401

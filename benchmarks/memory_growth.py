@@ -85,12 +85,15 @@ def serve(periods: int) -> Iterator[float]:
     with cw.lake("lake", create=True, engine="embedded") as lake:
         store_day(lake, 0)
     with running("serve", "--port", "0", "--timeout", "600", "--no-browser") as server:
-        url = server.stdout.readline().split()[-1]
+        url, _, token = server.stdout.readline().split()[-1].partition("?token=")
+        headers = {"Authorization": f"Bearer {token}"}
         for number in range(periods):
             since = NIGHTLY["at"](0, 9) + timedelta(minutes=number + 1)
             period = {"since": since.isoformat(), "until": (since + timedelta(hours=3)).isoformat()}
             for route in PERIOD_ROUTES:
-                requests.get(f"{url}api/{route}", period, timeout=600).raise_for_status()
+                requests.get(
+                    f"{url}api/{route}", period, headers=headers, timeout=600
+                ).raise_for_status()
             yield private_mib(server.pid)
 
 

@@ -5,7 +5,7 @@ import re
 import secrets
 import socket
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Final, Self
 
@@ -52,38 +52,49 @@ def _is_loopback(host: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """The accepted Host names besides loopback, and the token that requests must carry, if any."""
+    """The token that every request must carry, and the accepted Host names besides loopback.
 
+    Loopback needs the token too, because every user of the machine can connect to it.
+
+    Attributes:
+        tickets: unused stand-ins for the token, each of which signs in one browser.
+    """
+
+    token: str = field(repr=False)
     hosts: frozenset[str] = frozenset()
-    token: str | None = None
+    tickets: set[str] = field(default_factory=set, repr=False)
 
     @classmethod
     def for_address(cls, host: str, names: Collection[str] = (), token: str | None = None) -> Self:
         """Return the web server's access rules: its accepted Host names and its token.
 
-        A token is required, and generated if none is given, when other machines may reach the
-        server.
-
         Args:
             host: the address that the server listens on.
             names: other names of the server, such as that of a reverse proxy.
-            token: required on every address if it is given.
+            token: the user's own; a random one is generated if it is missing or empty.
         """
+        token = token or secrets.token_urlsafe(24)
         if _is_loopback(host) and not names:
-            return cls(token=token or None)
-        hosts = frozenset(name.lower() for name in (host, socket.gethostname(), *names))
-        return cls(hosts, token or secrets.token_urlsafe(24))
+            return cls(token)
+        return cls(token, frozenset(name.lower() for name in (host, socket.gethostname(), *names)))
+
+    def single_use_url(self, url: str) -> str:
+        """Return the explorer's URL with a ticket instead of the token, to start a browser with.
+
+        Other users of the machine can read a browser's command line for as long as it runs.
+        """
+        ticket = secrets.token_urlsafe(24)
+        self.tickets.add(ticket)
+        return f"{url.partition('?')[0]}?token={ticket}"
 
     def accepts(self, host_header: str) -> bool:
         """Return whether a request's Host header is allowed, which prevents DNS rebinding.
 
-        If the server requires a token, any IP address is allowed too.
+        Any IP address is allowed, because rebinding needs a name.
         """
         match = _HOST.fullmatch(host_header.lower())
         name = match[1] or match[2] if match else ""
-        return (
-            _is_loopback(name) or name in self.hosts or bool(self.token and _parse_ip_address(name))
-        )
+        return name == "localhost" or name in self.hosts or bool(_parse_ip_address(name))
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,11 +139,12 @@ class Guard:
         A token in the page's URL is moved to a cookie by a redirect, so that URLs can be shared.
         """
         token = self.access.token
-        if token is None:
-            return None
         # Cookies are not kept apart by port, and one machine may run several explorers.
         cookie = f"clwl-{request.url.port or 0}"
         in_url = request.query_params.get("token") if request.scope["path"] == "/" else None
+        if in_url in self.access.tickets:
+            self.access.tickets.remove(in_url)
+            return self._move_token_to_cookie(request, cookie, token)
         bearer = request.headers.get("authorization", "").removeprefix("Bearer ")
         presented = in_url or bearer or request.cookies.get(cookie, "")
         if not secrets.compare_digest(presented.encode(), token.encode()):

@@ -143,13 +143,13 @@ def listen(host: str, port: int | None) -> socket.socket:
 
 
 def url_of(listener: socket.socket, access: Access) -> str:
-    """Return the web server's URL, with the access token if one is required."""
+    """Return the web server's URL, with the access token."""
     host, port = listener.getsockname()[:2]
     if ip_address(host).is_unspecified:
         host = socket.gethostname()
-    query = f"?{urlencode({'token': access.token})}" if access.token else ""
+    query = urlencode({"token": access.token})
     address = f"[{host}]" if ":" in host else host
-    return f"http://{address}:{port}/{query}"
+    return f"http://{address}:{port}/?{query}"
 
 
 def server_for(app: Guard) -> uvicorn.Server:

@@ -47,7 +47,10 @@ def browser():
 def page(browser):
     """A page that fails the test on a script error, an alert or a request to another host."""
     problems = []
-    with browser.new_context(viewport={"width": 1366, "height": 768}) as context:
+    with browser.new_context(
+        viewport={"width": 1366, "height": 768},
+        extra_http_headers={"Authorization": f"Bearer {served_lakes.TOKEN}"},
+    ) as context:
         page = context.new_page()
         page.set_default_timeout(1000 * served_lakes.TIMEOUT_SECONDS)
         page.on("pageerror", problems.append)

@@ -155,26 +155,34 @@ def test_requests_are_checked(client, path, options, status):
 
 
 @pytest.mark.quick
-def test_only_loopback_needs_no_token():
-    assert [Access.for_address(x).token for x in ("127.0.0.1", "::1", "localhost")] == [None] * 3
-    tokens = {Access.for_address(x).token for x in ("0.0.0.0", "", "::", "mq.example")}  # noqa: S104
-    assert len(tokens - {None}) == 4
+def test_every_address_gets_a_token_of_its_own():
+    hosts = ("127.0.0.1", "::1", "localhost", "0.0.0.0", "", "::", "mq.example")  # noqa: S104
+    tokens = {Access.for_address(host, token=given).token for host in hosts for given in (None, "")}
+    assert len(tokens - {None, ""}) == 2 * len(hosts)
     behind_proxy = Access.for_address("127.0.0.1", ["MQ.example"])
     assert behind_proxy.token
     assert behind_proxy.accepts("mq.example:443")
     assert not behind_proxy.accepts("other.example")
 
 
+@pytest.mark.core
 def test_a_token_is_accepted_as_a_header_or_once_in_the_url(spark, tmp_path):
-    with served_lakes.serving(
-        spark, tmp_path, Access.for_address("127.0.0.1", (), "right")
-    ) as client:
-        for path in ("", "?token=wr%C3%B6ng", "api/lake", "api/openapi.json"):
-            assert client.send(path).status_code == 401
-        assert client.send("api/lake", headers={"Authorization": "Bearer right"}).ok
-        page = client.send("?token=right&view=traffic")
+    access = Access.for_address("127.0.0.1")
+    with served_lakes.serving(spark, tmp_path, access) as client:
+        for path in ("", "?token=", "?token=wr%C3%B6ng", "api/lake", "api/openapi.json"):
+            assert client.send(path, token=None).status_code == 401
+        assert client.send("api/lake", token=access.token).ok
+        page = client.send(f"?token={access.token}&view=traffic", token=None)
         assert (page.status_code, page.url) == (200, f"{client.url}?view=traffic")
-        assert client.send("api/lake", cookies=page.history[0].cookies).ok
+        assert client.send("api/lake", token=None, cookies=page.history[0].cookies).ok
+
+
+def test_the_url_that_starts_a_browser_works_only_once(spark, tmp_path):
+    access = Access.for_address("127.0.0.1")
+    with served_lakes.serving(spark, tmp_path, access) as client:
+        query = access.single_use_url(f"{client.url}?token={access.token}").removeprefix(client.url)
+        assert access.token not in query
+        assert [client.send(query, token=None).status_code for _ in range(2)] == [200, 401]
 
 
 @pytest.mark.slow

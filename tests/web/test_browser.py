@@ -210,7 +210,11 @@ def test_served_files_have_no_age_and_their_commands_run(page, tmp_path, monkeyp
         [sys.executable, "-m", "clwl_spark", *serve], stdout=subprocess.PIPE
     ) as x:
         try:
-            page.goto(f"{x.stdout.readline().decode().split()[-1]}?view=traffic")
+            printed_url = x.stdout.readline().decode().split()[-1]
+            page.context.set_extra_http_headers({})  # Only the printed link signs in.
+            assert page.request.get(printed_url.partition("?")[0] + "api/lake").status == 401
+            page.goto(f"{printed_url}&view=traffic")
+            assert "token" not in page.url
             expect(page.locator("#age")).to_have_text("Status of unknown age")
             run_shown_command(page)
         finally:

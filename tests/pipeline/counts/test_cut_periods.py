@@ -77,7 +77,10 @@ def progress(minutes):
 def test_the_report_and_the_explorer_count_only_the_period(lake, period, progress, tmp_path):
     assert lake.report(tmp_path, **period).is_file()
     with lake.serve(port=0, **period) as explorer:
-        traffic = requests.get(f"{explorer.url}api/traffic", timeout=300).json()
+        address, _, token = explorer.url.partition("?token=")
+        headers = {"Authorization": f"Bearer {token}"}
+        assert requests.get(f"{address}api/traffic", timeout=300).status_code == 401
+        traffic = requests.get(f"{address}api/traffic", headers=headers, timeout=300).json()
     assert traffic["progress"]["arrived"] == progress["arrived"] + progress["arrived_late"]
     assert traffic["progress"]["arrived_late"] == progress["arrived_late"]
     assert traffic["progress"]["failed"] == progress["failed"]

@@ -17,6 +17,7 @@ TIMEOUT_SECONDS = 300
 """Long enough for a first answer on a busy machine."""
 HOSTILE = "=1+1/<img src=x onerror=alert(1)>/\"a' $(id) &b=c"
 """A topic string that is a formula, markup, a shell command and a URL parameter."""
+TOKEN = "token-of-the-tests"  # noqa: S105
 MARKUP = "<img src=x onerror=alert(3)>"
 LONG_NAMES = [f"PAYMENTS.EUROPE.REGION.{x}.PRODUCTION.PRIMARY.QMGR" for x in "AB"]
 
@@ -134,8 +135,10 @@ class Client:
     def __init__(self, url):
         self.url = url
 
-    def send(self, path, method="GET", **options):
+    def send(self, path, method="GET", token=TOKEN, **options):
         with requests.Session() as session:
+            if token:
+                session.headers["Authorization"] = f"Bearer {token}"
             session.trust_env = False  # no proxy for loopback
             return session.request(method, self.url + path, timeout=TIMEOUT_SECONDS, **options)
 
@@ -149,10 +152,10 @@ class Client:
 def serving(spark, lake, access=None, limits=None):
     settings = read_settings(None, [], {"lake": str(lake)})
     with open_context(settings, spark=spark) as context, listen("127.0.0.1", 0) as listener:
-        app = create_app(
-            context, access or Access(), limits or RequestLimits(seconds=TIMEOUT_SECONDS)
-        )
-        client, server = Client(url_of(listener, Access())), server_for(app)
+        access = access or Access(TOKEN)
+        app = create_app(context, access, limits or RequestLimits(seconds=TIMEOUT_SECONDS))
+        client = Client(url_of(listener, access).partition("?")[0])
+        server = server_for(app)
         thread = threading.Thread(target=server.run, args=([listener],))
         thread.start()
         try:
