@@ -100,11 +100,8 @@ class Mark:
 
 def read_mark(lake: Lake, table: Table) -> Mark:
     """Return the newest mark in a table. Without one, nothing is covered."""
-    try:
-        is_stored = lake.memory is None and lake.exists(table.name)
-        return _parse_mark(lake.greatest(table.name, MARK_ID) if is_stored else [])
-    except (PySparkException, Py4JJavaError):  # A reader may have been granted only older tables.
-        return Mark()
+    is_stored = lake.memory is None and lake.exists(table.name)
+    return _parse_mark(lake.greatest(table.name, MARK_ID) if is_stored else [])
 
 
 def read_mark_in_folder(root: str, table: str) -> Mark:

@@ -151,17 +151,18 @@ def test_a_reader_who_may_not_read_a_table_gets_its_answer_with_a_doubt(lake, mo
     assert kinds(answer["doubts"]) == {"NOT_CHECKED"}
 
 
-def test_a_reader_who_may_not_read_the_waits_gets_a_doubt(lake, monkeypatch, capsys):
+@pytest.mark.parametrize("is_hidden", [False, True])
+def test_a_reader_who_may_not_read_the_waits_gets_no_answer(lake, monkeypatch, capsys, is_hidden):
     exists = Lake.exists
 
     def exists_if_granted(self, table):
-        if table == "held_counts":
+        if table == "held_counts" and not is_hidden:
             raise AnalysisException("permission denied")
-        return exists(self, table)
+        return table != "held_counts" and exists(self, table)
 
     monkeypatch.setattr(Lake, "exists", exists_if_granted)
-    assert main(["ask", "arrivals", f"--lake={lake.tables.root}", "--json"]) == 0
-    assert kinds(json.loads(capsys.readouterr().out)["doubts"]) == {"NOT_CHECKED"}
+    assert main(["ask", "arrivals", f"--lake={lake.tables.root}", "--json"]) > 1
+    assert "arrived" not in capsys.readouterr().out
 
 
 def test_changes_before_a_date_are_flagged_and_left_to_the_next_job(lake):

@@ -1,4 +1,4 @@
-"""A reader can do without the tables of waits and records, but must not ignore a failed read."""
+"""A reader that cannot read the tables of waits and records fails, because they change answers."""
 
 from unittest.mock import Mock
 
@@ -35,26 +35,15 @@ def failing_lake(error):
 @pytest.mark.parametrize(
     "error",
     [
-        AnalysisException("[TABLE_OR_VIEW_NOT_FOUND] The table or view cannot be found."),
         AnalysisException("[INSUFFICIENT_PERMISSIONS] User does not have SELECT on Table 'mq.t'."),
         JavaError('ApiException: getTable call failed with: 403 - "PERMISSION_DENIED"'),
         JavaError("java.lang.SecurityException: User does not have permission SELECT on table"),
-    ],
-)
-def test_a_missing_or_denied_table_counts_as_empty(has_rows, error):
-    assert not has_rows(failing_lake(error))
-
-
-@pytest.mark.parametrize("has_rows", [has_held, has_records_of_messages])
-@pytest.mark.parametrize(
-    "error",
-    [
         JavaError("SparkException: Job aborted due to stage failure: ExecutorLostFailure"),
         JavaError("java.io.FileNotFoundException: /lake/part-0.parquet (Permission denied)"),
         PySparkException("[FAILED_READ_FILE.NO_HINT] part-0.parquet: Permission denied"),
         AnalysisException("[DELTA_VERSIONS_NOT_CONTIGUOUS] Versions are not contiguous."),
     ],
 )
-def test_any_other_failure_to_read_is_raised(has_rows, error):
+def test_a_denied_or_failed_read_is_raised(has_rows, error):
     with pytest.raises(type(error)):
         has_rows(failing_lake(error))

@@ -10,19 +10,16 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Final
 
-from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.paths.model import StoredCause
 from clwl_spark.pipeline.backlogs.corrections.records import PUT_KEY, has_records
 from clwl_spark.pipeline.counts.dispositions import DispositionCounts, stored_ending
-from clwl_spark.pipeline.counts.held import is_missing_or_denied
 from clwl_spark.pipeline.counts.reading import Counts
 from clwl_spark.pipeline.counts.recount import put_key, single_counts
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import is_known_empty
-from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import HOP_ENDINGS, HOPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
@@ -171,17 +168,11 @@ def refuted_causes(counts: Counts, snapshot_id: str) -> set[StoredCause]:
 
 def _count_results(counts: Counts) -> list[tuple[str, str, int]]:
     """Return (evidence, mismatch, messages) for the stored results of some messages."""
-    try:
-        if not has_records(counts.lake):
-            return []
-        results = counts.lake.read_or_empty(RECORDED_RESULTS.name)
-        if is_known_empty(results):
-            return []
-        if counts.condition is not None:
-            results = results.where(counts.condition)
-        return [tuple(row) for row in results.groupBy(EVIDENCE, MISMATCH).count().collect()]
-    except (PySparkException, Py4JJavaError) as error:
-        # A reader that was not granted these newer tables sees only the predictions.
-        if not is_missing_or_denied(error):
-            raise
+    if not has_records(counts.lake):
         return []
+    results = counts.lake.read_or_empty(RECORDED_RESULTS.name)
+    if is_known_empty(results):
+        return []
+    if counts.condition is not None:
+        results = results.where(counts.condition)
+    return [tuple(row) for row in results.groupBy(EVIDENCE, MISMATCH).count().collect()]
