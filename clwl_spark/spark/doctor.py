@@ -28,7 +28,7 @@ from clwl_spark.spark.java_errors import Py4JError
 from clwl_spark.spark.libraries import REQUIREMENTS, SAIL, install_command
 from clwl_spark.spark.local import spark_session
 from clwl_spark.spark.machine import machine_memory_mib
-from clwl_spark.spark.private_port import is_private
+from clwl_spark.spark.private_port import can_close_ports, is_private
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.jars import jar_faults, jars_folder, pyspark_fault
 from clwl_spark.spark.runtime.java import REMEDY, JavaMissing, java_home
@@ -190,6 +190,10 @@ def check_embedded() -> Check:
     if lacking := why_no_embedded_engine():
         problem, _, remedy = lacking.partition(": ")
         return Check("engine embedded", ok=False, found=problem, remedy=remedy)
+    if not can_close_ports():
+        problem = "not used by default, because other users could run code through its port"
+        remedy = "use Spark, or --engine embedded if the machine has no other users"
+        return Check("engine embedded", ok=False, found=problem, remedy=remedy)
     try:
         with embedded_session() as session:
             rows = session.range(TRIAL_ROWS).count()
@@ -202,7 +206,7 @@ def check_embedded() -> Check:
         finding, remedy = f"{finding}; its port is closed to other processes", ""
     else:
         finding += "; WARNING: other users of this machine can run code as you through its port"
-        remedy = "on a shared machine, run clwl in its own container or use --engine spark"
+        remedy = "use --engine spark, unless the machine has no other users"
     return Check("engine embedded", ok=rows == TRIAL_ROWS, found=finding, remedy=remedy)
 
 

@@ -23,6 +23,7 @@ from pyspark.sql import SparkSession
 from clwl_spark.errors import raised_within
 from clwl_spark.spark.embedded import embedded_session, queries_released, why_no_embedded_engine
 from clwl_spark.spark.materialize import releasing
+from clwl_spark.spark.private_port import can_close_ports
 
 _Result = TypeVar("_Result")
 Callback = Callable[..., Any]
@@ -37,8 +38,8 @@ class HelperError(Exception):
 
 @cache
 def has_helper() -> bool:
-    """Return whether this installation can start the helper process."""
-    return os.name == "posix" and bool(sys.executable) and not why_no_embedded_engine()
+    """Return whether this installation can start the helper process, and keep others from it."""
+    return can_close_ports() and bool(sys.executable) and not why_no_embedded_engine()
 
 
 def run_in_helper(job: Callable[[SparkSession, Callback], _Result], callback: Callback) -> _Result:

@@ -11,6 +11,7 @@ import ctypes
 import os
 import socket
 import struct
+import sys
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import lru_cache
@@ -39,6 +40,18 @@ class _Socket(NamedTuple):
     inode: str
 
 
+def can_close_ports() -> bool:
+    """Return whether `private_port` works here. It needs Linux with socket filters."""
+    if sys.platform != "linux" or not Path("/proc/self/net/tcp").exists():
+        return False
+    try:
+        with socket.socket() as trial:
+            _admit(trial, [])
+    except OSError:
+        return False
+    return True
+
+
 @contextmanager
 def private_port(port: int) -> Iterator[None]:
     """Let only this process connect to a loopback port during the block, where Linux allows.
@@ -47,7 +60,7 @@ def private_port(port: int) -> Iterator[None]:
         SetupError: another user connected before the filter was in place.
     """
     with ExitStack() as stack:
-        with suppress(OSError, LookupError):  # Not Linux, or a sandbox. `clwl doctor` reports it.
+        with suppress(OSError, LookupError):  # Only a requested engine runs without the filter.
             inodes = [x.inode for x in _sockets(port) if x.state == _LISTEN]
             listener = socket.fromfd(
                 _socket_descriptors()[inodes[0]], socket.AF_INET, socket.SOCK_STREAM

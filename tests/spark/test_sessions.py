@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from importlib import metadata
 from pathlib import Path
+from types import SimpleNamespace
 
 import grpc
 import pytest
@@ -24,6 +25,7 @@ from clwl_spark.settings import read_settings
 from clwl_spark.spark import embedded
 from clwl_spark.spark.embedded import SAIL, plain_path, why_no_embedded_engine
 from clwl_spark.spark.engines import Engine
+from clwl_spark.spark.helper_process import has_helper
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.sessions import choose_engine
 from clwl_spark.time_options import TimeSpan
@@ -157,6 +159,15 @@ def test_a_session_that_was_prepared_is_used(folder, monkeypatch, variable):
     choice = choose_engine(settings(folder), [TABLE])
     assert (choice.engine, choice.why) == (Engine.SPARK, "a Spark session was supplied")
     assert choose_engine(settings(folder, "engine=embedded"), [TABLE]).engine is Engine.EMBEDDED
+
+
+@pytest.mark.usefixtures("alone")
+@pytest.mark.parametrize("platform", ["darwin", "win32"])
+def test_outside_linux_the_embedded_engine_runs_only_on_request(folder, monkeypatch, platform):
+    monkeypatch.setattr("clwl_spark.spark.private_port.sys", SimpleNamespace(platform=platform))
+    assert choose_engine(settings(folder), [TABLE]).engine is Engine.SPARK
+    assert choose_engine(settings(folder, "engine=embedded"), [TABLE]).engine is Engine.EMBEDDED
+    assert not has_helper.__wrapped__()
 
 
 @pytest.mark.usefixtures("alone")
