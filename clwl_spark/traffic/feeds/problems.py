@@ -28,6 +28,7 @@ from clwl_spark.traffic.feeds.stored import StoredPeriod
 from clwl_spark.traffic.loaded.feed_period import FeedPeriod
 from clwl_spark.traffic.loaded.ledger import NewPart, RecordTimes, derive_load_id, load_transaction
 from clwl_spark.traffic.model import CountedFrame, LoadFile, Overlap
+from clwl_spark.traffic.write.writing import write_rejects
 
 
 def store_problems(
@@ -126,7 +127,7 @@ def store_rejects(lake: Lake, delivery: Delivery) -> list[Row]:
     # The same rejects give the same transaction, which Delta commits only once.
     transaction = load_transaction(_digest(repr((delivery.period.load_id, rows))))
     lake.create([LOAD_REJECTS])
-    lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, rows), transaction)
+    write_rejects(lake, delivery.rejects, transaction)
     ((reason, _),) = Counter(reject.reason for reject in delivery.rejects).most_common(1)
     return [
         _problem(delivery.period, LoadProblem.INVALID, {loading.ROWS: len(rows), c.REASON: reason})

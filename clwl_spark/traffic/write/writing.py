@@ -13,7 +13,7 @@ import hashlib
 import uuid
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import UTC, datetime, timedelta
 from functools import reduce
 from typing import Any, Final
@@ -304,7 +304,7 @@ def write_load(
 
     _store_closes_of(lake, files)
     _write_loads(lake, load_rows, pending=table_names)
-    _write_rejects(lake, rejects, transaction)
+    write_rejects(lake, rejects, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):
         _delete_counts(lake, split)
 
@@ -428,11 +428,13 @@ def _write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -
         lake.merge(LOADS.name, pa.Table.from_pylist(loads, lake.arrow_schema(LOADS.name)))
 
 
-def _write_rejects(lake: Lake, rejects: Sequence[LoadReject], transaction: Transaction) -> None:
+def write_rejects(lake: Lake, rejects: Sequence[LoadReject], transaction: Transaction) -> None:
     """Append rejected input records to the table `load_rejects`, idempotently."""
-    rows = [(reject.file, reject.line, reject.text, reject.reason) for reject in rejects]
-    if rows:
-        lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, rows), transaction)
+    if rejects:
+        rows = pa.Table.from_pylist(
+            list(map(asdict, rejects)), lake.arrow_schema(LOAD_REJECTS.name)
+        )
+        lake.append(LOAD_REJECTS.name, rows, transaction)
 
 
 def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[Row]:
