@@ -2,7 +2,7 @@
 
 import re
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Final
 
 from clwl_spark.errors import UsageError
@@ -19,6 +19,11 @@ _OF_A_DAY: Final = re.compile(r"\d\d:\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?")
 
 TimeOption = str | datetime
 """A timestamp as ISO 8601 text, or as a datetime with a time zone."""
+
+
+def start_of_day(day: date, zone: tzinfo) -> datetime:
+    """Return the first instant of a day in a zone, as a time in UTC."""
+    return datetime.combine(day, time.min, zone).astimezone(UTC)
 
 
 def parse_time_option(option: str, given: TimeOption) -> datetime:
@@ -96,7 +101,7 @@ class TimeSpan:
     def text(self) -> str:
         """A phrase such as "from TIME until TIME"; blank without a limit."""
         limits = zip(("from", "until"), self.to_json().values(), strict=True)
-        return " ".join(f"{word} {time}" for word, time in limits if time)
+        return " ".join(f"{word} {limit}" for word, limit in limits if limit)
 
     def to_json(self) -> dict[str, str | None]:
         """Return `since` and `until` in ISO 8601."""

@@ -158,6 +158,7 @@ def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOp
         _all_puts(lake, inputs),
         closes=[file.closes for file in usable if file.closes is not None],
         kept=options.kept,
+        may_have_fewer=options.replace,
         kept_types=check_kept_columns(lake, usable, options),
         rejects=[reject for file in usable for reject in file.rejects],
     )

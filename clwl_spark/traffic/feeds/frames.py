@@ -42,6 +42,7 @@ def load_feed_frame(
         fills_put_seq=batch.is_numbered,
         closes=[] if batch.closes is None else [batch.closes],
         kept=kept,
+        may_have_fewer=options.replace,
         kept_types=changed_types(lake, kept, [(f"the {SOURCE}", kept_types)]),
     )
     replaced = replace_period(lake, delivery, keep_repeated=options.keep_repeated)

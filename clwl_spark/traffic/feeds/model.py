@@ -23,6 +23,7 @@ class Delivery:
         kept_types: the kept columns that it adds to the lake, or widens.
         rejects: its invalid rows.
         empty_folders: folders without files, which may be misspelled.
+        may_have_fewer: the user states that it is right even if it lacks puts that the lake has.
     """
 
     period: FeedPeriod
@@ -33,3 +34,4 @@ class Delivery:
     kept_types: Mapping[str, str] = field(default_factory=dict)
     rejects: Sequence[LoadReject] = ()
     empty_folders: Sequence[str] = ()
+    may_have_fewer: bool = False

@@ -43,6 +43,7 @@ from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.traffic.compare.overlap import IDENTITY
+from clwl_spark.traffic.feeds.losses import describe_loss
 from clwl_spark.traffic.feeds.model import Delivery
 from clwl_spark.traffic.feeds.problems import (
     compare_with_other_loads,
@@ -161,7 +162,15 @@ def _find_change(
     if survey.times:
         _require_unexpired(stored.lake, period.label, survey.times.first)
     if difference and difference.removed:
+        stored.require_same_days(difference)
         _require_valid_replacements(delivery, difference)
+    if difference and not delivery.may_have_fewer:
+        loss = describe_loss(stored, delivery.puts, difference)
+        if loss:
+            raise NothingLoadedError(
+                f"{period.label} has {loss}, so nothing was changed. Check the export. If it is "
+                "complete, specify --replace"
+            )
     return change, difference
 
 
@@ -232,7 +241,7 @@ def _check_rows(delivery: Delivery, survey: _Survey) -> None:
             f"{period.label} has {survey.outside:,} of {survey.puts:,} puts outside its period, "
             f"from {format_timestamp(period.start)} until {format_timestamp(period.end)} "
             f"({actual_times}), so nothing was loaded. Select only the period's rows, or correct "
-            "--period or --time-zone"
+            f"--period. Its dates are in the lake's time zone, {period.zone}"
         )
     if survey.of_channels:
         raise NothingLoadedError(
@@ -257,11 +266,11 @@ def _check_removals(delivery: Delivery, change: FeedChange) -> None:
             f"{lacks}, and {delivery.empty_folders[0]} has no files, so nothing was changed. "
             "Correct that path, or leave it out"
         )
-    if change.removed and not change.puts:
+    if change.removed and not (change.puts or delivery.may_have_fewer):
         raise NothingLoadedError(
             f"{period.label} is empty, but the lake has {change.removed:,} put(s) of it for "
             f"{period.text}, so nothing was changed. Check the export, or remove those puts with "
-            f"`clwl unload {period.load_id}`"
+            f"`clwl unload {period.target}`"
         )
 
 

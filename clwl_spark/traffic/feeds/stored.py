@@ -26,15 +26,17 @@ from clwl_spark.tables import MESSAGES, REPEATED_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.traffic.compare.overlap import IDENTITY, has_message_id, with_aligned_times
+from clwl_spark.traffic.inputs.record_sources import NothingLoadedError
 from clwl_spark.traffic.loaded.feed_period import FeedPeriod
 from clwl_spark.traffic.loaded.ledger import current_loads
 from clwl_spark.traffic.loaded.numbering import given_put_seq
 
 PUT_TABLES: Final = (REPEATED_PUTS.name, MESSAGES.name)
 """A put is in `repeated_puts` if another source has supplied it too."""
+_INSTANT: Final = (c.QMGR, c.PUT_TIME)
 _DELIVERED: Final = "delivered"
-_VALUES: Final = "values"
-_SURPLUS: Final = "surplus"
+VALUES: Final = "values"
+SURPLUS: Final = "surplus"
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +65,41 @@ class StoredPeriod:
                 load_ids.append(load[LOAD_ID])
         return cls(lake, period, loads, sorted(load_ids))
 
+    @property
+    def deliveries(self) -> list[FeedPeriod]:
+        """The periods of `load_ids`."""
+        periods = (FeedPeriod.of_load(load_id, self.period.zone) for load_id in self.load_ids)
+        return list(filter(None, periods))
+
+    def require_same_days(self, difference: "Difference | None" = None) -> None:
+        """Raise if a date would take puts from a delivery whose days begin at another time.
+
+        Such a delivery was made in another zone, so the user may well mean its day.
+
+        Args:
+            difference: only the puts at its instants would be removed; None = all of the period.
+        """
+        period = self.period
+        cut = {
+            delivery.load_id: delivery
+            for delivery in self.deliveries
+            if not delivery.has_whole_days and not period.includes(delivery)
+        }
+        if not (cut and period.depends_on_zone):
+            return
+        rows = reduce(
+            DataFrame.union, (self.rows(x).select(*_INSTANT, LOAD_ID) for x in PUT_TABLES)
+        )
+        leaving = where_in(difference.select(rows) if difference else rows, LOAD_ID, list(cut))
+        first = leaving.select(LOAD_ID).orderBy(LOAD_ID).first()
+        if first is not None:
+            raise NothingLoadedError(
+                f"{period.target} is {period.timestamps} in the lake's time zone, {period.zone}. "
+                f"That would remove puts which were delivered for {cut[first[LOAD_ID]].timestamps}"
+                ", so nothing was changed. Specify the period as two timestamps, or set the lake's "
+                "zone with `clwl init --time-zone ZONE`"
+            )
+
     def rows(self, table: str, times: TimeRanges | None = None) -> DataFrame:
         """Return the feed's rows in one of PUT_TABLES, for the period or a part of it."""
         times = self.period.times if times is None else times
@@ -86,7 +123,7 @@ class StoredPeriod:
         """Filter outcomes to the feed's puts, including those that another source has too."""
         if not self.load_ids:
             raise UsageError(
-                f"'{self.period.load_id}' matches no load of that feed. The table loads lists them"
+                f"'{self.period.target}' matches no load of that feed. The table loads lists them"
             )
         key = [c.QMGR, c.PUT_SEQ, c.PUT_TIME]
         of_period = routed.where(self.period.times.condition)
@@ -100,14 +137,20 @@ class Difference(NamedTuple):
     """Where a delivery differs from the stored puts.
 
     Attributes:
-        instants: each `qmgr` and `put_time` with a difference.
+        puts: each distinct put that differs, as its `qmgr`, `put_time`, `object_name` and a hash of
+            its VALUES. SURPLUS is the number of its copies that are added, or negative if removed.
         times: from the first of those to the last.
     """
 
     added: int
     removed: int
-    instants: DataFrame
+    puts: DataFrame
     times: TimeRanges
+
+    @property
+    def instants(self) -> DataFrame:
+        """Each `qmgr` and `put_time` with a difference."""
+        return self.puts.select(*_INSTANT).distinct()
 
     def select(self, puts: DataFrame) -> DataFrame:
         """Return the puts at the `instants`."""
@@ -127,35 +170,35 @@ def compare(stored: StoredPeriod, puts: DataFrame, ignored: set[str]) -> Differe
     # A put is normally stored in one of the two tables. A repeat that became a message, when the
     # other source was unloaded, is in both. So take the greater count, and not the sum.
     surplus = F.col(_DELIVERED) - F.greatest(*PUT_TABLES)
-    differing = equal_puts.select(c.QMGR, c.PUT_TIME, surplus.alias(_SURPLUS))
-    differing = checkpoint(differing.where(F.col(_SURPLUS) != 0), on_disk=True)
+    differing = equal_puts.select(*_INSTANT, c.OBJECT_NAME, VALUES, surplus.alias(SURPLUS))
+    differing = checkpoint(differing.where(F.col(SURPLUS) != 0), on_disk=True)
 
     return _summarize(differing)
 
 
 def _count_copies(sources: Mapping[str, DataFrame], ignored: set[str]) -> DataFrame:
     """Return each distinct put with a column for each source, which counts its copies there."""
-    values = _hash_of_values(ignored).alias(_VALUES)
+    values = _hash_of_values(ignored).alias(VALUES)
+    key = (*_INSTANT, c.OBJECT_NAME)
     labelled = []
     counts = []
     for number, (name, rows) in enumerate(sources.items()):
-        labelled.append(rows.select(c.QMGR, c.PUT_TIME, values, F.lit(number).alias("side")))
+        labelled.append(rows.select(*key, values, F.lit(number).alias("side")))
         counts.append(F.count_if(F.col("side") == number).alias(name))
-    return reduce(DataFrame.union, labelled).groupBy(c.QMGR, c.PUT_TIME, _VALUES).agg(*counts)
+    return reduce(DataFrame.union, labelled).groupBy(*key, VALUES).agg(*counts)
 
 
 def _summarize(differing: DataFrame) -> Difference:
-    """Total the puts that differ. A positive _SURPLUS is added, and a negative one is removed."""
+    """Total the puts that differ. A positive SURPLUS is added, and a negative one is removed."""
     time = F.unix_micros(c.PUT_TIME)
     ((added, removed, first, last),) = differing.agg(
-        F.sum(F.greatest(F.col(_SURPLUS), F.lit(0))),
-        F.sum(F.greatest(-F.col(_SURPLUS), F.lit(0))),
+        F.sum(F.greatest(F.col(SURPLUS), F.lit(0))),
+        F.sum(F.greatest(-F.col(SURPLUS), F.lit(0))),
         F.min(time),
         F.max(time),
     ).collect()
     times = NEVER if first is None else TimeRanges.of([(first, last + 1)])
-    instants = differing.select(c.QMGR, c.PUT_TIME).distinct()
-    return Difference(added or 0, removed or 0, instants, times)
+    return Difference(added or 0, removed or 0, differing, times)
 
 
 def _hash_of_values(ignored: set[str]) -> Column:

@@ -7,7 +7,7 @@ Source: CONTRACT, "Feeds".
 """
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Any, Final, Self
 
@@ -15,7 +15,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables.loading import FEED_LABEL
 from clwl_spark.tables.timestamps import format_timestamp
-from clwl_spark.time_options import TimeSpan
+from clwl_spark.time_options import TimeSpan, start_of_day
 
 PeriodOption = str | date | tuple[str | date, str | date]
 """A day, `START/END`, or a start and an end. A datetime is a date too."""
@@ -29,25 +29,45 @@ _ONE_DAY: Final = timedelta(days=1)
 
 @dataclass(frozen=True, slots=True)
 class FeedPeriod:
-    """A feed's puts from `start` up to but excluding `end`. Both are in UTC."""
+    """A feed's puts from `start` up to but excluding `end`. Both are in UTC.
+
+    Attributes:
+        zone: the lake's time zone, in which the user reads and writes dates.
+        depends_on_zone: the user gave a date or a local time, which `zone` has turned into UTC.
+    """
 
     feed: str
     start: datetime
     end: datetime
+    zone: tzinfo = field(default=UTC, compare=False)
+    depends_on_zone: bool = field(default=False, compare=False)
 
     @classmethod
-    def of_load(cls, load_id: str | None) -> Self | None:
-        """Parse a load ID such as "orders@2026-09-22"; return None if it is not a feed's."""
-        feed, _, period = (load_id or "").partition(_SEPARATOR)
+    def of_load(cls, load_id: str | None, zone: tzinfo = UTC) -> Self | None:
+        """Parse a stored load ID, which is always in UTC; return None if it is not a feed's."""
+        period = cls.of_target(load_id or "", UTC)
+        return period and cls(period.feed, period.start, period.end, zone)
+
+    @classmethod
+    def of_target(cls, target: str, zone: tzinfo) -> Self | None:
+        """Parse a user's FEED@PERIOD, such as "orders@2026-09-22"; None if it is something else."""
+        feed, _, period = target.partition(_SEPARATOR)
         if not (period and _NAME.fullmatch(feed)):
             return None
         try:
-            return cls(feed, *_parse_period(period, UTC))
+            start, end, depends_on_zone = _parse_period(period, zone)
         except UsageError:
             return None
+        return cls(feed, start, end, zone, depends_on_zone)
 
     @property
     def load_id(self) -> str:
+        """The period is in UTC here, so that an ID keeps its meaning if the lake's zone changes."""
+        return f"{self.feed}{_SEPARATOR}{self._text_in(UTC)}"
+
+    @property
+    def target(self) -> str:
+        """The argument of `clwl unload` for this period."""
         return f"{self.feed}{_SEPARATOR}{self.text}"
 
     @property
@@ -60,12 +80,28 @@ class FeedPeriod:
 
     @property
     def text(self) -> str:
-        """The shortest value of --period that means this period in UTC."""
-        if self.start.time() != time.min or self.end.time() != time.min:
-            return f"{format_timestamp(self.start)}/{format_timestamp(self.end)}"
-        if self.end - self.start == _ONE_DAY:
-            return str(self.start.date())
-        return f"{self.start.date()}/{self.end.date()}"
+        """The shortest value of --period that means this period."""
+        return self._text_in(self.zone)
+
+    @property
+    def timestamps(self) -> str:
+        """The value of --period that means this period in any zone."""
+        return f"{format_timestamp(self.start)}/{format_timestamp(self.end)}"
+
+    def _text_in(self, zone: tzinfo) -> str:
+        first, end = (limit.astimezone(zone).date() for limit in (self.start, self.end))
+        if (start_of_day(first, zone), start_of_day(end, zone)) != (self.start, self.end):
+            return self.timestamps
+        return str(first) if end - first == _ONE_DAY else f"{first}/{end}"
+
+    @property
+    def has_whole_days(self) -> bool:
+        """Whether the period starts and ends at midnight in the lake's zone."""
+        return self.text != self.timestamps
+
+    def includes(self, other: "FeedPeriod") -> bool:
+        """Return whether another period is of the same feed, and lies wholly within this one."""
+        return other.feed == self.feed and self.start <= other.start and other.end <= self.end
 
     @property
     def span(self) -> TimeSpan:
@@ -121,11 +157,15 @@ def parse_feed_period(
             f"invalid --feed {feed!r}: use up to 64 letters, digits, dots, hyphens and "
             "underscores, starting with a letter or a digit"
         )
-    return FeedPeriod(str(feed), *_parse_period(period, zone or UTC))
+    start, end, depends_on_zone = _parse_period(period, zone or UTC)
+    return FeedPeriod(str(feed), start, end, zone or UTC, depends_on_zone)
 
 
-def _parse_period(period: PeriodOption, zone: tzinfo) -> tuple[datetime, datetime]:
-    """Return the start and the end in UTC. A single date stands for its whole day."""
+def _parse_period(period: PeriodOption, zone: tzinfo) -> tuple[datetime, datetime, bool]:
+    """Return the start and the end in UTC, and whether `zone` was needed for that.
+
+    A single date stands for its whole day.
+    """
     parts = period.split("/") if isinstance(period, str) else period
     try:
         written_limits = parts if isinstance(parts, list | tuple) else [parts]
@@ -143,7 +183,7 @@ def _parse_period(period: PeriodOption, zone: tzinfo) -> tuple[datetime, datetim
             f"invalid --period {period!r}: END is not part of the period, so it must be later "
             "than START"
         )
-    return start, end
+    return start, end, any(getattr(limit, "tzinfo", None) is None for limit in limits)
 
 
 def _parse_limit(limit: str | date) -> date:

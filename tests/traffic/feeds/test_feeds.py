@@ -115,7 +115,7 @@ def test_a_rerun_replaces_only_its_feed_and_period(opened, deliver):
     deliver([put("T1", 1, day=TUESDAY)], period=TUESDAY)
     assert deliver([put("O1", 1), put("O2", 2), put("O2", 2), put("O3", 3, "QQ")]) == (4, 0)
 
-    assert deliver([put("O2", 2), put("O3", 3), put("LATE", 0)]) == (2, 3)
+    assert deliver([put("O2", 2), put("O3", 3), put("LATE", 0)], replace=True) == (2, 3)
     assert deliver([put("O2", 2), put("O9", 3), put("LATE", 0)]) == (1, 1)
     assert orders(opened) == ["LATE", "O2", "O9", "R1", "R2", "T1"]
     assert {row["object_name"] for row in table(opened, "messages")} == {"Q"}
@@ -164,8 +164,39 @@ def test_input_that_cannot_be_the_whole_period_changes_nothing(opened, deliver, 
         for problem, attempt in attempts.items():
             with pytest.raises((InputError, UsageError), match=problem):
                 attempt()
-        assert deliver(puts[:1], dry_run=True) == (0, 1)
+        assert deliver(puts[:1], dry_run=True, replace=True) == (0, 1)
     assert written == []
+
+
+def test_a_delivery_that_lacks_puts_is_refused_until_replace_states_it(opened, deliver):
+    of_a = [put("O1", 1), put("O2", 2), put("O3", 3, "ORDRES")]
+    of_web = [put("W1", 1, qmgr="WEB")]
+    tuesday = [put("T1", 1, day=TUESDAY)]
+    late = [put(f"L{minute}", minute) for minute in range(10, 15)]
+    deliver(of_a + of_web)
+    deliver(tuesday, period=TUESDAY)
+    options = {"feed": "orders", "period": MONDAY, "keep_columns": "order_id"}
+
+    attempts = {
+        "3 put.s. fewer": lambda: deliver(of_a[:1]),
+        "1 put.s. fewer": lambda: opened.load_frame(pd.DataFrame(of_a), **options),
+        "of WEB fewer": lambda: deliver(of_a + late),
+        "of A to ORDRES fewer": lambda: deliver(of_a[:2] + of_web + late),
+        f"for {TUESDAY},": lambda: deliver(of_a + of_web + late, period=f"{MONDAY}/2026-09-09"),
+    }
+    written = []
+    with watching_writes(before=lambda _, name: written.append(name)):
+        for problem, attempt in attempts.items():
+            with pytest.raises(InputError, match=problem):
+                attempt()
+    assert written == []
+
+    # The time, the object and the sender of a put are corrected, and a late one is added.
+    corrected = [put("O1", 30), put("O2", 2), put("O3", 3), put("W1", 1, qmgr="WWW"), late[0]]
+    assert deliver(corrected) == (4, 3)
+    assert opened.load_frame(pd.DataFrame(late[:1]), replace=True, **options).feed["removed"] == 4
+    assert deliver([], replace=True) == (0, 1)
+    assert orders(opened) == ["T1"]
 
 
 def test_an_empty_period_is_accepted_and_equal_files_both_count(opened, deliver, tmp_path):
@@ -218,7 +249,7 @@ def test_a_put_whose_id_another_source_has_counts_once(opened, deliver, tmp_path
     assert orders(opened) == ["O1", "O2", "O3"]
     assert deliver(puts) == (0, 0)
 
-    assert deliver(puts[1:]) == (0, 1)
+    assert deliver(puts[1:], replace=True) == (0, 1)
     assert orders(opened) == ["O1", "O2", "O3"]
     opened.unload(file)
     assert orders(opened) == ["O2", "O3"]

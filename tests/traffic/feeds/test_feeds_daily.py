@@ -87,6 +87,8 @@ def test_a_rerun_that_is_killed_at_any_write_is_in_doubt_until_its_retry(spark, 
                 lake.load_frame(corrected, **FEED)
             if lake.tables.count("messages") < len(first):
                 assert lake.daily().verdict == "unknown"
+                with pytest.raises(NothingLoadedError, match="fewer"):
+                    lake.load_frame(corrected[:2], **FEED)
                 continue
             lake.load_frame(corrected, **FEED)
             assert not lake.tables.in_memory("load_problems").num_rows

@@ -102,7 +102,7 @@ class Feeds:
         order = ["message_id", "object_name", "order_id"]
         frame = pd.DataFrame(puts)[self.columns]
         frame = frame.sort_values([name for name in order if name in frame], ignore_index=True)
-        options = {"feed": feed, "period": period, "keep_columns": "order_id"}
+        options = {"feed": feed, "period": period, "keep_columns": "order_id", "replace": True}
         if kind == "frame":
             ids = {name: frame[name].map(bytes.fromhex) for name in self.columns[len(COLUMNS) :]}
             return lake.load_frame(frame.assign(**ids), **options)
