@@ -214,14 +214,14 @@ valid name. A duration is a number and a unit: `500ms`, `5s`, `90m`, `24h` or `7
 units, as in `1h30m`."""
 _TABLES: Final = """\
 A lake is a folder with one subfolder per Delta table, or a schema in a catalog. `clwl init` creates
-all tables empty. `clwl init --ddl` prints the SQL, which has the columns in their order. The
+all tables empty. `clwl ddl` prints the SQL, which has the columns in their order. The
 descriptions are also stored as table and column comments.
 
 A column is a string, unless it has another Spark SQL type in parentheses. An *optional* column may
 be missing and then reads as null. A *checked* column has a CHECK constraint."""
 _INTERNAL_TABLES: Final = """\
 These are clwl's bookkeeping. The views read them for you. Do not change their rows. Their columns
-are described in the tables' own comments, which `clwl init --ddl` prints."""
+are described in the tables' own comments, which `clwl ddl` prints."""
 _VIEWS: Final = """\
 The same SQL runs in Spark and DuckDB. `clwl ask NAME` answers a [question](#questions), and `--sql`
 prints its query with the views it needs. `clwl ask --create-views` creates permanent views in a
@@ -252,9 +252,9 @@ Each command is a method of `OpenLake` with the same name, such as `lake.what_if
 |---|---|
 | `ask` without a name, `--views` | `cw.questions`, `cw.views` |
 | `ask --page`, `--sql`, `--create-views` | `lake.ask_all`, `lake.sql_script`, `lake.create_views` |
-| `assert` | `lake.assert_`, or `lake.assertions` for a DataFrame |
+| `assert` | `lake.assert_` |
 | `collect` without a lake, `--script` | `cw.collect_files`, `cw.collect_script` |
-| `ddl`, `init --ddl` | `cw.ddl` |
+| `ddl` | `cw.ddl` |
 | `--files` | `cw.files` instead of `cw.lake` |
 | `lint --rules` | `cw.lint_rules` |
 | `metrics --serve` | `lake.metrics_registry` |
@@ -521,7 +521,7 @@ def tables() -> str:
         "## Tables behind the commands",
         (
             "clwl's commands write these and report on them. You can query them too. "
-            "Their comments, which `clwl init --ddl` prints, describe the columns."
+            "Their comments, which `clwl ddl` prints, describe the columns."
         ),
         *(part for declared in outlined for part in _table_outline(declared)),
         "## Internal tables",

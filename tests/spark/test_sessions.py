@@ -90,7 +90,6 @@ def test_only_the_files_of_a_period_count_towards_the_limit(spark, tmp_path):
             "the command must read 1 rows, but the embedded_rows setting allows only 0",
         ),
         (["engine=spark"], "engine spark was requested"),
-        (["engine=arrow"], "engine arrow was requested"),
     ],
 )
 def test_settings_lead_to_spark(folder, assignments, why):
