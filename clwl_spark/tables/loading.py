@@ -18,6 +18,8 @@ FILE: Final = "file"
 PATH: Final = "path"
 LINE: Final = "line"
 TEXT: Final = "text"
+HASH: Final = "hash"
+FILE_TIME: Final = "file_time"
 ROWS: Final = "rows"
 LOAD_ID: Final = LOAD.name
 TRANSACTION_ID: Final = "transaction_id"
@@ -263,6 +265,13 @@ LOAD_REJECTS: Final = Table(
         Column(LINE, "bigint", "Line number, or row number in formats without lines, from 1"),
         text(TEXT, "The record, truncated"),
         text(c.REASON, "Why it was rejected"),
+        text(HASH, "SHA-256 that stands for the record; blank = the whole file", optional=True),
+        Column(
+            FILE_TIME,
+            "timestamp",
+            "Time by which it expires: that of its file's last valid record, or else of the load",
+            optional=True,
+        ),
     ),
 )
 OBSERVED_ROUTES: Final = Table(

@@ -41,7 +41,7 @@ from clwl_spark.traffic.inputs.record_sources import (
     is_record_file,
 )
 from clwl_spark.traffic.kept.columns import with_stored_types
-from clwl_spark.traffic.load import check_kept_columns, check_strictly, load, redact
+from clwl_spark.traffic.load import check_kept_columns, check_strictly, load
 from clwl_spark.traffic.loaded.feed_period import FeedPeriod
 from clwl_spark.traffic.loaded.ledger import LoadedContents
 from clwl_spark.traffic.model import FileOptions, LoadFile
@@ -139,8 +139,6 @@ def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOp
             "feed, so load them without --feed"
         )
     for file in inputs.files:
-        if options.redact:
-            redact(file)
         _require_whole_table(file, period)
         file.load_id = period.load_id
     if options.strict:
