@@ -27,8 +27,6 @@ def run_night(spark: SparkSession, lake: cw.OpenLake, source: str, day: date) ->
         period=day,
         fields=FIELDS,
         keep_columns="order_id",
-        since="changed",
-        fail_on="unknown",
     )
     print(result)  # noqa: T201
     result.raise_if_failed()

@@ -311,7 +311,7 @@ def main(common: Common, options: CollectOptions) -> int:
     screen = open_screen(common, options, settings, with_spark=False)
     with screen.progress("collecting") as progress:
         collection = run(options, progress)
-    screen.note(*_gap_notes(collection.replies))
+    screen.note(*gap_notes(collection.replies))
     if has_lake and collection.replies.answered:
         _ingest_and_print(common, collection)
     else:
@@ -322,12 +322,21 @@ def main(common: Common, options: CollectOptions) -> int:
     return GateError.exit_code if collection.failed else 0
 
 
-def _gap_notes(replies: Replies) -> Iterator[str]:
+def gap_notes(replies: Replies) -> Iterator[str]:
     """Yield a line for each queue manager that did not answer, and for each rejected command."""
     for result in replies.qmgrs:
         if result.gap:
             yield f"{result.qmgr} was not collected: {result.gap}"
         yield from (f"warning: {result.qmgr}: {x}" for x in result.refused)
+
+
+def ingest_notes(collection: Collection) -> Iterator[str]:
+    """Yield the ingest's notes, without the rejects of the replies that `gap_notes` covers."""
+    if collection.ingest:
+        summary = collection.ingest.to_json()
+        gaps = {str(collection.replies.folder / gap.file) for gap in collection.replies.gaps}
+        rejects = [reject for reject in summary["rejects"] if reject["file"] not in gaps]
+        yield from ingest.problem_notes({**summary, "rejects": rejects})
 
 
 def _ingest_and_print(common: Common, collection: Collection) -> None:
@@ -341,11 +350,8 @@ def _ingest_and_print(common: Common, collection: Collection) -> None:
         screen.document(collection.to_json())
         screen.show(*_summary_lines(collection))
         if collection.ingest:
-            summary = collection.ingest.to_json()
-            gaps = {str(collection.replies.folder / x.file) for x in collection.replies.gaps}
-            rejects = [x for x in summary["rejects"] if x["file"] not in gaps]
-            screen.note(*ingest.problem_notes({**summary, "rejects": rejects}))
-            screen.show(ingest_table(summary))
+            screen.note(*ingest_notes(collection))
+            screen.show(ingest_table(collection.ingest.to_json()))
 
 
 def _summary_lines(collection: Collection) -> Iterator[str]:

@@ -36,6 +36,8 @@ if TYPE_CHECKING:
     from clwl_spark.traffic.kept.columns import KeptColumn
 
 _CHANGED: Final = "changed"
+_ALL: Final = "all"
+_NEVER: Final = "never"
 
 
 def _parse_topology_tables(names: Sequence[str]) -> Mapping[str, Frame | str]:
@@ -110,13 +112,17 @@ class DailyOptions(Options):
         kind=int,
     )
     gates: Sequence[Path] = flags.gates()
-    on_failure: str | None = same_flag(validate.ValidateOptions, "on_failure")
-    since: str | datetime | None = flag(
+    on_failure: str | None = flag(
+        "--on-failure COMMAND",
+        "Command to run once if the job fails, such as 'notify --team mq'. It runs without a "
+        "shell, and receives a summary as JSON on standard input.",
+    )
+    since: str | datetime = flag(
         "--since T",
-        "Check and report the puts from this time, UTC date or age (such as 2d) on. The value "
-        "changed selects the puts whose result this run has changed, and an age always includes "
-        "those. By default, the verdict covers them, and the gates and the report cover the whole "
-        "lake.",
+        "Check and report the puts from this time, date or age (such as 2d) on. The default, "
+        "changed, selects the job's puts and those whose result it has changed. An age always "
+        "includes them. With all, the gates and the report cover the whole lake.",
+        default=_CHANGED,
     )
     report: Location | None = flag(
         "--report DIR",
@@ -127,10 +133,11 @@ class DailyOptions(Options):
     gx_checkpoint: str | object = same_flag(validate.ValidateOptions, "gx_checkpoint")
     gx_import: Sequence[str] = same_flag(validate.ValidateOptions, "gx_import")
     suite_parameters: Mapping[str, Any] = same_flag(validate.ValidateOptions, "suite_parameters")
-    fail_on: str | None = flag(
+    fail_on: str = flag(
         "--fail-on VERDICT",
-        "Exit with code 1, and run --on-failure, if the verdict is this or worse: harm or unknown. "
-        "By default, only a failed gate does that.",
+        "Exit with code 1 if the verdict is this or worse. The default, unknown, includes harm. "
+        "With never, only a failed gate fails the job.",
+        default="unknown",
     )
     accept: Sequence[str] = flag(
         "--accept KEY|NAME[@SENDER]|QM",
@@ -182,8 +189,12 @@ class DailyOptions(Options):
     """From Python, a DataFrame of puts in place of `records`."""
 
     def __post_init__(self) -> None:
-        if self.fail_on not in (None, "harm", "unknown"):
-            raise UsageError(f"--fail-on must be harm or unknown, got {self.fail_on!r}")
+        if self.fail_on not in ("unknown", "harm", _NEVER):
+            raise UsageError(f"--fail-on must be unknown, harm or never, got {self.fail_on!r}")
+        if self.on_failure is not None:
+            from clwl_spark.job.alert import split_command
+
+            split_command(self.on_failure)
         if not self.has_topology and (self.as_of or self.valid_from or self.topology_map):
             raise UsageError("--as-of, --topology-map and --valid-from need --topology")
         if not self.has_topology and (self.snapshot or self.observer or self.member):
@@ -228,6 +239,7 @@ class DailyOptions(Options):
         from clwl_spark.job.ingest import Captures
         from clwl_spark.job.load import Records
         from clwl_spark.job.settings import JobSettings
+        from clwl_spark.paths.verdicts import Verdict
 
         zone = context.settings.stated_zone(self.time_zone)
         accepted = self.accepted()
@@ -256,9 +268,10 @@ class DailyOptions(Options):
             self.scope(),
             self.hops,
             self.report,
-            self.fail_on,
+            None if self.fail_on == _NEVER else Verdict(self.fail_on),
             accepted,
             tables=self.table_options(),
+            on_failure=self.on_failure,
         )
 
     def table_options(self) -> TableOptions:
@@ -315,7 +328,6 @@ class DailyOptions(Options):
         return validate.ValidateOptions(
             outcomes=outcomes,
             gates=self.gates,
-            on_failure=self.on_failure,
             since=since,
             is_daily=True,
             gx_context=self.gx_context,
@@ -331,12 +343,16 @@ class DailyOptions(Options):
 
         if self.since == _CHANGED:
             return Scope(includes_changes=True)
+        if self.since == _ALL:
+            return Scope()
         return Scope(self.period_read(), includes_changes=is_age(self.since))
 
     def period_read(self) -> TimeSpan:
         """Return the period of --since, by which the engine is chosen."""
         from clwl_spark.time_options import TimeSpan
 
+        if self.since == _ALL:
+            return TimeSpan()
         # What the job will change is not known yet. Usually it is the last day.
         return TimeSpan.parse("1d" if self.since == _CHANGED else self.since, None)
 
@@ -389,7 +405,7 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
         first, last = (format_timestamp(x, "seconds") for x in times)
         yield f"Period: the puts from {first} to {last}.{old}"
     if result.omits_changes:
-        yield "Results before --since have changed too. Use --since changed to check them."
+        yield "Results before --since have changed too. Run without --since to check them."
     if result.puts.basis:
         yield result.puts.basis.text
     if result.outages:
@@ -468,7 +484,7 @@ def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
         yield "validate --outcomes", f"{period}: {text.gates_text(checked)}"
 
 
-def _notes(result: DailyResult) -> Iterator[str]:
+def notes(_options: DailyOptions, result: DailyResult) -> Iterator[str]:
     """Yield the rejected records and the assumptions of the steps, for standard error."""
     from clwl_spark.pipeline.ledger.run_record import own_opens_notes
     from clwl_spark.render.daily import SHOWN_CAUSES
@@ -503,7 +519,7 @@ def _exit_code(result: DailyResult) -> int:
         for validation in result.validations:
             require_evaluated(validation.results)
     if result.verdict_fails:
-        note(f"clwl: --fail-on {result.fail_on}: {result.assessment.sentence}")
+        note(f"clwl: the verdict is {result.assessment.verdict.value}, so the job fails")
     return int(result.failed)
 
 
@@ -513,9 +529,8 @@ def main(common: Common, options: DailyOptions) -> int:
     The snapshot starts when its files were captured, and each message is followed to its end. You
     can retry the job at any point, or run it twice: no snapshot or message is stored again.
 
-    If a snapshot is quarantined, the job routes with the last valid one and then exits with code 1,
-    as it does for any failed gate. Messages that do not arrive change the verdict, but not the exit
-    code, unless you specify --fail-on or one of your --gates forbids them.
+    The job exits with code 1 unless all of its messages are known to arrive and its gates pass. If
+    a snapshot is quarantined, the job still routes, with the last valid one.
 
     [bold]Examples[/bold]
 
@@ -523,7 +538,7 @@ def main(common: Common, options: DailyOptions) -> int:
 
     clwl daily --records orders.csv --feed orders --period 2026-09-22 --lake build/lake
 
-    clwl daily --records puts/ --lake build/lake --since changed --fail-on unknown
+    clwl daily --records puts/ --lake build/lake --on-failure 'notify --team mq'
 
     clwl daily --records puts/ --lake build/lake --gates our/gates --report build/report
     """
@@ -535,7 +550,7 @@ def main(common: Common, options: DailyOptions) -> int:
     with open_lake(common, options) as (context, screen):
         with showing_progress(context, screen, "daily") as reporting:
             result = run_daily_job(reporting, options.job_settings(context))
-        screen.note(*_notes(result))
+        screen.note(*notes(options, result))
         print_result(screen, result, show(context, options, result), None)
         if screen.as_json or common.quiet:
             for validation in result.validations:

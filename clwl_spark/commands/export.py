@@ -74,6 +74,11 @@ def run(context: Context, options: ExportOptions) -> ExportResult:
     return result
 
 
+def notes(result: ExportResult) -> list[str]:
+    """Return a line for each row that MQSC cannot express."""
+    return [f"not exported: {row}" for row in result.summary.left_out]
+
+
 def main(common: Common, options: ExportOptions) -> int:
     """Export a snapshot as MQSC files that `clwl ingest` can read back.
 
@@ -101,7 +106,7 @@ def main(common: Common, options: ExportOptions) -> int:
         result = run(context, options)
         for text in result.summary.texts:
             screen.write(text)
-        screen.note(*(f"not exported: {row}" for row in result.summary.left_out))
+        screen.note(*notes(result))
         screen.document(result.to_json())
         screen.show(export_table(result.to_json()))
     sys.stdout.flush()

@@ -204,7 +204,7 @@ def _reject_notes(rejects: Sequence[Mapping[str, Any]]) -> Iterator[str]:
         yield (_AFTER_REJECTS)
 
 
-def _notes(_options: IngestOptions, summary: IngestSummary) -> list[str]:
+def notes(_options: IngestOptions, summary: IngestSummary) -> list[str]:
     """Return an ingest's rejected records, warnings and notes, as lines for standard error."""
     document = summary.to_json()
     return [*problem_notes(document), *document["notes"]]
@@ -231,4 +231,4 @@ def main(common: Common, options: IngestOptions) -> int:
 
     runmqsc -e QM1 < display.mqsc | clwl ingest - --lake build/lake --snapshot monday
     """
-    return execute(common, options, run, show, progress="ingesting", notes=_notes)
+    return execute(common, options, run, show, progress="ingesting", notes=notes)

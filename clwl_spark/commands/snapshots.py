@@ -75,7 +75,7 @@ def show(_context: Context, _options: SnapshotsOptions, result: SnapshotList) ->
     yield snapshots_table(result.snapshots)
 
 
-def _drop_notes(options: SnapshotsOptions, result: SnapshotList) -> Iterator[str]:
+def drop_notes(options: SnapshotsOptions, result: SnapshotList) -> Iterator[str]:
     """Yield lines that confirm a snapshot's deletion, and warn if messages need routing again."""
     from clwl_spark.job.route import stale_note
 
@@ -99,4 +99,4 @@ def main(common: Common, options: SnapshotsOptions) -> int:
 
     clwl snapshots --lake build/lake --drop tuesday
     """
-    return execute(common, options, run, show, notes=None if options.drop is None else _drop_notes)
+    return execute(common, options, run, show, notes=None if options.drop is None else drop_notes)

@@ -72,7 +72,7 @@ class ValidateOptions(flags.PeriodOptions):
     on_failure: str | None = flag(
         "--on-failure COMMAND",
         "Command to run if a check fails, such as 'notify --team mq'. It runs without a shell, "
-        "and receives the results as JSON on standard input.",
+        "and receives a summary as JSON on standard input.",
     )
     is_daily: bool = False
     gx_context: Path | object = flag(
@@ -104,7 +104,7 @@ class ValidateOptions(flags.PeriodOptions):
     )
 
     def __post_init__(self) -> None:
-        from clwl_spark.checks.gates.results import split_hook_command
+        from clwl_spark.job.alert import split_command
 
         if self.outcomes and self.observed:
             raise UsageError("--outcomes and --observed cannot be combined; run them separately")
@@ -113,7 +113,7 @@ class ValidateOptions(flags.PeriodOptions):
                 "--snapshot cannot be combined with --outcomes or --observed; remove --snapshot"
             )
         if self.on_failure is not None:
-            split_hook_command(self.on_failure)
+            split_command(self.on_failure)
         if self.span and not (self.outcomes or self.observed):
             raise UsageError("--since and --until need --outcomes or --observed; add one of them")
 
@@ -246,8 +246,7 @@ def main(common: Common, options: ValidateOptions) -> int:
             note(f"clwl: {why}")
         if report.failed and screen.as_json:
             screen.note(f"clwl: {report.subject}: {gates_summary(report)}")
-        if problem := deliver_report(context, request, report):
-            screen.note(f"clwl: --on-failure: {problem}")
+        deliver_report(context, request, report)
     if report.failed:
         return 1
     require_evaluated(report.results)

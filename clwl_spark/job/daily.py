@@ -11,7 +11,9 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from clwl_spark.checks.gates.new_warnings import find_new_warnings
+from clwl_spark.job.alert import alert_of_error, alert_of_job
 from clwl_spark.job.load import load_records
+from clwl_spark.job.outcome_gates import validate_job_outcomes
 from clwl_spark.job.report import write_daily_report
 from clwl_spark.job.restate import restate_and_compact
 from clwl_spark.job.result import DailyResult
@@ -19,8 +21,8 @@ from clwl_spark.job.route import route_new_puts
 from clwl_spark.job.settings import JobSettings
 from clwl_spark.job.summary import summarize, with_delivered_puts
 from clwl_spark.job.topology import confirm_topology, ingest_topology
-from clwl_spark.job.validate import validate, validate_new_snapshots
-from clwl_spark.job.verdict import notify_of_verdict, with_failed_steps
+from clwl_spark.job.validate import validate_new_snapshots
+from clwl_spark.job.verdict import with_failed_steps
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.tolerance import read_tolerance
 from clwl_spark.pipeline.context import Context
@@ -37,6 +39,18 @@ def run_daily_job(context: Context, settings: JobSettings) -> DailyResult:
 
     Call `mark_reported` once the user has the verdict.
     """
+    try:
+        result = _run_steps(context, settings)
+    except Exception as error:
+        if settings.on_failure:
+            alert_of_error(settings.on_failure, context.source.root, error)
+        raise
+    if settings.on_failure and result.failed:
+        alert_of_job(settings.on_failure, context.source.root, result)
+    return result
+
+
+def _run_steps(context: Context, settings: JobSettings) -> DailyResult:
     # Within a step, each table's log is looked up only once in an object store.
     with context.lake.remembering_looks():
         result = _store_input(context, settings)
@@ -48,10 +62,7 @@ def run_daily_job(context: Context, settings: JobSettings) -> DailyResult:
     # Report the warnings of gates that the previous job did not have.
     last_job_time = result.changes.found_after if result.changes else None
     new_warnings = find_new_warnings(context.lake, result.validations, last_job_time)
-    result = replace(result, new_warnings=new_warnings)
-    if settings.gates.on_failure and result.verdict_fails:
-        notify_of_verdict(context, settings.gates.on_failure, result)
-    return result
+    return replace(result, new_warnings=new_warnings)
 
 
 def _store_input(context: Context, settings: JobSettings) -> DailyResult:
@@ -101,7 +112,7 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         summary = summarize(current, verdict_period, changes, snapshot_id)
     gate_period = TimeSpan.parse(settings.scope.checked(covered).since, None)
     with _step(context, "validate outcomes") as current:
-        gates = validate(current, replace(settings.gates, outcomes=True, span=gate_period))
+        gates = validate_job_outcomes(current, settings, gate_period, result.load)
     with _step(context, "report") as current:
         page = write_daily_report(current, gate_period, settings.report)
 

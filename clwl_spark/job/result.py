@@ -49,7 +49,7 @@ class DailyResult:
     report: Location | None = None
     outages: QueryAnswer | None = None
     changes: Changes | None = None
-    fail_on: str | None = None
+    fail_on: Verdict | None = Verdict.UNKNOWN
     load_error: InputError | None = None
     new_warnings: Sequence[NewWarning] = ()
     failures: Sequence[Failure] = ()
@@ -62,8 +62,9 @@ class DailyResult:
 
     @property
     def failed(self) -> bool:
-        """Whether a gate of severity error failed, or the verdict fails the job."""
-        return any(validation.failed for validation in self.validations) or self.verdict_fails
+        """Whether a gate or the load did not pass, or the verdict fails the job."""
+        gates_fail = any(validation.failed or validation.broken for validation in self.validations)
+        return gates_fail or self.load_error is not None or self.verdict_fails
 
     @property
     def verdict_fails(self) -> bool:
@@ -71,7 +72,7 @@ class DailyResult:
         if self.fail_on is None:
             return False
         # HARM is the worst verdict, so it fails the job whichever one --fail-on names.
-        return self.assessment.verdict in (Verdict.HARM, Verdict(self.fail_on))
+        return self.assessment.verdict in (Verdict.HARM, self.fail_on)
 
     @property
     def omits_changes(self) -> bool:

@@ -12,6 +12,7 @@ from clwl_spark.job.ingest import Captures
 from clwl_spark.job.load import Records
 from clwl_spark.job.topology_tables import TableOptions
 from clwl_spark.job.validate import GateRequest
+from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.pipeline.ledger.journal import Changes
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -22,7 +23,7 @@ class Scope:
 
     Attributes:
         span: the period of a time or an age.
-        includes_changes: it is an age or `changed`, so it covers whatever the job changes.
+        includes_changes: it covers whatever the job changes, as the default and an age do.
     """
 
     span: TimeSpan = ALL_TIME
@@ -31,7 +32,7 @@ class Scope:
     def checked(self, changes: Changes) -> TimeSpan:
         """Return the put times that the gates and the report cover.
 
-        They are those of --since. If that is an age or `changed`, they reach back at least to the
+        They are those of --since. By default and with an age, they reach back at least to the
         earliest put whose result has changed.
         """
         if not (self.includes_changes and changes.since):
@@ -58,7 +59,8 @@ class JobSettings:
         records: None = route the messages that wait in the lake.
         hops: None = the default, or the lake's earlier limit if that is higher.
         report: the folder for report.html.
-        fail_on: the verdict from which the job fails.
+        fail_on: the verdict from which the job fails; None = no verdict fails it.
+        on_failure: the command to run if the job fails.
         accept: the keys, names of puts and queue managers of --accept and its file.
         tables: how to read a configuration that comes as tables.
     """
@@ -69,6 +71,7 @@ class JobSettings:
     scope: Scope
     hops: int | None = None
     report: Location | None = None
-    fail_on: str | None = None
+    fail_on: Verdict | None = Verdict.UNKNOWN
     accept: Sequence[str] = ()
     tables: TableOptions = field(default_factory=TableOptions)
+    on_failure: str | None = None

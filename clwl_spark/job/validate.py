@@ -13,13 +13,14 @@ import structlog
 
 from clwl_spark.checks.gates.evaluate import require_evaluated
 from clwl_spark.checks.gates.gx_project import GxProject
-from clwl_spark.checks.gates.results import ValidationReport, run_hook
+from clwl_spark.checks.gates.results import ValidationReport
 from clwl_spark.checks.gates.validate import (
     ValidationSettings,
     validate_outcomes,
     validate_snapshot,
     validate_unchecked,
 )
+from clwl_spark.job.alert import alert_of_validation
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, DoubtCheck, Inputs, refresh
@@ -64,21 +65,19 @@ def validate_new_snapshots(
         note = f"These files were ingested before, and snapshot {report.subject} is newer."
         report = validate(context, replace(request, snapshot=ingested.snapshot_id))
         report = replace(report, notes=(*report.notes, note))
-    # A broken gate raises an error, unless the snapshot is quarantined anyway.
+    # A broken gate that might have quarantined the snapshot stops the job. Any other fails it at
+    # its end, so that the user still learns what became of the day's puts.
     if not report.quarantines:
-        require_evaluated(report.results)
+        require_evaluated([result for result in report.results if result.quarantine])
     return report
 
 
 def validate(context: Context, request: GateRequest) -> ValidationReport:
-    """Run the gates, deliver their report, and log what went wrong with either."""
+    """Run the gates, log their notes, and deliver their report."""
     report = run_gates(context, request)
     for why in report.notes:
         structlog.get_logger().warning("gates not evaluated", why=why)
-    problem = deliver_report(context, request, report)
-    if problem:
-        why = f"a quality check failed, and so did the on_failure command ({problem}). Correct it"
-        structlog.get_logger().error("on-failure command failed", why=why)
+    deliver_report(context, request, report)
     return report
 
 
@@ -120,24 +119,16 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
     return report
 
 
-def deliver_report(context: Context, request: GateRequest, report: ValidationReport) -> str:
-    """Write the --html page, run --on-failure if needed, and publish to Great Expectations.
-
-    Returns:
-        Why that command failed, or an empty string.
-    """
+def deliver_report(context: Context, request: GateRequest, report: ValidationReport) -> None:
+    """Write the --html page, run --on-failure if needed, and publish to Great Expectations."""
     if request.html is not None:
         # These are imported late, so that a job without a page does not load the renderers.
         from clwl_spark.render.gates import gates_page  # noqa: PLC0415
         from clwl_spark.render.output_files import write_output_file  # noqa: PLC0415
 
         write_output_file(request.html, gates_page(report), "--html")
-    reports = (report, *report.others)
-    problems = [
-        run_hook(request.on_failure, validation, context.source.root)
-        for validation in reports
-        if request.on_failure and (validation.failed or validation.broken)
-    ]
-    for validation in sorted(reports, key=lambda validation: validation.judged_at):
+    # The report is the worst of its validation, so the others have passed if it has.
+    if request.on_failure and (report.failed or report.broken):
+        alert_of_validation(request.on_failure, context.source.root, report)
+    for validation in sorted((report, *report.others), key=lambda other: other.judged_at):
         request.project.publish(validation)
-    return next(filter(None, problems), "")

@@ -1,13 +1,9 @@
-"""The end of the daily job: let its failed steps count in the verdict, and notify the user."""
+"""The end of the daily job: let its failed steps count in the verdict."""
 
 from dataclasses import replace
 
-import structlog
-
-from clwl_spark.checks.gates.results import run_failure_command
 from clwl_spark.job.result import DailyResult
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
-from clwl_spark.pipeline.context import Context
 
 
 def with_failed_steps(result: DailyResult) -> DailyResult:
@@ -38,22 +34,3 @@ def _failed_steps(result: DailyResult) -> list[Doubt]:
         remedy = "See the failing rows"
         doubts.append(Doubt(DoubtKind.FAILED_GATES, detail, remedy, subject=gates.subject))
     return doubts
-
-
-def notify_of_verdict(context: Context, command: str, result: DailyResult) -> None:
-    """Run --on-failure, unless the verdict only repeats the failed gates that have run it."""
-    # Failed gates have run the command already. So it runs again only if the verdict would fail the
-    # job without them.
-    doubts = [doubt for doubt in result.puts.doubts if doubt.kind != DoubtKind.FAILED_GATES]
-    if not replace(result, puts=replace(result.puts, doubts=doubts)).verdict_fails:
-        return
-    variables = {
-        "CLWL_LAKE": context.source.root,
-        "CLWL_SCOPE": "verdict",
-        "CLWL_SUBJECT": result.assessment.verdict.value,
-        "CLWL_VALIDATION": result.validations[-1].validation_id,
-    }
-    problem = run_failure_command(command, result.to_json(), variables)
-    if problem:
-        why = f"the verdict fails the job, and the on_failure command failed too ({problem})"
-        structlog.get_logger().warning("on-failure command failed", why=why)

@@ -10,7 +10,6 @@ Set these environment variables:
     CLWL_FEED       optional: the name of their source. The default is `puts`
     CLWL_RECORDS    optional: the folder of MQ's traffic records or, without CLWL_PUTS, of any puts
     CLWL_GATES      optional: a file or folder of your own gates
-    CLWL_FAIL_ON    optional: `harm` lets a day with an unknown verdict pass
     CLWL_INVENTORY  optional: collect from these queue managers, and save replies in CLWL_LANDING
     CLWL_RETENTION  optional: delete the puts that are older than this age, such as 90d
     CLWL_PYTHON     optional: a Python with clwl installed, if the scheduler's has none
@@ -57,18 +56,16 @@ FEED = os.environ.get("CLWL_FEED", "puts")
 RECORDS = os.environ.get("CLWL_RECORDS", "")
 TIME_ZONE = os.environ.get("CLWL_TIME_ZONE", "")
 GATES = os.environ.get("CLWL_GATES", "")
-FAIL_ON = os.environ.get("CLWL_FAIL_ON", "unknown")
 RETENTION = os.environ.get("CLWL_RETENTION", "")
 PYTHON = os.environ.get("CLWL_PYTHON", sys.executable)
 NOT_WORTH_A_RETRY = (1, 2)
 BAD_DAY = 1
-ONLY_CHECKED = "--set=unchecked_snapshots=reject"
 UNDER_WAY = [DagsterRunStatus.QUEUED, DagsterRunStatus.STARTING, DagsterRunStatus.STARTED]
 
 
 def daily_arguments() -> list[str]:
-    """Check what each run changes, and fail it unless its messages arrive."""
-    arguments = ["--since=changed", f"--fail-on={FAIL_ON}", f"--report={REPORTS}", ONLY_CHECKED]
+    """Return the arguments of `clwl daily` that are the same every day."""
+    arguments = [f"--report={REPORTS}"]
     if not INVENTORY:  # `collect` stores its snapshot itself.
         arguments.append(f"--topology={LANDING}")
     if RECORDS:

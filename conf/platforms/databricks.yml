@@ -82,10 +82,7 @@ resources:
               - --feed=puts
               - --period={{tasks.day.values.day}}
               - --set=time_zone=${var.time_zone}
-              - --since=changed
-              - --fail-on=unknown           # includes harm; add --gates for your own checks
               - --report=${var.reports}
-              - --set=unchecked_snapshots=reject
               - --set=checkpoints=${var.checkpoints}
               - --catalog=${var.catalog}.${var.schema}
         # - task_key: collect

@@ -47,10 +47,7 @@ spec:
                 - --lake=/lake
                 - --topology=/input/topology
                 - --set=time_zone=$(TIME_ZONE)
-                - --since=changed
-                - --fail-on=unknown   # includes harm
                 - --log=json
-                - --set=unchecked_snapshots=reject
               env:
                 - {name: DAY, value: ""}        # blank = the last day that has ended
                 - {name: TIME_ZONE, value: ""}  # that of the queue managers, such as Europe/Paris

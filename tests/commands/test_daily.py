@@ -2,10 +2,12 @@
 
 import json
 import shutil
+import sys
 from contextlib import chdir
 from pathlib import Path
 
 import pytest
+from structlog.testing import capture_logs
 from support.kills.writes import watching_writes
 
 import clwl_spark as cw
@@ -38,8 +40,8 @@ def first_day(spark, tmp_path_factory):
     with chdir(folder := tmp_path_factory.mktemp("daily")):
         write_day(1, "OLD.TYPO")
         with cw.lake("lake", spark=spark, create=True) as lake:
-            assert lake.daily("dump.mqsc").raise_if_failed().verdict == "unknown"
-            assert lake.daily(records="puts.csv").raise_if_failed().verdict == "harm"
+            jobs = [lake.daily("dump.mqsc"), lake.daily(records="puts.csv")]
+    assert [(job.verdict, job.failed) for job in jobs] == [("unknown", True), ("harm", True)]
     return folder
 
 
@@ -62,12 +64,74 @@ def test_retries_after_each_step_store_the_day_once_and_report_it(job, monkeypat
             patch.setattr(daily, "_step", lambda x, y, at=failing: 1 / 0 if y == at else step(x, y))
             assert job(*BOTH) == (3, None)
     code, done = job(*BOTH, "--report=pages")
-    assert (code, done["verdict"], done["route"]["messages"]) == (0, "harm", 0)
+    assert (code, done["verdict"], done["route"]["messages"]) == (1, "harm", 0)
     assert [(x["cause_object"], x["not_arrived"]) for x in done["causes"]] == [("TYPO", 2)]
     assert Path(done["report"]).is_file()
     with cw.lake("lake") as lake:
         assert [lake.table(x).count() for x in ("snapshots", "outcomes", "hops")] == [2, 4, 4]
     assert len(job("--since=2026-03-01")[1]["causes"]) == 2
+
+
+def write_gate(sql):
+    rule = {"id": "ours", "title": "Ours.", "sql": sql}
+    Path("gates.yml").write_text(json.dumps({"suite": "ours", "rules": [rule]}))
+    return "--gates=gates.yml"
+
+
+@pytest.mark.core
+def test_other_days_do_not_dilute_a_gate_on_the_puts_of_the_job(job):
+    gate = write_gate(
+        "SELECT 1 FROM traffic HAVING sum(IF(is_harm, messages, 0)) > sum(messages) / 2"
+    )
+    write_day(3, *["GOOD"] * 5)
+    assert job(*BOTH, gate)[0] == 0  # The first day's failure is not this job's.
+
+    write_day(2, "TYPO")
+    earlier_day = ("--records=puts.csv", "--feed=f", "--period=2026-03-02", "--fail-on=never")
+    assert job(*earlier_day, gate)[0] == 1
+    assert job(*earlier_day, gate, "--since=all")[0] == 0
+
+
+@pytest.mark.core
+def test_a_failed_job_alerts_once_with_the_same_keys_whatever_failed(job):
+    Path("notify.py").write_text("open('notified', 'a').write(input() + '\\n')")
+    hook = f"--on-failure={sys.executable} notify.py"
+    write_day(2, "GOOD")
+    assert job(*BOTH, hook)[0] == 0
+    write_day(3, "TYPO", is_broken=True)
+    assert job(*BOTH, hook)[0] == 1
+    assert job(hook, write_gate("SELECT missing FROM queues"), "--topology=nowhere")[0] == 2
+
+    lines = Path("notified").read_text().splitlines()
+    quarantined, stopped = map(json.loads, lines)
+    assert quarantined.keys() == stopped.keys()
+    assert [gate["gate"] for gate in quarantined["failed_gates"]] == ["channel-of-two"]
+    assert (quarantined["verdict"], quarantined["failures"][0]["names"]) == ("harm", ["TYPO"])
+    assert (stopped["verdict"], "nowhere" in stopped["error"]) == ("unknown", True)
+    assert max(map(len, lines)) < 5_000
+
+
+@pytest.mark.core
+def test_a_gate_on_a_misspelled_queue_fails_the_job_after_routing(job):
+    write_day(2, "GOOD")
+    gate = write_gate("SELECT qmgr FROM queues WHERE queue = 'GODO' AND NOT put_enabled")
+    code, done = job(*BOTH, gate)
+    assert (code, done["verdict"], done["route"]["outcomes"]) == (2, "unknown", 1)
+
+
+@pytest.mark.core
+@pytest.mark.usefixtures("job")
+def test_python_logs_the_notes_that_the_command_line_prints(spark, capsys):
+    write_day(2, "GOOD")
+    with Path("dump.mqsc").open("a") as dump:
+        dump.write("DEFINE QLOCAL(BROKEN) CLWLRANK(99)\n")
+    shutil.copytree("lake", "twin")
+    main(["daily", *BOTH, "--lake=twin", "--quiet"])
+    printed = [line for line in capsys.readouterr().err.splitlines() if "dump.mqsc" in line]
+    with cw.lake("lake", spark=spark) as lake, capture_logs() as logs:
+        lake.daily("dump.mqsc", "puts.csv")
+    assert printed
+    assert {*printed} <= {log.get("why") for log in logs}
 
 
 @pytest.mark.core
@@ -85,10 +149,8 @@ def test_puts_are_rejected_if_the_only_snapshot_is_quarantined(job):
 
 @pytest.mark.core
 def test_an_invalid_gate_of_the_user_stops_the_job_before_routing(job):
-    rule = {"id": "ours", "title": "Ours.", "sql": "SELECT missing FROM queues"}
-    Path("gates.yml").write_text(json.dumps({"suite": "ours", "rules": [rule]}))
     write_day(2, "GOOD")
-    found, done = job(*BOTH, "--gates=gates.yml")
+    found, done = job(*BOTH, write_gate("SELECT missing FROM queues"))
     assert (found, cw.lake("lake").table("outcomes").count()) == (2, 1)
     assert done is None
 
@@ -119,5 +181,5 @@ def test_an_internal_error_exits_with_3_and_the_retry_reports_the_day(job):
     with watching_writes(after=crash):
         assert job(*BOTH) == (3, None)
     code, done = job(*BOTH)
-    assert (code, done["verdict"], done["route"]["messages"]) == (0, "harm", 3)
+    assert (code, done["verdict"], done["route"]["messages"]) == (1, "harm", 3)
     assert [(row["cause_object"], row["not_arrived"]) for row in done["causes"]] == [("TYPO", 2)]

@@ -40,6 +40,16 @@ def required_values(gate: Gate) -> dict[str, tuple[str, ...]]:
     return required
 
 
+def forbidding_columns(gate: Gate) -> set[str] | None:
+    """Return the columns whose values a gate merely forbids; None if it checks anything else."""
+    from clwl_spark.checks.gates.sql import filter_columns
+
+    trees = _syntax_trees(gate)
+    if isinstance(gate, Expectation) and not trees:
+        return {column for _, column in gate.words.columns}
+    return filter_columns(trees[0]) if len(trees) == 1 and trees[0] else None
+
+
 def columns_used(gate: Gate) -> list[Comparison] | None:
     """Return each use of a column in a gate; None if its SQL or condition cannot be parsed."""
     from clwl_spark.checks.gates.sql import Comparison, column_uses

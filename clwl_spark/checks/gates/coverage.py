@@ -13,6 +13,7 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.gates.conditions import (
     columns_used,
     comparisons,
+    forbidding_columns,
     required_values,
 )
 from clwl_spark.checks.gates.expectations import is_upper_limit
@@ -97,7 +98,7 @@ class _Effect(IntEnum):
     NOTE = 1
     """It passes, because it may be meant to match nothing."""
     SKIP = 2
-    """It is reported as not evaluated. A quiet day must not stop a job."""
+    """It is reported as not evaluated, because there were no such puts. A quiet day is healthy."""
     ERROR = 3
     """The validation fails, because the gate or the job needs a correction."""
 
@@ -130,8 +131,7 @@ class Coverage:
         report = replace(report, skipped=(*gates.skipped, *report.skipped))
         passed = {result.gate for result in report.having(GateVerdict.PASSED)}
         for gate in gates.user_gates:
-            may_match_nothing = gate.words.strict is False
-            if gate.id not in passed or may_match_nothing:
+            if gate.id not in passed or not gate.words.strict:
                 continue
             worst = max(self._gaps(gate), key=lambda gap: gap.effect, default=None)
             if worst is not None:
@@ -142,7 +142,7 @@ class Coverage:
         """Yield each reason why a gate could not have failed."""
         frames = self._frames_read_by(gate)
         if self.paths and frames.keys() & PATH_TABLE_COLUMNS and self.paths.missing:
-            yield _Gap(_Effect.SKIP, self.paths.missing)
+            yield _Gap(_Effect.ERROR, self.paths.missing)
         if _needs_later_hops(gate) and self._not_followed:
             why = (
                 f"{self._not_followed:,} messages were not followed to the end of their paths. "
@@ -209,9 +209,8 @@ class Coverage:
                 continue
 
             if not is_defined:
-                # A gate that forbids something, such as TEST%, rightly names what does not exist.
-                is_sought = with_column and reads_paths(gate) and not comparison.is_negated
-                effect = _Effect.ERROR if is_sought and gate.words.strict else _Effect.NOTE
+                is_sought = not (comparison.is_negated or self._forbids_objects(gate))
+                effect = _Effect.ERROR if with_column and is_sought else _Effect.NOTE
                 hint = did_you_mean(value, {comparison.fold(name) for name in defined})
                 why = (
                     f"there is no {column} {value!r} ({hint}). "
@@ -223,7 +222,16 @@ class Coverage:
                     f"{column} is the first hop, and messages reach {value} only later. Use "
                     "final_qmgr of the view puts"
                 )
-                yield _Gap(_Effect.SKIP, why)
+                yield _Gap(_Effect.ERROR, why)
+
+    def _forbids_objects(self, gate: Gate) -> bool:
+        """Return whether a gate only demands that the configuration has no object of some names.
+
+        Such a gate, as against queues named TEST%, rightly names what does not exist.
+        """
+        reads_configuration = self.snapshot_id and not reads_paths(gate)
+        columns = forbidding_columns(gate) if reads_configuration else None
+        return columns is not None and all(self._defined_values(name) for name in columns)
 
     def _frames_read_by(self, gate: Gate) -> dict[str, DataFrame]:
         """Return the tables and views that a gate reads, without a validation's own summaries."""
@@ -267,9 +275,10 @@ def _with_gap(report: ValidationReport, gate: Gate, gap: _Gap) -> ValidationRepo
     if gap.effect == _Effect.NOTE:
         return replace(report, notes=(*report.notes, f"{gate.id} passed, but {gap.why}"))
     if gap.effect == _Effect.ERROR and gate.severity == Severity.ERROR:
+        # The gate found nothing wrong with the snapshot, so that can still be used.
         broken = GateFinding(0, error=gap.why)
         results = tuple(
-            replace(result, found=broken) if result.gate == gate.id else result
+            replace(result, found=broken, quarantine=False) if result.gate == gate.id else result
             for result in report.results
         )
         return replace(report, results=results)
@@ -323,11 +332,9 @@ def _misspelled_keywords(
         else:
             continue
 
-        # The typo matters if there are rows with the intended keyword that the gate does not name.
+        # A gate that lists both spellings misses nothing, and neither does a negated typo.
         named = {name for other in comparisons(gate) for name in other.values}
-        hides_rows = intended in present - named
-        is_strict = gate.words.strict and reads_paths(gate)
-        is_error = (hides_rows or is_strict) and not comparison.is_negated
+        is_error = intended not in named and not comparison.is_negated
         why = f"{column} is never {value!r} ({hint}). Correct the value, or set `strict: false`"
         yield _Gap(_Effect.ERROR if is_error else _Effect.NOTE, why)
 
@@ -353,7 +360,7 @@ def _aggregate_gaps(gate: Expectation, frame: DataFrame) -> Iterator[_Gap]:
     # A null delay means that there was none. Other nulls are unknown values.
     needs_values = is_upper_limit(gate) and not column.endswith("delay_seconds")
     if needs_values and not _has_row(frame, F.col(column).isNotNull()):
-        yield _Gap(_Effect.SKIP, f"{column} has no values to check")
+        yield _Gap(_Effect.ERROR, f"{column} has no values to check. Load them, or remove the gate")
     if is_unweighted_statistic(gate):
         why = f"it counts rows of {gate.table}. The view final_dispositions has a row per message"
         yield _Gap(_Effect.NOTE, why)

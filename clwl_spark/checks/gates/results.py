@@ -1,17 +1,11 @@
-"""The results of gates, the report of a validation, and the user's command for a failure."""
+"""The results of gates, and the report of a validation."""
 
-import json
-import os
-import shlex
-import subprocess
-import sys
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
 from typing import Any, Final
 
-from clwl_spark.errors import UsageError
 from clwl_spark.paths.findings import Finding
 from clwl_spark.pipeline.counts.covered_period import CoveredPeriod
 from clwl_spark.rows import Row
@@ -237,52 +231,3 @@ def row_text(row: Row) -> str:
     if location and detail:
         return f"{location}: {detail}"
     return location or str(detail)
-
-
-def run_hook(command: str, report: ValidationReport, lake: str) -> str:
-    """Run the --on-failure command with a validation report on stdin; return its error or ''.
-
-    Its output goes to standard error. It gets the variables CLWL_LAKE, CLWL_SCOPE, CLWL_SUBJECT and
-    CLWL_VALIDATION.
-    """
-    variables = {
-        "CLWL_LAKE": lake,
-        "CLWL_SCOPE": report.scope.value,
-        "CLWL_SUBJECT": report.subject,
-        "CLWL_VALIDATION": report.validation_id,
-    }
-    return run_failure_command(command, report.to_json(), variables)
-
-
-def run_failure_command(command: str, result: Row, variables: dict[str, str]) -> str:
-    """Run a command with a JSON document on stdin; return its error or ''."""
-    arguments = split_hook_command(command)
-    document = json.dumps(result, ensure_ascii=False, default=str)
-    try:
-        done = subprocess.run(  # noqa: S603  (the user's own command)
-            arguments,
-            input=document,
-            text=True,
-            env=os.environ | variables,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            check=False,
-        )
-    except OSError as error:
-        return f"{arguments[0]} could not be run: {error.strerror}"
-    sys.stderr.write(done.stdout)
-    return f"{arguments[0]} exited with code {done.returncode}" if done.returncode else ""
-
-
-def split_hook_command(command: str) -> list[str]:
-    """Split the --on-failure command as a shell would; raise UsageError if invalid or empty."""
-    try:
-        arguments = shlex.split(command)
-    except ValueError as error:
-        raise UsageError(
-            f"the --on-failure command {command!r} cannot be parsed ({error}). Quote it as you "
-            "would in a shell"
-        ) from error
-    if not arguments:
-        raise UsageError("--on-failure is empty. Specify a command, such as 'notify --team mq'")
-    return arguments

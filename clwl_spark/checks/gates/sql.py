@@ -140,6 +140,15 @@ def comparisons_in(tree: Tree) -> Iterator[Comparison]:
             yield comparison
 
 
+def filter_columns(tree: Tree) -> set[str] | None:
+    """Return the columns by which a query filters one table; None if it does more than that."""
+    parts = list(tree.find_all(exp.Select, exp.Join, exp.Group, exp.Having, exp.AggFunc))
+    where = tree.args.get("where")
+    if len(parts) != 1 or not where:
+        return None
+    return {use.column for use in column_uses(where)}
+
+
 def required_in(tree: Tree) -> dict[str, tuple[str, ...]]:
     """Return the values that a condition, or a query of one table, requires of bare columns."""
     if isinstance(tree, exp.Query):

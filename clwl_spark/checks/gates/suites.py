@@ -64,9 +64,9 @@ class _StrictModel(BaseModel):
 class _Gate(_StrictModel):
     """What an expectation and a rule have in common.
 
-    An unknown name in the gate is an error if `strict` is true, and a warning if it is not set.
-    If it is false, the gate may match nothing. With `quarantine` false, a failure fails the
-    validation, but routing still uses the snapshot.
+    A gate that could not have failed, as with a misspelled name, is an error unless `strict` is
+    false. With `quarantine` false, a failure fails the validation, but routing still uses the
+    snapshot.
     """
 
     id: str = Field(pattern=r"^[\w.-]+$")
@@ -74,7 +74,7 @@ class _Gate(_StrictModel):
     title: str = Field(min_length=1)
     why: str = ""
     remedy: str = ""
-    strict: bool | None = None
+    strict: bool = True
     quarantine: bool = True
 
 

@@ -5,7 +5,6 @@ rules:
     title: Each shop's messages can reach at least two depots.
     remedy: Put-enable the queue on the other depot, or define it there.
     runs_on: any  # The SQL works in both Spark and SQLite.
-    strict: true  # It is an error if a name in the query does not exist.
     quarantine: false  # Dumps that break this rule are still true, so route with them.
     sql: |
       SELECT qmgr, object_name,

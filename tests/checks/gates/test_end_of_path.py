@@ -136,30 +136,31 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
     typo = ENDS.format("puts").replace("SMALL", "SMAL")
     nothing = {"row_condition": 'col("put_seq") > 99', "condition_parser": "great_expectations"}
     cases = {
-        "qmgr": ({"sql": typo, "strict": True}, "ERROR"),
+        "qmgr": ({"sql": typo}, "ERROR"),
         "upper": (
-            {"sql": typo.replace("final_qmgr", "upper(final_qmgr)"), "strict": True},
+            {"sql": typo.replace("final_qmgr", "upper(final_qmgr)")},
             "ERROR",
         ),
         "lower": (
-            {"sql": "SELECT 1 FROM hops WHERE lower(qmgr) = 'big'", "strict": True},
+            {"sql": "SELECT 1 FROM hops WHERE lower(qmgr) = 'big'"},
             "PASSED",
         ),
-        "case": ({"sql": "SELECT 1 FROM hops WHERE lower(qmgr) = 'APP3'", "strict": True}, "ERROR"),
-        "forbidden": ("SELECT qmgr FROM hops WHERE final_qmgr LIKE 'TEST%'", "PASSED"),
+        "case": ({"sql": "SELECT 1 FROM hops WHERE lower(qmgr) = 'APP3'"}, "ERROR"),
+        "forbidden": ("SELECT qmgr FROM hops WHERE final_qmgr LIKE 'TEST%'", "ERROR"),
+        "outcomes": ("SELECT qmgr FROM outcomes WHERE object_name = 'INN'", "ERROR"),
         "queue": (
-            {"sql": ENDS.format("puts WHERE object_name LIKE 'INN%'"), "strict": True},
+            {"sql": ENDS.format("puts WHERE object_name LIKE 'INN%'")},
             "ERROR",
         ),
         "word": (
-            {"sql": "SELECT qmgr FROM hops WHERE disposition = 'dead-lettered'", "strict": True},
+            {"sql": "SELECT qmgr FROM hops WHERE disposition = 'dead-lettered'"},
             "ERROR",
         ),
-        "gx": (mostly("hops", "small") | {"strict": True}, "ERROR"),
-        "warning": ({"sql": typo, "severity": "warn", "strict": True}, "SKIPPED"),
+        "gx": (mostly("hops", "small"), "ERROR"),
+        "warning": ({"sql": typo, "severity": "warn"}, "SKIPPED"),
         "idle": (ENDS.format("puts WHERE qmgr = 'APP1'"), "SKIPPED"),
         "condition": (mostly("hops", **nothing), "SKIPPED"),
-        "first-hop": ("SELECT qmgr FROM outcomes WHERE dest_qmgr = 'SMALL'", "SKIPPED"),
+        "first-hop": ("SELECT qmgr FROM outcomes WHERE dest_qmgr = 'SMALL'", "ERROR"),
         "meant": ({"sql": typo, "strict": False}, "PASSED"),
         "none-there": ("SELECT qmgr FROM hops WHERE final_qmgr = 'APP1'", "PASSED"),
         "no-rejects": ("SELECT qmgr FROM rejected_messages", "PASSED"),
@@ -174,7 +175,6 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
     folder = write_gates(tmp_path / "gates", {x: y for x, (y, _) in cases.items()})
     result = lake.validate(outcomes=True, gates=folder)
     assert verdicts(result, cases) == {x: y for x, (_, y) in cases.items()}, str(result)
-    assert [x.split()[0] for x in result.value.notes if "TEST%" in x] == ["forbidden"]
 
     empty = lake.validate(outcomes=True, gates=folder / "none-there.json", since="2026-09-15")
     assert (empty.failed, {*empty.value.skipped}) == (False, {"none-there", "outcomes.arrived"})
@@ -182,13 +182,16 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
         lake.validate(gates=folder / "qmgr.json")
 
     gates = {
-        "typo": flow_share("end_qmgr = 'SMAL'", "spark") | {"strict": True},
+        "typo": flow_share("end_qmgr = 'SMAL'", "spark"),
         "too-many": FLOWS,
         "retired": "SELECT qmgr FROM queues WHERE queue = 'OLD'",
+        "hosts": "SELECT queue FROM queues WHERE queue = 'OLD' GROUP BY 1 HAVING count(*) < 2",
+        "enabled": "SELECT qmgr FROM queues WHERE queue = 'OLD' AND NOT put_enabled",
+        "keyword": "SELECT qmgr FROM queues WHERE defbind = 'OPENED'",
     }
     monkeypatch.setattr(views, "_MAX_PUTS", 1)
     result = lake.validate(gates=write_gates(tmp_path / "more", gates))
-    assert [*verdicts(result, gates).values()] == ["ERROR", "SKIPPED", "PASSED"]
+    assert [*verdicts(result, gates).values()] == ["ERROR", "ERROR", "PASSED", *["ERROR"] * 3]
     assert "'OLD'" in str(result)
 
 

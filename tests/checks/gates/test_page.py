@@ -8,10 +8,12 @@ import pytest
 from checks.gates.gate_worlds import changed, judged
 from checks.gates.mutants import MUTANTS
 from rich.console import Console
+from structlog.testing import capture_logs
 
-from clwl_spark.checks.gates.results import GateFinding, GateScope, ValidationReport, run_hook
+from clwl_spark.checks.gates.results import GateFinding, GateScope, ValidationReport
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.errors import UsageError
+from clwl_spark.job.alert import alert_of_validation, split_command
 from clwl_spark.render.gates import explain_failed_gates, gates_page, gates_summary, gates_table
 
 
@@ -77,16 +79,18 @@ def test_the_terminal_shows_what_failed_and_why(report):
 
 def test_a_command_gets_the_report(report, tmp_path, capsys):
     out = tmp_path / "told.json"
-    wrong = run_hook(f"sh -c 'cat > {out}; echo $CLWL_SUBJECT in $CLWL_LAKE'", report, "build/lake")
-    assert wrong == ""
-    assert json.loads(out.read_text())["errors"] == 1
+    command = f"sh -c 'cat > {out}; echo $CLWL_SUBJECT in $CLWL_LAKE'"
+    alert_of_validation(command, "build/lake", report)
+    assert len(json.loads(out.read_text())["failed_gates"]) == 1 + len(report.broken)
     assert capsys.readouterr().err == "<monday> in build/lake\n"
 
 
 def test_a_command_that_fails_is_told_of(report):
-    assert run_hook("sh -c 'exit 3'", report, "l") == "sh exited with code 3"
-    assert "could not be run" in run_hook("/nonexistent/command", report, "l")
+    with capture_logs() as logs:
+        alert_of_validation("sh -c 'exit 3'", "l", report)
+        alert_of_validation("/nonexistent/command", "l", report)
+    assert [log["log_level"] for log in logs] == ["error", "error"]
     with pytest.raises(UsageError, match="on-failure"):
-        run_hook("sh 'open", report, "l")
+        split_command("sh 'open")
     with pytest.raises(UsageError, match="is empty"):
-        run_hook(" ", report, "l")
+        split_command(" ")

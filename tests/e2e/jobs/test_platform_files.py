@@ -23,7 +23,6 @@ from clwl_spark.errors import GateError
 FOLDER = Path(__file__).parents[3] / "conf" / "platforms"
 KNOWN = typer.main.get_command(app).commands
 NO_RETRY = {GateError.exit_code, BAD_INPUT}
-ALERTING = {"--since=changed", "--fail-on=unknown"}
 PLACE = re.compile(r"\$\{[\w.]+\}|\{\{[\w.]+\}\}")
 
 
@@ -45,7 +44,6 @@ def test_the_asset_bundle_runs_commands_one_run_at_a_time():
         assert parses(task["python_wheel_task"]["parameters"]) == name
         assert {x["task_key"] for x in task["depends_on"]} <= {"day", *tasks}
     assert list(tasks) == ["daily", "conform", "maintain", "snapshots"]
-    assert ALERTING.issubset(tasks["daily"]["python_wheel_task"]["parameters"])
     assert not any(task.get("max_retries") for task in tasks.values())
     # Only the last tasks decide a run's result, so one of them must fail with `daily`.
     assert [x.get("run_if") for x in tasks.values()] == [None, "ALL_DONE", "ALL_DONE", None]
@@ -127,7 +125,6 @@ def test_the_cron_job_routes_alone_and_retries_what_a_retry_helps(name):
     assert rule["onExitCodes"]["containerName"] == container["name"]
     assert container["imagePullPolicy"] == "IfNotPresent"
     assert parses(container["args"]) == "daily"
-    assert ALERTING.issubset(container["args"])
     assert pod["restartPolicy"] == "Never"
     mounted = {x["name"] for x in container.get("volumeMounts", [])}
     assert mounted == {x["name"] for x in pod.get("volumes", [])}
@@ -174,7 +171,7 @@ def test_a_scheduler_runs_the_daily_job_and_fails_on_its_verdict(name, inventory
 
     arguments = template["daily_arguments"]()
     assert parses(["daily", *arguments]) == "daily"
-    assert {*ALERTING, "--records=puts", "--gates=ours"}.issubset(arguments)
+    assert {"--records=puts", "--gates=ours"}.issubset(arguments)
     assert any(each.startswith("--topology") for each in arguments) == (not inventory)
     assert set(template["NOT_WORTH_A_RETRY"]) == NO_RETRY
 
