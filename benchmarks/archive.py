@@ -54,7 +54,7 @@ def measure(lake: Path, dumps: Path, records: Path) -> dict[str, float]:
     """Time the job on a copy of the lake."""
     inputs = [f"--topology={dumps}", f"--records={records}", f"--lake={fresh_copy(lake)}"]
     before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
-    run = timed_process([*CLWL, "daily", *inputs, "--engine=embedded", "--json"])
+    run = timed_process([*CLWL, "daily", *inputs, "--engine=embedded", "--fail-on=never", "--json"])
     cpu_seconds = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
     if run.output["verdict"] != "ok" or run.output["ingest"]["earlier_snapshots"]:
         raise SystemExit(f"this was not an ordinary night: {run.output['verdict_text']}")

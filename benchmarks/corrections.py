@@ -52,6 +52,7 @@ def measure(python: str, records: Path) -> dict[str, float]:
     """Run the job in a new lake."""
     before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
     command = [python, "-m", "clwl_spark", "daily", "--lake=lake", "--engine=embedded", "--json"]
+    command += ["--fail-on=never"]
     command += ["--quiet", f"--topology={records.parent / 'estate.mqsc'}", f"--records={records}"]
     with tempfile.TemporaryDirectory() as folder:
         done = subprocess.run(command, cwd=folder, stdout=subprocess.PIPE, check=True)  # noqa: S603

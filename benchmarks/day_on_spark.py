@@ -165,7 +165,8 @@ def run_day(spark: SparkSession, meter: Meter, day: int, messages: int, *, files
         patch.object(daily, "_step", measured_step),
         cw.lake(catalog="spark_catalog.mq", spark=spark, settings=settings) as lake,
     ):
-        result = lake.daily("dumps", file) if files else lake.daily("dumps", table=SOURCE)
+        puts = {"records": file} if files else {"table": SOURCE}
+        result = lake.daily("dumps", **puts, fail_on="never")
     found = {row["disposition"]: row["messages"] for row in result.to_json()["dispositions"]}
     right = {"delivered": messages // 2 * 2 - lost, "dead_lettered": lost}
     if result.failed or found != right:

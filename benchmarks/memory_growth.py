@@ -60,7 +60,7 @@ def store_day(lake: cw.OpenLake, day: int) -> None:
     NIGHTLY["write_puts"](day, count=300)
     NIGHTLY["write_channel_event"](NIGHTLY["at"](day, 10), is_running=False)
     NIGHTLY["write_channel_event"](NIGHTLY["at"](day, 11), is_running=True)
-    lake.daily(NIGHTLY["write_dumps"](day), "records", time_zone="UTC", since="changed")
+    lake.daily(NIGHTLY["write_dumps"](day), "records", time_zone="UTC")
 
 
 def follow(batches: int) -> Iterator[float]:

@@ -35,7 +35,7 @@ def run_job(lake: str, puts: pa.Table, engine: str, added: int) -> Cost:
     pq.write_table(puts, "orders.parquet")
     times = pc.min_max(puts["put_time"]).as_py()
     period = f"{times['min'].date()}/{times['max'].date() + timedelta(days=1)}"
-    job = "daily --topology dumps --records orders.parquet --feed orders --since changed --json"
+    job = "daily --topology dumps --records orders.parquet --feed orders --fail-on never --json"
     options = (f"--period={period}", f"--lake={lake}", f"--engine={engine}")
     cost, result = measure("-m", "clwl_spark", *job.split(), *options)
     change = result["load"]["feed"]

@@ -120,7 +120,8 @@ def main() -> None:
     with TemporaryDirectory() as folder, chdir(folder):
         for day in range(options.days):
             lost = write_day(day, options.messages)
-            cost, answer = against_floor("daily --topology dumps --records puts.parquet", COPIES)
+            job = "daily --topology dumps --records puts.parquet --fail-on never"
+            cost, answer = against_floor(job, COPIES)
             found = {x["disposition"]: x["messages"] for x in answer["dispositions"]}
             right = {"delivered": options.messages // 2 * 2 - lost, "dead_lettered": lost}
             if found != right:

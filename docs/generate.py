@@ -159,6 +159,7 @@ UNLIKE_OPTIONS: Final = frozenset(
     {
         "conform.fail_under",
         "daily.fail_on",
+        "daily.on_failure",
         "diagnose.until",
         "export.out",
         "incident.until",

@@ -191,10 +191,6 @@ class DailyOptions(Options):
     def __post_init__(self) -> None:
         if self.fail_on not in ("unknown", "harm", _NEVER):
             raise UsageError(f"--fail-on must be unknown, harm or never, got {self.fail_on!r}")
-        if self.on_failure is not None:
-            from clwl_spark.job.alert import split_command
-
-            split_command(self.on_failure)
         if not self.has_topology and (self.as_of or self.valid_from or self.topology_map):
             raise UsageError("--as-of, --topology-map and --valid-from need --topology")
         if not self.has_topology and (self.snapshot or self.observer or self.member):
@@ -212,6 +208,7 @@ class DailyOptions(Options):
         if "-" in map(str, (*self.topology, *self.records)):
             raise UsageError("a retry cannot read standard input again; save it to a file first")
         self.table_access()  # Each step rejects its invalid options before anything is written.
+        validate.ValidateOptions(on_failure=self.on_failure)
         self.accepted()
         self._captured_at()
 

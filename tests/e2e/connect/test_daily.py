@@ -26,7 +26,7 @@ def run_tuesday(run, folder, dumps):
     """Run the job on a copy of Monday's lake, and then `explain`. Return their JSON."""
     lake = f"--lake={shutil.copytree('monday', folder / 'lake')}"
     commands = {
-        "daily": ["daily", lake, f"--topology={dumps}", "--records=records"],
+        "daily": ["daily", lake, f"--topology={dumps}", "--records=records", "--fail-on=never"],
         "explain": ["explain", lake, "--from=SHOP", "--object=ORDERS"],
     }
     answers = dict(zip(commands, run(list(commands.values())), strict=True))

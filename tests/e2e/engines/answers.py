@@ -40,7 +40,7 @@ def answer_everything(spark, folder):
 def run_day(folder, day, place, *options):
     """Run the daily job on one day of the history, and return what it found."""
     files = (f"--topology={folder / day}/dumps", f"--records={folder / day}/records")
-    result = run_command(("daily", f"--snapshot={day}", *files), place, *options)
+    result = run_command(("daily", f"--snapshot={day}", "--fail-on=never", *files), place, *options)
     return {key: result[key] for key in _DAILY_KEYS} | {"restated": result["restate"]["messages"]}
 
 

@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.full, pytest.mark.slow]
 def monday(spark, tmp_path_factory):
     folder = tmp_path_factory.mktemp("dumps")
     with chdir(folder), cw.lake("lake", spark=spark, create=True) as lake:
-        lake.daily(write_capture(0), write_puts(0), fail_on="unknown").raise_if_failed()
+        lake.daily(write_capture(0), write_puts(0)).raise_if_failed()
     return folder
 
 

@@ -68,7 +68,8 @@ WHOLE_DAY = (
 def tutorial_day(day: str) -> str:
     """Return the tutorial's command for a day."""
     files = SAMPLES / "tutorial" / day
-    return f"daily --snapshot {day} --topology '{files}/dumps' --records '{files}/records'"
+    inputs = f"--topology '{files}/dumps' --records '{files}/records'"
+    return f"daily --snapshot {day} {inputs} --fail-on never"
 
 
 TUTORIAL = (*map(tutorial_day, ("monday", "tuesday", "wednesday")), "ask outages", "ask arrivals")
