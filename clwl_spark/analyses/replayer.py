@@ -10,6 +10,7 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses.shares.expected import rejected_duplicates
 from clwl_spark.mq.vocabulary import Duplicates, ObjectType
 from clwl_spark.paths.engine import Paths
+from clwl_spark.pipeline.ledger.runs import lake_duplicates
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.links.transitions import WalkPlan
@@ -70,13 +71,14 @@ class Replayer:
     def like(self, lake: Lake, midnight: int | None = None) -> Self:
         """Return a copy of the replayer that is set up to route as a lake did.
 
-        It rejects duplicates if the lake rejected any. With `midnight`, in microseconds, it starts
+        It rejects duplicates as the lake did. With `midnight`, in microseconds, it starts
         from the routing state that the lake saved for that time, and otherwise from an empty
         history.
         """
-        router = self.router
-        if not rejected_duplicates(lake).isEmpty():
-            router = replace(router, options=replace(router.options, duplicates=Duplicates.REJECT))
+        # The check needs a shuffle, which is wasted on a lake without duplicates.
+        has_none = rejected_duplicates(lake).isEmpty()
+        duplicates = Duplicates.KEEP if has_none else lake_duplicates(lake)
+        router = replace(self.router, options=replace(self.router.options, duplicates=duplicates))
         state = None if midnight is None else _states_at(lake, midnight)
         return replace(self, router=router, state=state)
 

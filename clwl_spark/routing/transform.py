@@ -26,7 +26,7 @@ from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.choice.bindings import BindingRules
 from clwl_spark.routing.choice.bucket import Bucket
-from clwl_spark.routing.choice.duplicates import IS_LOOKED_UP
+from clwl_spark.routing.choice.duplicates import IS_LOOKED_UP, RoutedKeys
 from clwl_spark.routing.links.transitions import Transitions
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.plans.classes import facts_for_other_sender
@@ -132,6 +132,7 @@ class BucketOptions:
     buckets: int
     memory_mib: int
     rejects_duplicates: bool = False
+    duplicates_by_id: bool = False
     message_exit: str = ""
     operator: str | None = None
     other_sender: str = ""
@@ -289,7 +290,10 @@ def _route_rows(
     if options.other_sender:
         senders.fill_missing_facts(options.other_sender)
 
-    earlier_keys = dict.fromkeys(senders.looked_up) if options.rejects_duplicates else None
+    earlier_keys = None
+    if options.rejects_duplicates:
+        looked_up = dict.fromkeys(senders.looked_up, ())
+        earlier_keys = RoutedKeys(looked_up, options.duplicates_by_id, is_joined=True)
     walker = partial(Walker, options.transitions) if options.transitions else None
     yield from bucket.route(senders.facts, earlier_keys, walker)
 

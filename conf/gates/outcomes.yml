@@ -79,11 +79,11 @@ rules:
   - id: messages.unique
     title: No message is repeated in messages.
     why: >-
-      A message with the qmgr, put_seq and message_id of another one is counted twice. Without a
-      message_id, all other columns must match too.
+      A message with the qmgr, put_seq, message_id and object of another one is counted twice.
+      Without a message_id, all other columns must match too.
     remedy: >-
       If these are different puts, give each its own message_id or put_seq.
-      If the source can deliver a message twice, route with --duplicates reject.
+      If the source can deliver a message twice, use --set duplicates=reject.
     runs_on: any
     sql: |
       SELECT qmgr, put_seq, messages || ' messages' AS detail

@@ -16,9 +16,11 @@ from pyspark.sql import functions as F
 from clwl_spark.mq import jms
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
-from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Reason, RejectError, Via
+from clwl_spark.mq.vocabulary import Duplicates, ObjectType, PlanKind, Reason, RejectError, Via
+from clwl_spark.pipeline.ledger.runs import lake_duplicates
 from clwl_spark.routing.choice.duplicates import KEY
 from clwl_spark.routing.intake.messages import valid_messages
+from clwl_spark.routing.transport.blocks import NAMES
 from clwl_spark.rows import Row
 from clwl_spark.rules.marking import ROUTE_ORDER, in_play
 from clwl_spark.snapshots.catalog import SnapshotRef
@@ -83,9 +85,9 @@ def _without_duplicates(lake: TableSource, messages: DataFrame) -> DataFrame:
     message_id = F.coalesce(c.MESSAGE_ID, F.lit(b""))
     with_ids = messages.withColumn(c.MESSAGE_ID, message_id)
     keys = duplicates.withColumn(c.MESSAGE_ID, message_id).select(*KEY)
-    copy_number = F.row_number().over(
-        Window.partitionBy(*KEY).orderBy(c.PUT_TIME, *REQUEST, c.BIND)
-    )
+    by_id = lake_duplicates(lake) != Duplicates.REJECT
+    same_put = Window.partitionBy(*KEY, *(NAMES if by_id else ()))
+    copy_number = F.row_number().over(same_put.orderBy(c.PUT_TIME, *REQUEST, c.BIND))
     copies = with_ids.join(keys, list(KEY), "left_semi").withColumn(_COPY_NUMBER, copy_number)
     first = copies.where(F.col(_COPY_NUMBER) == 1).drop(_COPY_NUMBER)
     return with_ids.join(keys, list(KEY), "left_anti").unionByName(first)

@@ -1,7 +1,9 @@
 """Detect the messages of a batch that were routed before.
 
 A message's key is (qmgr, put_seq, message_id). A null message_id equals an empty one, as in the
-order of messages (SEMANTICS P25), and differs from any other.
+order of messages (SEMANTICS P25), and differs from any other. A check *by ID* is narrower: it skips
+the messages without an ID, and also compares the names that were opened, because an application can
+put one message to several queues.
 
 A duplicate has the key of a message in an earlier batch, or earlier in its own batch (C2). The
 former is possible only if its put_seq is not above the highest in its sender's state. The bucket
@@ -12,7 +14,7 @@ those of its current window. On Spark, they are joined to the messages.
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
 from typing import BinaryIO, Final
@@ -23,9 +25,17 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.routing.results.output import KIND_LOOKUP, RoutedBlock
-from clwl_spark.routing.transport.blocks import KIND_REJECTS, WAS_ROUTED, from_ipc, to_ipc
+from clwl_spark.routing.transport.blocks import (
+    KIND_REJECTS,
+    NAMES,
+    OPENED,
+    WAS_ROUTED,
+    from_ipc,
+    to_ipc,
+)
 from clwl_spark.routing.transport.window import Payloads, Window, has_tied_neighbour
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.normalize.spellings import PADDING
 
 KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
 IS_LOOKED_UP: Final = "is_looked_up"
@@ -40,14 +50,28 @@ LOOKUP_SCHEMA: Final = pa.schema(
 )
 """Keys that a bucket needs looked up in earlier batches.
 
-Those with `IS_TWICE` are certain duplicates, and the bucket needs their whole messages to reject
-them.
+Those with `IS_TWICE` repeat within the batch, and the bucket needs their whole messages to compare
+and reject them.
 """
-_KEY_WITHIN_QMGR: Final = (c.PUT_SEQ, c.MESSAGE_ID)
+_KEY_WITHIN_QMGR: Final = (c.PUT_SEQ, c.MESSAGE_ID, OPENED)
 _INDEX: Final = "index"
 _ROUTED: Final = pa.schema(
-    [("sender", pa.int32()), (c.PUT_SEQ, pa.int64()), (c.MESSAGE_ID, pa.binary())]
+    [
+        ("sender", pa.int32()),
+        (c.PUT_SEQ, pa.int64()),
+        (c.MESSAGE_ID, pa.binary()),
+        (OPENED, pa.string()),
+    ]
 )
+_NO_ID: Final = r"^[\x00 ]*$"
+
+
+def opened_names(puts: pa.Table, *, by_id: bool) -> pa.Array:
+    """Return the OPENED of some puts. It is blank if the check compares only their keys."""
+    if not by_id:
+        return pa.repeat("", puts.num_rows)
+    names = [pc.utf8_trim(puts[name].cast(pa.string()).fill_null(""), PADDING) for name in NAMES]
+    return pc.binary_join_element_wise(*names, "@").combine_chunks()
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,22 +108,32 @@ class SpilledKeys:
         )
 
     def read(self) -> pa.Table:
-        """Read the (put_seq, message_id) keys back from their temporary file."""
+        """Read the keys back from their temporary file."""
         with Path(self.file).open("rb") as file:
             file.seek(self.at)
             return from_ipc(file.read(self.size))
 
 
-RoutedKeys = Mapping[str, Sequence[SpilledKeys] | None]
-"""The keys that earlier batches routed, by queue manager that asked. None = see `WAS_ROUTED`."""
+@dataclass(frozen=True, slots=True)
+class RoutedKeys:
+    """How a bucket checks for duplicates, and what it knows about earlier batches.
+
+    Attributes:
+        by_qmgr: the keys that earlier batches routed, for each queue manager that has asked.
+        is_joined: Spark joins the answers to the messages instead, as WAS_ROUTED and OPENED.
+    """
+
+    by_qmgr: Mapping[str, Sequence[SpilledKeys]] = field(default_factory=dict)
+    by_id: bool = False
+    is_joined: bool = False
 
 
 def routed_keys_by_qmgr(suspects: pa.Table, routed: pa.Table) -> dict[str, bytes]:
-    """Return the (put_seq, message_id) of already routed messages as Arrow IPC, by queue manager.
+    """Return the keys of already routed messages as Arrow IPC, by queue manager.
 
     Args:
         suspects: rows of LOOKUP_SCHEMA.
-        routed: the KEY of those that earlier batches have routed.
+        routed: the KEY and OPENED of those that earlier batches have routed.
     """
     qmgrs = pc.unique(suspects[c.QMGR]).sort()
     qmgr_index = pc.index_in(routed[c.QMGR], qmgrs).to_numpy()
@@ -121,9 +155,19 @@ class _Suspects:
 
     messages: Window
     ids: pa.Array
+    opened: pa.Array
 
     def where(self, flags: NDArray[np.bool_]) -> "_Suspects":
-        return _Suspects(self.messages.taken(flags), self.ids.filter(pa.array(flags)))
+        mask = pa.array(flags)
+        return _Suspects(
+            self.messages.taken(flags), self.ids.filter(mask), self.opened.filter(mask)
+        )
+
+    def keys(self) -> pa.Table:
+        """Return the columns of _ROUTED, and each message's position as _INDEX."""
+        columns = [self.messages.sender, self.messages.put_seq, self.ids, self.opened]
+        keys = pa.Table.from_arrays(columns, schema=_ROUTED)
+        return keys.append_column(_INDEX, pa.array(np.arange(keys.num_rows)))
 
 
 class DuplicateFilter:
@@ -143,15 +187,12 @@ class DuplicateFilter:
         are kept.
         """
         self._is_rejecting = earlier is not None
-        earlier = earlier or {}
+        self._earlier = earlier or RoutedKeys()
         self.is_asking = False
         self.rows: Counter[int] = Counter()
         self._qmgrs = pa.array(qmgrs, pa.string())
         self._highest = np.array(highest, dtype=np.int64)
-        self._is_looked_up = np.array([qmgr in earlier for qmgr in qmgrs], dtype=np.bool_)
-        self._earlier = {
-            sender: earlier[qmgr] for sender, qmgr in enumerate(qmgrs) if qmgr in earlier
-        }
+        self._is_looked_up = np.array([qmgr in self._earlier.by_qmgr for qmgr in qmgrs], np.bool_)
         self._pending: list[RoutedBlock] = []
 
     def remove_from(self, window: Window, payloads: Payloads) -> Window:
@@ -167,8 +208,15 @@ class DuplicateFilter:
         indexes = np.flatnonzero(is_late | has_tied_neighbour(window))
         if not len(indexes):
             return window
+        ids = payloads.lookup_message_ids(window.taken(indexes))
+        if self._earlier.by_id:
+            has_id = pc.invert(pc.match_substring_regex(ids, _NO_ID))
+            indexes = indexes[has_id.to_numpy(zero_copy_only=False)]
+            ids = ids.filter(has_id)
+            if not len(indexes):
+                return window
         messages = window.taken(indexes)
-        suspects = _Suspects(messages, payloads.lookup_message_ids(messages))
+        suspects = _Suspects(messages, ids, self._opened(messages, payloads))
 
         is_duplicate = self._find_duplicates(suspects, is_late[indexes], payloads)
         self._reject(suspects.where(is_duplicate), payloads)
@@ -184,6 +232,17 @@ class DuplicateFilter:
             return [block for block in blocks if block.kind == KIND_LOOKUP]
         return blocks
 
+    def _opened(self, messages: Window, payloads: Payloads) -> pa.Array:
+        """Return the OPENED of some messages, as far as the check needs and has them."""
+        earlier = self._earlier
+        # On Spark, they come with the lookup. Until then, any repeated key asks for one.
+        if not earlier.by_id or (earlier.is_joined and not earlier.by_qmgr):
+            return pa.repeat("", len(messages.put_seq))
+        if earlier.is_joined:
+            joined = payloads.lookup_columns(messages, [c.MESSAGE_ID, OPENED])
+            return joined[OPENED].cast(pa.string()).combine_chunks()
+        return opened_names(payloads.lookup_columns(messages, [c.MESSAGE_ID, *NAMES]), by_id=True)
+
     def _find_duplicates(
         self, suspects: _Suspects, is_late: NDArray[np.bool_], payloads: Payloads
     ) -> NDArray[np.bool_]:
@@ -193,7 +252,7 @@ class DuplicateFilter:
             self._request_lookup(suspects.where(needs_lookup), is_twice=False)
 
         is_duplicate = _is_repeated(suspects)
-        if None in self._earlier.values():  # Spark has joined the lookup's result to the messages.
+        if self._earlier.is_joined and self._earlier.by_qmgr:
             marks = payloads.lookup_columns(suspects.messages, [c.MESSAGE_ID, WAS_ROUTED])
             is_duplicate |= is_late & marks[WAS_ROUTED].to_numpy()
         is_duplicate[is_late] |= self._were_routed(suspects.where(is_late))
@@ -205,14 +264,11 @@ class DuplicateFilter:
         was_routed = np.zeros(count, dtype=np.bool_)
         if not count:
             return was_routed
-        messages = suspects.messages
-        routed = self._load_routed_keys(messages)
+        routed = self._load_routed_keys(suspects.messages)
         if not routed.num_rows:
             return was_routed
 
-        columns = [pa.array(messages.sender), pa.array(messages.put_seq), suspects.ids]
-        keys = pa.Table.from_arrays(columns, schema=_ROUTED)
-        keys = keys.append_column(_INDEX, pa.array(np.arange(count)))
+        keys = suspects.keys()
         matches = keys.join(routed, _ROUTED.names, join_type="left semi", use_threads=False)
         was_routed[matches[_INDEX].to_numpy()] = True
         return was_routed
@@ -223,7 +279,7 @@ class DuplicateFilter:
         high = int(window.put_seq.max())
         tables = [_ROUTED.empty_table()]
         for sender in np.unique(window.sender).tolist():
-            for spilled in self._earlier.get(sender) or ():
+            for spilled in self._earlier.by_qmgr.get(self._qmgrs[sender].as_py(), ()):
                 if spilled.high < low or high < spilled.low:
                     continue
                 keys = spilled.read()
@@ -262,17 +318,14 @@ class DuplicateFilter:
 
 
 def _with_sender_index(sender: int, keys: pa.Table) -> pa.Table:
-    """Add a first column with a queue manager's index to a table of (put_seq, message_id)."""
+    """Add a first column with a queue manager's index to a table of its keys."""
     senders = pa.repeat(pa.scalar(sender, pa.int32()), keys.num_rows)
     return pa.Table.from_arrays([senders, *keys.columns], schema=_ROUTED)
 
 
 def _is_repeated(suspects: _Suspects) -> NDArray[np.bool_]:
-    """Return whether each sorted message has the sender, put_seq and ID of the one before it."""
-    messages = suspects.messages
-    id_code = suspects.ids.dictionary_encode().indices.to_numpy()
-    is_repeated = np.zeros(len(id_code), dtype=np.bool_)
-    is_repeated[1:] = id_code[1:] == id_code[:-1]
-    is_repeated[1:] &= messages.put_seq[1:] == messages.put_seq[:-1]
-    is_repeated[1:] &= messages.sender[1:] == messages.sender[:-1]
+    """Return whether each message has the key and the OPENED of an earlier one."""
+    firsts = suspects.keys().group_by(_ROUTED.names, use_threads=False).aggregate([(_INDEX, "min")])
+    is_repeated = np.ones(len(suspects.ids), dtype=np.bool_)
+    is_repeated[firsts[f"{_INDEX}_min"].to_numpy()] = False
     return is_repeated

@@ -5,30 +5,37 @@ A lake finds its duplicates while it routes: see `routing.choice.duplicates`.
 
 from typing import Final
 
-from pyspark.sql import DataFrame, Window
+from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.planning.plans import plan_id
-from clwl_spark.routing.intake.messages import bind_code
+from clwl_spark.routing.intake.messages import bind_code, opened_column
 from clwl_spark.routing.intake.user_frame import tie_breakers
 from clwl_spark.routing.links.hops import empty_bytes
+from clwl_spark.routing.transport.blocks import OPENED
 from clwl_spark.tables import columns as c
 
 _ID_OR_EMPTY: Final = "own_id"
 _WAS_ROUTED: Final = "was_routed"
-_KEY: Final = (c.QMGR, c.PUT_SEQ, _ID_OR_EMPTY)
+_KEY: Final = (c.QMGR, c.PUT_SEQ, _ID_OR_EMPTY, OPENED)
 
 
-def mark_duplicates(earlier: DataFrame | None, requests: DataFrame) -> DataFrame:
-    """Set the `error` of each message whose key was routed before, in this batch or `earlier`."""
+def mark_duplicates(
+    earlier: DataFrame | None, requests: DataFrame, *, by_id: bool = False
+) -> DataFrame:
+    """Set the `error` of each message whose key was routed before, in this batch or `earlier`.
+
+    With `by_id`, it must also have a message ID, and have been put to the same object.
+    """
     id_or_empty = F.coalesce(F.col(c.MESSAGE_ID), empty_bytes())
-    rows = requests.withColumn(_ID_OR_EMPTY, id_or_empty)
+    compared = {_ID_OR_EMPTY: id_or_empty, OPENED: opened_column(by_id=by_id)}
+    rows = requests.withColumns(compared)
 
     was_routed = F.lit(False)
     if earlier is not None:
         routed = earlier.where(F.col(c.ERROR).isNull()) if c.ERROR in earlier.columns else earlier
-        routed_keys = routed.withColumn(_ID_OR_EMPTY, id_or_empty).select(*_KEY).distinct()
+        routed_keys = routed.withColumns(compared).select(*_KEY).distinct()
         rows = rows.join(routed_keys.withColumn(_WAS_ROUTED, F.lit(True)), list(_KEY), "left")
         was_routed = F.col(_WAS_ROUTED).isNotNull()
 
@@ -37,5 +44,13 @@ def mark_duplicates(earlier: DataFrame | None, requests: DataFrame) -> DataFrame
     same_key = Window.partitionBy(*_KEY).orderBy(*order, *tie_breakers(requests))
     is_repeated = F.row_number().over(same_key) > 1
 
-    duplicate = F.when(was_routed | is_repeated, RejectError.DUPLICATE.value)
+    is_duplicate = was_routed | is_repeated
+    if by_id:
+        is_duplicate &= _has_id()
+    duplicate = F.when(is_duplicate, RejectError.DUPLICATE.value)
     return rows.withColumn(c.ERROR, F.coalesce(c.ERROR, duplicate))
+
+
+def _has_id() -> Column:
+    """MQMI_NONE is all zero bytes, and exports also write it as blanks."""
+    return ~F.hex(_ID_OR_EMPTY).rlike("^(00|20)*$")

@@ -23,11 +23,19 @@ from clwl_spark.routing.intake.reject_rules import (
     RejectRule,
 )
 from clwl_spark.routing.intake.snapshot_lookup import snapshot_at
-from clwl_spark.routing.transport.blocks import BIND_CODES, DOCUMENT, REJECT, REQUESTED, WAS_ROUTED
+from clwl_spark.routing.transport.blocks import (
+    BIND_CODES,
+    DOCUMENT,
+    NAMES,
+    OPENED,
+    REJECT,
+    REQUESTED,
+    WAS_ROUTED,
+)
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.normalize.by_spark import is_invalid
+from clwl_spark.tables.normalize.by_spark import is_invalid, unpadded
 from clwl_spark.tables.portable import is_valid_utf8, make_valid_utf8
 from clwl_spark.tables.require import unread
 from clwl_spark.tables.routing import PUT_COLUMNS
@@ -68,7 +76,7 @@ def with_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame
     return checked.withColumn(c.SCOPE, F.when(stays_on_qmgr, Reach.QMGR.value))
 
 
-def select_block_columns(
+def select_block_columns(  # noqa: PLR0913
     messages: DataFrame,
     refs: Sequence[SnapshotRef],
     suspects: DataFrame | None = None,
@@ -76,6 +84,7 @@ def select_block_columns(
     amend: Callable[[DataFrame], DataFrame] | None = None,
     *,
     has_classes: bool = False,
+    by_id: bool = False,
 ) -> DataFrame:
     """Validate messages, and select the columns that routing needs. Rejects become JSON.
 
@@ -83,11 +92,13 @@ def select_block_columns(
     Python nor JSON could take them.
 
     Args:
-        suspects: the keys of possible duplicates. Their messages get WAS_ROUTED, and the DOCUMENT
-            that is stored if they are rejected.
+        suspects: the keys of possible duplicates, each with the list of OPENED that were routed
+            before. Their messages get WAS_ROUTED, and the DOCUMENT that is stored if they are
+            rejected.
         carried: columns to pass through unchanged, in addition to message_id.
         amend: takes the result of `with_requests`, and can reject more of it by setting `error`.
         has_classes: add the REQUESTED columns.
+        by_id: a duplicate must have been put to the same object.
     """
     messages = _in_new_method(messages)
     originals = [F.col(name).alias(_original_name(name)) for name in _NORMALIZED_COLUMNS]
@@ -113,7 +124,7 @@ def select_block_columns(
     ]
     if suspects is not None:
         rows = _join_suspects(rows, suspects)
-        columns += _suspect_columns(reject_cells)
+        columns += _suspect_columns(reject_cells, opened_column(by_id=by_id))
     if has_classes:
         columns += _requested_columns()
     payload_names = dict.fromkeys((c.MESSAGE_ID, *carried))
@@ -125,6 +136,13 @@ def bind_code() -> Column:
     """Return the number in BIND_CODES of each message's bind option."""
     cases = [F.when(F.col(c.BIND) == option, code) for option, code in BIND_CODES.items()]
     return F.coalesce(*cases)
+
+
+def opened_column(*, by_id: bool) -> Column:
+    """Return each put's OPENED. It is blank if the duplicate check compares only keys."""
+    if not by_id:
+        return F.lit("")
+    return F.concat_ws("@", *(unpadded(F.coalesce(name, F.lit(""))) for name in NAMES))
 
 
 def _original_name(column: str) -> str:
@@ -162,14 +180,17 @@ def _join_suspects(messages: DataFrame, keys: DataFrame) -> DataFrame:
     return messages.join(prefixed, is_match, "left")
 
 
-def _suspect_columns(reject_cells: Sequence[Column]) -> list[Column]:
-    """Return the columns DOCUMENT and WAS_ROUTED for the result of `_join_suspects`."""
+def _suspect_columns(reject_cells: Sequence[Column], opened: Column) -> list[Column]:
+    """Return the columns DOCUMENT, WAS_ROUTED and OPENED for the result of `_join_suspects`."""
     is_suspect = F.col(_SUSPECT_PREFIX + c.QMGR).isNotNull()
     error = F.lit(RejectError.DUPLICATE.value).alias(c.ERROR)
     document = F.to_json(F.struct(*reject_cells, error), JSON_OPTIONS)
+    is_valid_suspect = is_suspect & F.col(c.ERROR).isNull()
+    was_routed = F.array_contains(_SUSPECT_PREFIX + OPENED, opened)
     return [
-        F.when(is_suspect & F.col(c.ERROR).isNull(), document).alias(DOCUMENT),
-        F.coalesce(_SUSPECT_PREFIX + WAS_ROUTED, F.lit(False)).alias(WAS_ROUTED),
+        F.when(is_valid_suspect, document).alias(DOCUMENT),
+        F.coalesce(was_routed, F.lit(False)).alias(WAS_ROUTED),
+        F.when(is_valid_suspect, opened).otherwise("").alias(OPENED),
     ]
 
 

@@ -42,6 +42,8 @@ DOCUMENT: Final = "document"
 """The REJECT to store for a valid message if it turns out to be a duplicate."""
 WAS_ROUTED: Final = "was_routed"
 """Whether an earlier batch routed a message with the same key."""
+OPENED: Final = "opened_names"
+"""A put's object name and object queue manager as one value, for the duplicate check."""
 
 BIND_CODES: Final = {"AS_Q_DEF": 0, "ON_OPEN": 1, "NOT_FIXED": 2, "ON_GROUP": 3}
 """The codes of MQOO_BIND options in blocks."""

@@ -22,6 +22,7 @@ from numpy.typing import NDArray
 from clwl_spark.routing.transport.blocks import (
     DOCUMENT,
     FOR_COUNTS,
+    OPENED,
     SPLIT_ROW,
     WAS_ROUTED,
     BlockForm,
@@ -273,7 +274,7 @@ class Payloads:
     def carried_names(self, block: int) -> list[str]:
         """List the columns that travel with a block's messages, other than IDs and bookkeeping."""
         names = pa.ipc.open_stream(self.spool.payload(block)).schema.names
-        internal = (c.MESSAGE_ID, SPLIT_ROW, DOCUMENT, WAS_ROUTED, *FOR_COUNTS.values())
+        internal = (c.MESSAGE_ID, SPLIT_ROW, DOCUMENT, WAS_ROUTED, OPENED, *FOR_COUNTS.values())
         return [name for name in names if name not in internal]
 
     def lookup_message_ids(self, window: Window) -> pa.Array:

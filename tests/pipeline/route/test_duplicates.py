@@ -107,6 +107,41 @@ def test_without_a_message_id_qmgr_and_put_seq_identify_a_duplicate(
     assert _rejected(lake) == [(1, "DUPLICATE")] * 4
 
 
+@pytest.mark.parametrize(
+    "engine",
+    [
+        pytest.param("embedded", marks=pytest.mark.core),
+        pytest.param("spark", marks=pytest.mark.spark),
+    ],
+)
+def test_by_id_rejects_only_a_put_with_an_id_that_repeats_to_the_same_object(
+    spark: SparkSession, tmp_path: Path, engine: str
+) -> None:
+    lake = _lake(spark, tmp_path)
+    healthy = [
+        _message(1),
+        _message(1, object_name="OTHER"),
+        _message(1, object_qmgr="B"),
+        _message(1, qmgr="B", via="CLUSTER"),
+        _message(2, None, msg_length=1),
+        _message(2, None, msg_length=2),
+        _message(3, bytes(24), msg_length=1),
+        _message(3, bytes(24), msg_length=2),
+    ]
+    again = _message(1, put_time=AT + timedelta(hours=1))
+    first = _route(lake, *healthy, again, duplicates="by_id", engine=engine)
+    assert (first.outcomes, first.rejected) == (8, 1)
+
+    late = [_message(1, object_name="THIRD"), _message(2, None, msg_length=3)]
+    second = _route(
+        lake, *late, _message(1, object_name="OTHER "), duplicates="by_id", engine=engine
+    )
+    assert (second.outcomes, second.rejected) == (2, 1)
+    assert _rejected(lake) == [(1, "DUPLICATE")] * 2
+    figures = reconcile_lake(lake).figures
+    assert [figures[name] for name in ("lost", "repeated", "wrong")] == [0, 0, 0]
+
+
 @pytest.mark.slow
 def test_a_rejected_message_is_routed_once_it_is_corrected(
     spark: SparkSession, tmp_path: Path

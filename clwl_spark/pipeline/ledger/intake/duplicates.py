@@ -33,9 +33,11 @@ from clwl_spark.routing.choice.duplicates import (
     IS_TWICE,
     KEY,
     SpilledKeys,
+    opened_names,
     routed_keys_by_qmgr,
 )
-from clwl_spark.routing.transport.blocks import WAS_ROUTED, from_ipc
+from clwl_spark.routing.intake.messages import opened_column
+from clwl_spark.routing.transport.blocks import NAMES, OPENED, from_ipc
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.materialize import checkpoint
@@ -46,6 +48,7 @@ from clwl_spark.tables import columns as c
 _KEYS: Final = pa.schema(
     [(c.QMGR, pa.string()), (c.PUT_SEQ, pa.int64()), (c.MESSAGE_ID, pa.binary())]
 )
+_ROUTED: Final = _KEYS.append(pa.field(OPENED, pa.string()))
 _BYTES_PER_KEY: Final = 400
 """Working memory of a lookup: the keys, the outcomes that may match, and their hash tables."""
 _FEW_KEYS: Final = 2**16
@@ -80,7 +83,7 @@ def _look_up(lake: Lake, run: Run, suspects: Iterable[SpilledKeys]) -> Mapping[s
 
 
 def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
-    """Return the distinct keys of the suspects that an earlier batch has already routed.
+    """Return the distinct KEY and OPENED with which earlier batches have routed the suspects.
 
     Only late suspects are looked up in `outcomes`. The rows with IS_TWICE just report a repeat
     within this batch.
@@ -89,7 +92,7 @@ def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
     distinct_keys = late.select(KEY).group_by(list(KEY)).aggregate([])
     keys = distinct_keys.cast(_KEYS)
     if not keys.num_rows:
-        return keys
+        return _ROUTED.empty_table()
 
     outcomes = lake.dataset(OUTCOMES.name, version=run.outcomes_version)
     with _reading_outcomes(lake, run):
@@ -97,18 +100,18 @@ def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
         if outcomes is None:
             routed = _find_by_spark(lake, run, keys)
         else:
-            routed = _find_in_files(outcomes, keys)
-    return keys.join(routed, list(KEY), join_type="left semi").select(KEY)
+            routed = _find_in_files(outcomes, keys, by_id=run.duplicates_by_id)
+    # A publication has an outcome for each of its copies.
+    return routed.group_by(_ROUTED.names).aggregate([])
 
 
 def duplicate_keys(lake: Lake, run: Run, suspects: DataFrame) -> DataFrame:
-    """Return a DataFrame with the keys of those suspected messages that really are duplicates.
+    """Return a DataFrame with those keys of the suspects that really repeat.
 
-    Grain: one row per KEY, with WAS_ROUTED. That is false if the key repeats only within the batch.
+    Grain: one row per KEY, with the list of the OPENED that earlier batches routed with it. That is
+    empty if the key repeats only within the batch.
     """
-    # A key that repeats within the batch is certainly a duplicate. A late message is one only if
-    # `outcomes` has its key.
-    duplicates = suspects.where(IS_TWICE).select(*KEY, F.lit(False).alias(WAS_ROUTED))
+    duplicates = suspects.where(IS_TWICE).select(*KEY, F.lit(None).cast("string").alias(OPENED))
     late = suspects.where(~F.col(IS_TWICE))
     ((first_seq, last_seq),) = late.agg(F.min(c.PUT_SEQ), F.max(c.PUT_SEQ)).collect()
     with _reading_outcomes(lake, run):
@@ -118,8 +121,9 @@ def duplicate_keys(lake: Lake, run: Run, suspects: DataFrame) -> DataFrame:
             # The suspects have an empty message ID instead of null, which would not join.
             in_range = in_range.withColumn(c.MESSAGE_ID, F.coalesce(c.MESSAGE_ID, F.lit(b"")))
             routed = in_range.join(late, list(KEY), "left_semi")
-            duplicates = duplicates.union(routed.select(*KEY, F.lit(True)))
-        return checkpoint(duplicates.groupBy(*KEY).agg(F.max(WAS_ROUTED).alias(WAS_ROUTED)))
+            opened = opened_column(by_id=run.duplicates_by_id)
+            duplicates = duplicates.union(routed.select(*KEY, opened))
+        return checkpoint(duplicates.groupBy(*KEY).agg(F.collect_set(OPENED).alias(OPENED)))
 
 
 @contextmanager
@@ -143,21 +147,22 @@ def _reading_outcomes(lake: Lake, run: Run) -> Iterator[None]:
         ) from error
 
 
-def _find_in_files(outcomes: Dataset, keys: pa.Table) -> pa.Table:
+def _find_in_files(outcomes: Dataset, keys: pa.Table, *, by_id: bool) -> pa.Table:
     """Return those message keys that the files of `outcomes` have, reading them with Arrow."""
     # A scan with threads reads ahead without limit.
     batches = outcomes.to_batches(
-        list(KEY),
+        [*KEY, *NAMES],
         filter=_may_match(keys),
         batch_readahead=1,
         fragment_readahead=1,
         use_threads=False,
     )
-    matches = [_KEYS.empty_table()]
+    matches = [_ROUTED.empty_table()]
     # Each join builds a hash table, so small batches are joined together.
     for group in group_by_rows(batches, max(keys.num_rows, _FEW_KEYS), len):
-        routed = _comparable(pa.Table.from_batches(group))
-        matches.append(keys.join(routed, list(KEY), join_type="left semi", use_threads=False))
+        rows = pa.Table.from_batches(group)
+        routed = _comparable(rows.append_column(OPENED, opened_names(rows, by_id=by_id)))
+        matches.append(routed.join(keys, list(KEY), join_type="left semi", use_threads=False))
     return pa.concat_tables(matches)
 
 
@@ -177,12 +182,13 @@ def _find_by_spark(lake: Lake, run: Run, keys: pa.Table) -> pa.Table:
     """Return those message keys that `outcomes` had before the run, reading it with Spark."""
     # With IS_TWICE false, every key is looked up in `outcomes`.
     suspects = frame_from_arrow(lake.spark, keys).withColumn(IS_TWICE, F.lit(False))
-    return _comparable(to_arrow(duplicate_keys(lake, run, suspects)))
+    routed = duplicate_keys(lake, run, suspects).withColumn(OPENED, F.explode(OPENED))
+    return _comparable(to_arrow(routed))
 
 
 def _comparable(keys: pa.Table) -> pa.Table:
     """Cast message keys to common types, and fill null message IDs so that they join."""
-    columns = {name: keys[name].cast(_KEYS.field(name).type) for name in KEY}
+    columns = {column.name: keys[column.name].cast(column.type) for column in _ROUTED}
     return pa.table(columns | {c.MESSAGE_ID: pc.fill_null(columns[c.MESSAGE_ID], b"")})
 
 

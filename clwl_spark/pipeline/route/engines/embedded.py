@@ -82,7 +82,7 @@ from clwl_spark.pipeline.route.output import Destination, describe_file
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.choice.bucket import SAVED_SCHEMA
-from clwl_spark.routing.choice.duplicates import SpilledKeys
+from clwl_spark.routing.choice.duplicates import RoutedKeys, SpilledKeys
 from clwl_spark.routing.links.starts import START_SCHEMA
 from clwl_spark.routing.links.transitions import WalkPlan, bound_routes
 from clwl_spark.routing.options import RouteOptions
@@ -475,7 +475,7 @@ class _EmbeddedBatch:
 
         earlier_keys = self._look_up_suspects(routed)
         repeated_tasks = [
-            _with_earlier_keys(task, earlier_keys)
+            _with_earlier_keys(task, earlier_keys, self.run)
             for task in tasks
             if task.bucket in buckets_with_suspects
         ]
@@ -571,13 +571,15 @@ class _EmbeddedBatch:
         return str(self.engine.workers.folder / name)
 
 
-def _with_earlier_keys(task: BucketTask, keys: Mapping[str, list[SpilledKeys]]) -> BucketTask:
+def _with_earlier_keys(
+    task: BucketTask, keys: Mapping[str, list[SpilledKeys]], run: Run
+) -> BucketTask:
     """Return a routing task that knows which of its senders' suspects are real duplicates.
 
     `keys` has, by queue manager, the keys of the suspects that earlier batches have routed.
     """
     own_keys = {qmgr: keys[qmgr] for qmgr in task.facts if qmgr in keys}
-    return replace(task, earlier_keys=own_keys)
+    return replace(task, earlier_keys=RoutedKeys(own_keys, run.duplicates_by_id))
 
 
 def _blocks_by_split(routed: Iterable[RoutedBuckets]) -> dict[str, list[BytesFile]]:
@@ -650,8 +652,7 @@ def bucket_tasks(
             sender_states={
                 qmgr: states[qmgr] for qmgr in qmgrs_by_bucket[bucket] if qmgr in states
             },
-            # An empty dict means that nothing is looked up yet, and None turns the check off.
-            earlier_keys={} if run.rejects_duplicates else None,
+            earlier_keys=RoutedKeys(by_id=run.duplicates_by_id) if run.rejects_duplicates else None,
         )
         for bucket, blocks in blocks_by_bucket.items()
     ]

@@ -15,7 +15,7 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.rules import NEWEST
 from clwl_spark.pipeline.ledger.intake.duplicates import routed_before
 from clwl_spark.pipeline.ledger.run_record import Run
-from clwl_spark.routing.choice.duplicates import KEY, LOOKUP_SCHEMA, DuplicateFilter
+from clwl_spark.routing.choice.duplicates import KEY, LOOKUP_SCHEMA, DuplicateFilter, RoutedKeys
 from clwl_spark.routing.results.output import KIND_LOOKUP
 from clwl_spark.routing.transport.blocks import KIND_REJECTS, WITH_IDS, from_ipc, to_ipc
 from clwl_spark.routing.transport.window import Payloads, Spool, Window
@@ -68,12 +68,13 @@ def questions(duplicates: DuplicateFilter) -> pa.Table:
 def test_after_one_lookup_the_first_of_each_new_key_stays_and_the_rest_are_rejected(before, batch):
     batch.sort(key=plain)
     highest = [max((x[1] for x in before if x[0] == qmgr), default=0) for qmgr in QMGRS]
-    duplicates = DuplicateFilter(QMGRS, highest, {})
+    duplicates = DuplicateFilter(QMGRS, highest, RoutedKeys())
     left = left_by(duplicates, batch)
     if duplicates.is_asking:
         asked = questions(duplicates)
         routed = before & {x[:3] for x in tuples(asked)}
-        duplicates = DuplicateFilter(QMGRS, highest, dict.fromkeys(QMGRS))
+        answers = RoutedKeys(dict.fromkeys(QMGRS, ()), is_joined=True)
+        duplicates = DuplicateFilter(QMGRS, highest, answers)
         left = left_by(duplicates, batch, routed=routed)
     known = [{*before, *map(plain, batch[:at])} for at in range(len(batch))]
     again = [at for at, x in enumerate(batch) if plain(x) in known[at]]
@@ -87,13 +88,20 @@ def test_after_one_lookup_the_first_of_each_new_key_stays_and_the_rest_are_rejec
 
 
 def test_only_keys_up_to_the_senders_highest_put_seq_are_looked_up():
-    duplicates = DuplicateFilter(QMGRS, [5, 2], {})
+    duplicates = DuplicateFilter(QMGRS, [5, 2], RoutedKeys())
     left_by(duplicates, [("A", 5, None), ("A", 6, b"x"), ("B", 2, b"y"), ("B", 3, b"z")])
     assert tuples(questions(duplicates)) == [("A", 5, b"", False), ("B", 2, b"y", False)]
 
 
+def test_a_check_by_id_looks_up_no_message_without_an_id():
+    duplicates = DuplicateFilter(QMGRS, [5, 5], RoutedKeys(by_id=True, is_joined=True))
+    keys = [("A", 1, None), ("A", 1, b""), ("A", 2, bytes(24)), ("A", 2, bytes(24))]
+    assert left_by(duplicates, keys) == [0, 1, 2, 3]
+    assert not duplicates.is_asking
+
+
 def test_a_duplicate_that_its_block_cannot_reject_becomes_a_suspect():
-    duplicates = DuplicateFilter(QMGRS, [0, 0], {})
+    duplicates = DuplicateFilter(QMGRS, [0, 0], RoutedKeys())
     left_by(duplicates, [("A", 1, b"w"), ("A", 1, b"x"), ("A", 1, b"x")], documents=False)
     assert tuples(questions(duplicates)) == [("A", 1, b"x", True)]
     assert duplicates.rows.total() == 0
@@ -121,7 +129,7 @@ def test_a_lookup_matches_whole_keys_in_the_outcomes_from_before_the_batch(lake)
     routed = [("A", 1, b""), ("A", 2, b"x"), ("A", 9, b"")]
     others = [("A", 1, b"x"), ("A", 2, b""), ("A", 3, b"x"), ("A", 4, b"x")]
     asked = asking(*routed, *routed, *others, twice=(("B", 3, b"x"),))
-    assert tuples(routed_before(lake, run_after(1), asked)) == routed
+    assert tuples(routed_before(lake, run_after(1), asked).select(KEY)) == routed
     assert tuples(routed_before(lake, run_after(0), asked)) == []
 
 
