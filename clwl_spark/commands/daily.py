@@ -355,12 +355,14 @@ class DailyOptions(Options):
 
     def table_access(self) -> TableAccess:
         """Return the tables that any of the steps reads or writes."""
+        if self.hops == 0:
+            raise UsageError("--hops 0 is out of range: the verdict needs at least 1 hop")
         since = self.period_read().since
         steps = (
             self.ingesting() if self.has_topology else None,
             self.validating(outcomes=False),
             self.loading(),
-            route.RouteRunOptions(hops=DAILY_HOPS if self.hops is None else self.hops),
+            route.RouteRunOptions(hops=self.hops),
             restate.RestateOptions(),
             self.validating(outcomes=True, since=since),
             report.ReportOptions(self.report, since=since) if self.report else None,

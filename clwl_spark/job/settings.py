@@ -57,7 +57,7 @@ class JobSettings:
     Attributes:
         captures: None = use the stored snapshots.
         records: None = route the messages that wait in the lake.
-        hops: None = the default, or the lake's earlier limit if that is higher.
+        hops: None = the lake's limit, or the default if it has none.
         report: the folder for report.html.
         fail_on: the verdict from which the job fails; None = no verdict fails it.
         on_failure: the command to run if the job fails.

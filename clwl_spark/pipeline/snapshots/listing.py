@@ -182,8 +182,7 @@ class UncheckedSnapshotError(LakeStateError):
         """Build the error that routing needs snapshots which were never validated."""
         return cls(
             f"the quality gates have not checked snapshot(s) {first_names(names)} in lake "
-            f'{lake.root}, and unchecked_snapshots is "reject", so no message was routed with '
-            "them. Run `clwl validate` first"
+            f"{lake.root}, so no message was routed with them. Run `clwl validate` first"
         )
 
 
