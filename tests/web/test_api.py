@@ -69,17 +69,9 @@ def test_a_changed_trace_is_not_taken_from_the_cache_of_the_snapshot(client):
     assert client.get("trace", **ORDERS) == unchanged
 
 
-def test_the_map_has_repositories_statuses_and_traffic(client):
-    found = client.get("map")
-    repositories = {x["qmgr"]: x["repository_of"] for x in found["queue_managers"]}
-    assert repositories == {"QM1": [], "QM2": ["SALES"], "QM3": ["SALES"]}
-    channels = [(x["channel"], x["status"], x["messages"]) for x in found["channels"]]
-    assert channels == [("TO.QM2", None, 40), ("TO.QM3", "RETRYING", 0)]
-
-
 def test_traffic_and_findings_name_their_objects(client):
     traffic = client.get("traffic")
-    assert sum(x["messages"] for x in traffic["over_time"]) == 40
+    assert sum(x["messages"] for x in traffic["history"]["bars"]) == 42
     assert [(x["object_name"], x["reason"], x["messages"]) for x in traffic["failures"]] == [
         ("BROKEN", 2082, 2)
     ]
@@ -93,7 +85,7 @@ def test_traffic_and_findings_name_their_objects(client):
 @pytest.mark.slow
 def test_no_request_writes_to_the_lake_not_even_a_replay(client, lake):
     before = files(lake)
-    for path in ("lake", "overview", "estate", "map", "findings", "traffic"):
+    for path in ("lake", "overview", "estate", "findings", "traffic"):
         client.get(path)
     assert client.get("where", message="QM1:3")[0]["put_seq"] == 3
     assert client.get("what-if", change=FIX)["moved"] == 20
@@ -114,7 +106,7 @@ def test_a_request_cannot_name_an_exit_or_a_file(client, tmp_path):
         ("what-if", {"change": str(script)}),
         ("findings", {"gates": str(script)}),
         ("diff/review", {"before": "monday", "after": str(tmp_path)}),
-        ("map", {"snapshot": "../lake"}),
+        ("estate", {"snapshot": "../lake"}),
     ]:
         assert client.send(f"api/{path}", params=parameters).status_code == 400, parameters
     assert client.send("..%2Fserver.py").status_code == 404

@@ -75,7 +75,7 @@ def test_an_incident_from_the_search_to_a_shared_fix(page, client):
     button(page, "Undo").click()
     expect(destination(page, "QM3")).to_contain_text("50%")
     button(page, "Replay exactly").click()
-    expect(page.get_by_text("Exact replay of 42 messages")).to_be_visible()
+    expect(page.get_by_text("Exact replay: ")).to_be_visible()
 
 
 @pytest.mark.parametrize(

@@ -64,7 +64,7 @@ _EMPTY_IF_HEALTHY: Final = {
     "doubts",
     *_OUTAGE_VIEWS,
 }
-_FIRST_HOP_TABLES: Final = {OUTCOMES.name, "puts", "routed_messages"}
+_FIRST_HOP_TABLES: Final = {OUTCOMES.name, "puts"}
 _LAST_HOP_PREFIXES: Final = (
     "final_",
     "cause",

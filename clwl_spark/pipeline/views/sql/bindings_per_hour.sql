@@ -12,7 +12,7 @@
 -- column out_of_order_share: out_of_order / messages
 -- column routed: Messages with reason 0
 -- column choices: Routed messages that are not bound
--- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
+-- column hop: Hop number; 1 = the application's put, 2 and up = a gateway
 -- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
 WITH counted AS (
   SELECT

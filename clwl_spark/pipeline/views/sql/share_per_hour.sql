@@ -9,7 +9,7 @@
 --   a definition
 -- column messages: Routed messages, from all queue managers
 -- column share: Fraction of the object's routed messages in that hour, at that hop
--- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
+-- column hop: Hop number; 1 = the application's put, 2 and up = a gateway
 -- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
 WITH counted AS (
   SELECT
