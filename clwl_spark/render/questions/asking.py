@@ -176,14 +176,16 @@ def _with_doubts(result: QueryResult, doubts: Sequence[Doubt]) -> QueryResult:
 
 def open_view(context: Context, name: str) -> DataFrame:
     """Return a built-in SQL view as a DataFrame, which is valid for as long as its session."""
-    # Find the doubts now, because the stored ones are only as of the last daily job.
-    # `counts=False` reads nothing else.
-    if name == "doubts":
-        account = read_account(Inquiry(context), counts=False)
-        return doubts_frame(context.lake.spark, account.doubts)
     # With `is_lasting`, the DataFrame carries its inputs in its own plan, so it stays valid.
     frames = NamedFrames(context.lake.spark, is_lasting=True)
-    return view_frame(context.lake, frames, name, context.routed_rule_set)
+    view = view_frame(context.lake, frames, name, context.routed_rule_set)
+    if name != "doubts":
+        return view
+    # Find the doubts now, because the stored ones are only as of the last daily job.
+    # `counts=False` reads nothing else. The view itself derives NOT_FOLLOWED from the runs.
+    account = read_account(Inquiry(context), counts=False)
+    found = doubts_frame(context.lake.spark, account.doubts)
+    return found.unionByName(view.where("kind = 'NOT_FOLLOWED'"))
 
 
 def require_lake(lake: Lake) -> None:
