@@ -15,6 +15,7 @@ from clwl_spark.errors import MissingLakeError
 from clwl_spark.pipeline.account import (
     captures,
     first_capture,
+    handles,
     loads,
     missing_puts,
     records,
@@ -77,6 +78,7 @@ PERIOD_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.REPEATED_HOUR: loads.repeated_hours,
     DoubtKind.BEFORE_FIRST_CAPTURE: first_capture.puts_before_first_capture,
     DoubtKind.ASSUMED_BINDING: records.assumed_binding,
+    DoubtKind.UNSTATED_HANDLES: handles.unstated_handles,
 }
 """The cost of these grows with the period, so a job runs them only for its own."""
 

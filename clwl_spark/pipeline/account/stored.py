@@ -19,6 +19,7 @@ from clwl_spark.pipeline.account.missing_puts import check_volumes
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, PERIOD_FINDERS, find_doubts
 from clwl_spark.pipeline.account.unplaced import CHANGE_DOUBTS
 from clwl_spark.pipeline.ledger.horizon import horizon
+from clwl_spark.pipeline.ledger.stated_handles import are_handles_stated
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import STORED_DOUBTS
@@ -128,6 +129,9 @@ def _was_not_checked(doubt: Doubt, inquiry: Inquiry) -> bool:
     """Return whether a stored doubt can still hold even if the inquiry did not find it."""
     # The other kinds are always found again for all time.
     if doubt.kind not in PERIOD_FINDERS:
+        return False
+    # The statement settles these for all time.
+    if doubt.kind == DoubtKind.UNSTATED_HANDLES and are_handles_stated(inquiry.lake):
         return False
     # An inquiry about some runs ignores other runs' puts. Any other covers its own period, so it
     # has checked a doubt only if the doubt lies completely within that.

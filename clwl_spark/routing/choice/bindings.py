@@ -47,6 +47,9 @@ from clwl_spark.routing.transport.scratch import ArrayFile, Extent, TableFile
 from clwl_spark.routing.transport.window import Spool
 from clwl_spark.tables import columns as c
 
+LATEST_KEPT: Final = 10_000
+"""An idle binding is stored only while it is among this many that its sender has used last."""
+
 _ID_COLUMNS: Final = {BY_OPEN: c.OPEN_ID, BY_GROUP: c.GROUP_ID}
 _SENDER: Final = "sender"
 _ROUTE: Final = "route"
@@ -110,6 +113,7 @@ class _LogPart(NamedTuple):
     """Consecutive rows of a log. Row numbers run through the logs of all queue managers."""
 
     first_row: int
+    row_count: int
     read: Callable[[], pa.Table]
 
 
@@ -247,24 +251,36 @@ class Bindings:
         if is_bound.any():
             self._append(keys.filter(is_bound), route[is_bound], time[is_bound])
 
-    def remaining(self, sender: int, oldest: int) -> StoredBindings:
-        """Return a queue manager's bindings, except those whose last put is before `oldest`."""
+    def remaining(self, sender: int, oldest: int, idle_before: int) -> StoredBindings:
+        """Return a queue manager's bindings, except those whose last put is before `oldest`.
+
+        One whose last put is before `idle_before` must also be among the LATEST_KEPT.
+        """
         if not self._logs[sender]:
             return StoredBindings()
         oldest = max(oldest, np.iinfo(np.int64).min)
-        return StoredBindings(cut_into_parts(self._current_rows(sender, oldest)))
+        idle_before = max(idle_before, oldest)
+        return StoredBindings(cut_into_parts(self._current_rows(sender, oldest, idle_before)))
 
-    def _current_rows(self, sender: int, oldest: int) -> Iterator[pa.Table]:
+    def _current_rows(self, sender: int, oldest: int, idle_before: int) -> Iterator[pa.Table]:
         """Yield the rows of a log that are neither replaced nor expired. Drop its dead parts."""
         live_parts = []
+        unread = sum(np.count_nonzero(self._is_current(part)) for part in self._logs[sender])
         for part in self._logs[sender]:
             rows = part.read()
-            is_replaced = self._is_replaced.cells[part.first_row : part.first_row + rows.num_rows]
-            is_kept = (rows[c.PUT_TIME].to_numpy() >= oldest) & ~is_replaced
+            is_current = self._is_current(part)
+            used_later = unread - np.cumsum(is_current)
+            unread -= np.count_nonzero(is_current)
+            kept_from = np.where(used_later < LATEST_KEPT, oldest, idle_before)
+            is_kept = (rows[c.PUT_TIME].to_numpy() >= kept_from) & is_current
             if is_kept.any():
                 live_parts.append(part)
                 yield rows if is_kept.all() else rows.filter(is_kept)
         self._logs[sender] = live_parts
+
+    def _is_current(self, part: _LogPart) -> NDArray[np.bool_]:
+        """Return for each row of a part whether it is still the latest one of its key."""
+        return ~self._is_replaced.cells[part.first_row : part.first_row + part.row_count]
 
     def binding_kinds(self, keys: pa.Table, plan: NDArray[np.int32]) -> BindingKinds:
         """Return whether each message is bound by its MQOPEN, by its group or not at all.
@@ -345,7 +361,7 @@ class Bindings:
         first_row = self._log_rows
         self._log_rows += count
         self._is_replaced.reserve(self._log_rows)
-        return _LogPart(first_row, read)
+        return _LogPart(first_row, count, read)
 
     def _append(self, keys: pa.Table, route: NDArray[np.int64], time: NDArray[np.int64]) -> None:
         """Add bindings, which are ordered by sender, to the logs."""

@@ -63,13 +63,16 @@ from clwl_spark.routing.transport.window import Payloads, Slice, Spool, Window, 
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import SAVED_STATES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import FIRST
+from clwl_spark.tables.timestamps import DAY, FIRST
 
 SAVED_SCHEMA: Final = SAVED_STATES.arrow(SAVED_STATES.names)
 BINDINGS_KEPT_FOR: Final = 3
 """A binding is kept in the state until its queue manager's newest put_time is this many times
 `binding_ttl` ahead, so that messages that come late by less still find it (docs/semantics.md, 12,
 choice 18)."""
+IDLE_AFTER: Final = 7 * DAY
+"""A binding is idle after this long without a message. The state keeps only a limited number of
+idle ones, because applications that open a queue for each put would make it grow without end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -475,7 +478,9 @@ class BucketBatch:
             sender.write_back_history()
             self._availability[index].record(state)
             oldest_kept = sender.reached - BINDINGS_KEPT_FOR * self._ttl
-            state.bindings = self._bindings.remaining(index, oldest_kept)
+            state.bindings = self._bindings.remaining(
+                index, oldest_kept, sender.reached - IDLE_AFTER
+            )
 
 
 def saved_blocks(rows: Sequence[SavedState]) -> Iterator[RoutedBlock]:

@@ -10,6 +10,7 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.pipeline.ledger.intake import duplicates as routed_before
+from clwl_spark.pipeline.ledger.state import current_state_rows
 from clwl_spark.pipeline.route.run import RouteOptions, route
 from clwl_spark.routing import stored_bindings
 from clwl_spark.routing.choice import bindings, duplicates
@@ -131,3 +132,22 @@ def test_one_plain_stream_of_an_earlier_release_is_cut_into_parts(
     read = stored_bindings.StoredBindings.of(parse_state(stored).bindings)
     assert [x.count for x in read.parts] == [PART, PART, 600 - 2 * PART]
     assert read == bound
+
+
+@pytest.mark.full
+def test_the_state_keeps_a_week_of_bindings_and_only_the_latest_idle_ones(
+    spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(bindings, "LATEST_KEPT", 4)
+    lake = _lake(spark, tmp_path / "lake")
+
+    def kept_after(day: int, open_ids: range) -> list[int]:
+        put = {"qmgr": "L", "put_time": START + timedelta(days=day), "object_name": "Q"}
+        _append(lake, "messages", [put | {"put_seq": x, "open_id": x} for x in open_ids])
+        route(lake, RouteOptions())
+        (payload,) = current_state_rows(lake)["payload"].to_pylist()
+        return [open_id for _, open_id, _, _ in parse_state(payload).bindings]
+
+    kept_after(0, range(5))
+    assert kept_after(6, range(5, 10)) == [*range(10)]
+    assert kept_after(20, range(10, 11)) == [7, 8, 9, 10]

@@ -38,7 +38,7 @@ from support.reference.rules import Choice, ExitFunction
 from support.reference.snapshots import Snapshots
 from support.reference.views import View
 
-DAY: Final = timedelta(hours=24)
+YEAR: Final = timedelta(days=365)
 
 
 class Reference:
@@ -61,7 +61,7 @@ class Reference:
         self,
         tables: Tables,
         algorithm: str = "v9",
-        binding_ttl: timedelta = DAY,
+        binding_ttl: timedelta = YEAR,
         exit_function: ExitFunction | None = None,
         duplicates: str = "keep",
         edition: int = 1,

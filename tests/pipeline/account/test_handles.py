@@ -1,0 +1,174 @@
+"""A result that depends on an application's open handle is in doubt until the handle is stated."""
+
+import pandas as pd
+import pytest
+
+import clwl_spark as cw
+from clwl_spark.errors import LakeStateError
+
+pytestmark = [pytest.mark.full, pytest.mark.slow]
+
+START = "2026-12-07T00:00:00Z"
+FAILURE = "2026-12-07T10:00:00Z"
+RECOVERY = "2026-12-07T11:00:00Z"
+HOSTS = ("H1", "H2")
+
+
+def estate(at, senders, down=(), queues=None):
+    """Return the rows at one time. `down` are the senders whose channel to H1 is retrying."""
+    queues = queues or [queue(host, "ORDERS") for host in HOSTS]
+    names = [*senders, *HOSTS]
+    status = [
+        {
+            "qmgr": sender,
+            "remote_qmgr": host,
+            "channel": f"SALES.{host}",
+            "chltype": "CLUSSDR",
+            "status": "RETRYING" if sender in down and host == "H1" else "RUNNING",
+        }
+        for sender in senders
+        for host in HOSTS
+    ]
+    tables = {
+        "queue_managers": [{"qmgr": name} for name in names],
+        "cluster_channels": [
+            {"qmgr": x, "channel": f"SALES.{x}", "cluster": "SALES"} for x in names
+        ],
+        "queues": queues,
+        "channel_status": status,
+    }
+    return {name: pd.DataFrame(rows).assign(at=at) for name, rows in tables.items()}
+
+
+def queue(host, name, **attributes):
+    row = {"qmgr": host, "queue": name, "cluster": "SALES", "qtype": "QLOCAL", "defbind": "OPEN"}
+    return row | {"put_enabled": True} | attributes
+
+
+def history(*estates):
+    return {name: pd.concat([tables[name] for tables in estates]) for name in estates[0]}
+
+
+def puts(qmgr="APP", name="ORDERS", start="2026-12-07T08:00Z", count=100, **columns):
+    times = pd.date_range(start, periods=count, freq="5min")
+    return pd.DataFrame({"qmgr": qmgr, "object_name": name, "put_time": times, **columns})
+
+
+def outage():
+    return history(estate(START, ["APP"]), estate(FAILURE, ["APP"], down=["APP"]))
+
+
+def daily(lake, tables, records, day="2026-12-07"):
+    as_of = "at" if tables else None
+    return lake.daily(tables, records, as_of=as_of, time_zone="UTC", feed="orders", period=day)
+
+
+def in_doubt(lake):
+    rows = lake.sql("SELECT qmgr, subject, size FROM doubts WHERE kind = 'UNSTATED_HANDLES'")
+    return {(qmgr, name): size for qmgr, name, size in rows.collect()}
+
+
+def test_only_puts_that_a_kept_handle_would_strand_are_in_doubt(spark, tmp_path):
+    def queues(has_failed):
+        unchanged = ("ORDERS", "NOT.FIXED", "WITH.ID", "LATER", "EARLIER", "EXPLICIT")
+        return [
+            *(queue(host, name) for host in HOSTS for name in unchanged),
+            *(queue(host, name, defbind="NOTFIXED") for host in HOSTS for name in ("FREE", "TIED")),
+            *(queue("H2", name) for name in ("SOLE", "DISABLED", "DELETED", "DEMOTED")),
+            queue("H1", "DISABLED", put_enabled=not has_failed),
+            *([] if has_failed else [queue("H1", "DELETED")]),
+            queue("H1", "DEMOTED") | {"clwlprty": 0 if has_failed else 1},
+            queue("UP", "LOCAL", put_enabled=not has_failed),
+            queue("H2", "LOCAL"),
+        ]
+
+    senders = ["DOWN", "UP", "BRIEF", "STANDING"]
+    tables = history(
+        estate(START, senders, ["STANDING"], queues(False)),
+        estate(FAILURE, senders, ["STANDING", "DOWN", "BRIEF"], queues(True)),
+        estate(RECOVERY, senders, ["STANDING", "DOWN"], queues(True)),
+    )
+    records = [
+        *(puts(sender) for sender in senders),
+        *(puts("DOWN", name) for name in ("SOLE", "FREE")),
+        *(puts("UP", name) for name in ("DISABLED", "DELETED", "DEMOTED", "LOCAL")),
+        puts("DOWN", "NOT.FIXED", bind="NOT_FIXED"),
+        puts("DOWN", "TIED", bind="ON_OPEN"),
+        puts("DOWN", "WITH.ID", open_id=range(100)),
+        puts("DOWN", "LATER", "2026-12-07T12:00Z"),
+        puts("DOWN", "EARLIER", count=10),
+    ]
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        daily(lake, tables, pd.concat(records).astype({"open_id": "Int64"}))
+        assert in_doubt(lake) == {
+            ("DOWN", "ORDERS"): 76,
+            ("DOWN", "TIED"): 76,
+            ("DOWN", "LATER"): 100,
+            ("UP", "DISABLED"): 76,
+            ("UP", "DELETED"): 76,
+            ("UP", "LOCAL"): 76,
+        }
+
+
+def test_a_gateway_that_loses_a_host_is_in_doubt_if_its_handle_is_older(spark, tmp_path):
+    def queues(*gateways):
+        rows = [queue(host, "ORDERS") for host in HOSTS]
+        for name in gateways:
+            rows.append(queue(name, f"VIA.{name}", qtype="QREMOTE", rname="ORDERS", rqmname="ANY"))
+            rows.append(queue(name, "ANY", qtype="QREMOTE", cluster="", rname="", rqmname=""))
+        return rows
+
+    gateways = ["EARLY", "LATE", "WELL"]
+    senders = ["APP", *gateways]
+    tables = history(
+        estate(START, senders, [], queues(*gateways)),
+        estate(FAILURE, senders, ["EARLY", "LATE"], queues(*gateways)),
+    )
+    records = [
+        # This put takes the gateway's first choice, so that the channel's handle is bound to H2.
+        puts("EARLY", start="2026-12-07T07:00Z", count=1, bind="NOT_FIXED"),
+        puts(name="VIA.EARLY"),
+        puts(name="VIA.LATE", start="2026-12-07T12:00Z"),
+        puts(name="VIA.WELL"),
+    ]
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        assert daily(lake, tables, pd.concat(records)).verdict == "unknown"
+        assert in_doubt(lake) == {("APP", "VIA.EARLY"): 76}
+
+
+@pytest.mark.parametrize(
+    ("stated", "verdict"), [pytest.param("shared", "harm", marks=pytest.mark.core), ("own", "ok")]
+)
+def test_the_setting_settles_the_doubt_and_is_remembered(spark, tmp_path, stated, verdict):
+    place = tmp_path / "lake"
+    with cw.lake(place, create=True, spark=spark) as lake:
+        assert daily(lake, outage(), puts()).verdict == "unknown"
+    with cw.lake(place, spark=spark, settings={"null_open_id": stated}) as lake:
+        assert daily(lake, outage(), puts()).verdict == verdict
+        assert not in_doubt(lake)
+    with cw.lake(place, spark=spark) as lake:
+        assert daily(lake, (), puts(start="2026-12-08T08:00Z"), "2026-12-08").verdict == verdict
+    other = "own" if stated == "shared" else "shared"
+    with (
+        cw.lake(place, spark=spark, settings={"null_open_id": other}) as lake,
+        pytest.raises(LakeStateError, match="null_open_id"),
+    ):
+        lake.route()
+
+
+def test_an_outage_keeps_the_doubt_for_a_week(spark, tmp_path):
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        daily(lake, outage(), puts(count=10))
+        for day, is_in_doubt in (("2026-12-08", True), ("2026-12-15", False)):
+            result = daily(lake, (), puts(start=f"{day}T08:00Z"), day)
+            kinds = [doubt["kind"] for doubt in result.to_json()["doubts"]]
+            assert ("UNSTATED_HANDLES" in kinds) == is_in_doubt
+
+
+def test_a_stated_handle_is_still_bound_after_a_weekend_and_after_a_month(spark, tmp_path):
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        daily(lake, estate(START, ["APP"]), puts(count=1, open_id=1))
+        for day, open_id in (("2026-12-10", 1), ("2026-12-30", 2), ("2027-01-04", 1)):
+            daily(lake, (), puts(start=f"{day}T08:00Z", count=1, open_id=open_id), day)
+        bound = lake.sql("SELECT bound FROM outcomes ORDER BY put_time").collect()
+        assert [row.bound for row in bound] == [False, True, False, True]
