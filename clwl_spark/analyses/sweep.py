@@ -565,8 +565,8 @@ class SweepCase:
         """Return an element of `cases` in `clwl what-if --sweep --json`."""
         return {
             "verdict": self.verdict.value,
-            "all_hops": {name: getattr(self.all_hops, name) for name in _ALL_HOPS},
             **self.survival.to_json(),
+            **{name: getattr(self.all_hops, name) for name in _ALL_HOPS},
             "messages_harmed": round(self.messages_harmed, 6),
             "flows_harmed": self.flows_harmed,
             "new_harm": self.new_harm.to_json(),

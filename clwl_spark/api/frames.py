@@ -10,20 +10,15 @@ from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, SHARE
 from clwl_spark.analyses.sweep import SweepResult
 from clwl_spark.api.conversions import rows_to_pandas
 from clwl_spark.api.results import ROUTE
-from clwl_spark.commands.assert_ import AssertResult
 from clwl_spark.commands.snapshots import SnapshotList
 from clwl_spark.commands.where import WhereResult
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.render.assertions import assertions_headline
 from clwl_spark.render.questions.asking import QueryAnswer
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import columns as c
 
 _SNAPSHOT: Final = (
     "snapshot_id", "valid_from", "status", "being_written", "source", "base", "loaded_at",
-)  # fmt: skip
-_ASSERTION: Final = (
-    "name", "assertion", "verdict", "said", "cases", "failing", "why", "file", "line",
 )  # fmt: skip
 _HOP: Final = (
     c.MESSAGE_ID, "hop", c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.OBJECT_QMGR, c.DEST_QMGR, c.CHANNEL,
@@ -34,7 +29,7 @@ _ROUTE: Final = (*ROUTE[:-1], "step", SHARE, EXPECTED_SHARE)
 _CASE: Final = (
     "case", "part", "name", "to", "messages_waiting", "messages_not_put", "messages_moved",
     "requests_hit", "requests_stranded", "busiest_channel", "busiest_qmgr", "busiest_before",
-    "busiest_after", "verdict", "messages_harmed", "flows_harmed", "all_hops",
+    "busiest_after", "verdict", "messages_harmed", "flows_harmed",
 )  # fmt: skip
 
 
@@ -42,12 +37,6 @@ def snapshots_frame(result: SnapshotList) -> pd.DataFrame:
     """Return a pandas DataFrame of the snapshots, with a column for each table's row count."""
     rows = [{**{x: getattr(one, x) for x in _SNAPSHOT}, **one.rows} for one in result.snapshots]
     return rows_to_pandas(rows, (*_SNAPSHOT, *WRITABLE))
-
-
-def assertions_frame(result: AssertResult) -> pd.DataFrame:
-    """Return a pandas DataFrame with the verdict of each routing assertion."""
-    frame = rows_to_pandas([x.to_json() for x in result.report.results], _ASSERTION)
-    return _with_attrs(frame, summary=assertions_headline(result.report))
 
 
 def shares_frame(result: SharesResult) -> pd.DataFrame:

@@ -74,13 +74,13 @@ def on_gateway(rows, *names):
 
 
 def shares(lake):
-    rows = lake.traffic_shares().all_hops.by_request.to_dict("records")
+    rows = lake.traffic_shares().by_request.to_dict("records")
     return on_gateway(rows, "object_name", "dest_qmgr", "expected")
 
 
 def what_if(lake):
     changes = ["STOP CHANNEL(INNER.BIG) ON GATE", "STOP CONSUMERS(JOBS) ON SMALL"]
-    found = lake.what_if(*changes, method="replay").to_json()["all_hops"]
+    found = lake.what_if(*changes, method="replay").to_json()
     after = (found[x]["after"] for x in ("waiting", "without_reader"))
     return found["moved"], *after, on_gateway(found["stranded"], "object_name")
 

@@ -249,7 +249,7 @@ def _table_in_name(name: str) -> str:
     common_words = ("puts", "flows", "findings", "ladder", "paths", "traffic")
     tables = [table for table in tables if table not in common_words] or tables
 
-    # Several matches are one table if the longest contains the others, as `hop_outcomes` does.
+    # Several matches are one table if the longest contains the others, as `routed_hops` does.
     longest = max(tables, key=len, default="")
     return longest if all(table in longest for table in tables) else ""
 

@@ -60,11 +60,10 @@ def test_a_weight_is_named_only_if_nothing_else_is_left(found):
     assert [x.qmgr for x in found.differences if "SRV1 50, SRV2 20, SRV3 50" in x.text] == ["APP1"]
 
 
-def test_a_disagreement_has_its_hypotheses_and_the_counters_before_it(found):
+def test_a_disagreement_has_its_cause_and_the_counters_before_it(found):
     assert len(found.first_disagreements) == len(CAUSES)
     for x in found.first_disagreements:
-        assert x.hypotheses[0]["cause"] == x.cause
-        assert {y["cause"] for y in x.hypotheses} - {"UNKNOWN"} == CAUSES[x.qmgr]
+        assert x.cause == (min(CAUSES[x.qmgr]) if len(CAUSES[x.qmgr]) == 1 else "UNKNOWN")
         reference = Reference(world(), edition=2)
         reference.route(messages(x.put_seq - 1, "APP1", "ORDERS"))
         assert [y | {"qmgr": "APP1"} for y in x.history] == reference.balance_history()

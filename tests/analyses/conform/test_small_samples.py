@@ -46,9 +46,7 @@ def test_a_rotation_that_began_earlier_passes_with_a_note_and_its_counters(thres
     assert found["undecided"] == 40 - found["agree"] > 0
     (start,), (first,) = found["start"], found["first_disagreements"]
     assert (start["fits"], start["of"], start["counters"]) == (40, 40, first["start"])
-    best, other = first["hypotheses"]
-    assert best["cause"] == first["cause"] == "HISTORY_BEFORE_TRACE"
-    assert best["bits"] < other["bits"]
+    assert first["cause"] == "HISTORY_BEFORE_TRACE"
 
 
 @pytest.mark.parametrize("seed", range(10))

@@ -3,6 +3,7 @@
 import shutil
 from collections import Counter
 from datetime import UTC, datetime
+from operator import itemgetter
 from pathlib import Path
 
 import pytest
@@ -17,8 +18,8 @@ from clwl_spark.paths.changes.operations import NothingHitError
 from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import Network
+from clwl_spark.pipeline.derived import route_with_hops
 from clwl_spark.pipeline.ingest.ingest import IngestSettings, ingest
-from clwl_spark.pipeline.route.run import route
 from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES
@@ -51,11 +52,14 @@ def snapshot_rows(lake, snapshot_id):
 
 
 def routed(lake):
-    """Counts of the outcomes of a lake, by request and end."""
-    route(lake, OPTIONS)
-    names = ("qmgr", "object_name", "object_qmgr", "reason", "dest_qmgr", "channel", "is_local")
-    rows = lake.read("outcomes").groupBy(*names, "dest_object").count().collect()
-    return {tuple(row)[:-1]: row["count"] for row in rows}
+    """Counts of the puts at every hop, by request and end. A mere delivery is no further put."""
+    route_with_hops(lake, OPTIONS, 8)
+    hops = lake.rows("hops")
+    request = itemgetter("at_qmgr", "object_name", "object_qmgr")
+    end = itemgetter("reason", "dest_qmgr", "channel", "is_local", "dest_object")
+    forwarded = {request(hop) for hop in hops if hop["hop"] > 1 and not hop["is_local"]}
+    puts = [hop for hop in hops if hop["hop"] == 1 or request(hop) in forwarded]
+    return Counter((*request(put), *end(put)) for put in puts)
 
 
 def files_below(lake):

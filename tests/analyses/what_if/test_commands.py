@@ -47,7 +47,8 @@ def test_a_change_is_answered_as_one_document(called, tmp_path):
     assert found["snapshot_id"] == "demo"
     assert found["changes"] == ["ENDMQM HUB1", "ENDMQM HUB2"]
     put_there = 700 + 200 + 150 + 120 + 40 + 100
-    assert found["outcomes"]["before"] - found["outcomes"]["after"] == put_there
+    forwarded_there = 275
+    assert found["outcomes"]["before"] - found["outcomes"]["after"] == put_there + forwarded_there
     requests = {(x["qmgr"], x["object_name"]) for x in found["stranded"]}
     assert ("SHOP2", "TARIFF.REQUEST") in requests
     assert found["waiting"]["after"] > found["waiting"]["before"]

@@ -44,6 +44,6 @@ def test_own_puts_that_wait_are_stranded_and_not_moved_although_arrivals_stay_he
 def test_a_delivery_counts_as_a_put_only_if_the_change_stops_it():
     later = {"qmgr": "A", "via": "CLUSTER", "is_first": False}
     before = [(to("A"), 5), (to("A", channel=None, is_local=True) | later, 5)]
-    assert compare(before, before).all_hops.before == 5
+    assert compare(before, before).before == 5
     found = compare(before, [before[0], (FAILED | later, 5)])
-    assert (found.failed, found.all_hops.failed, found.all_hops.moved) == ((0, 0), (0, 5), 5)
+    assert (found.failed, found.moved) == ((0, 5), 5)

@@ -167,15 +167,6 @@ def test_snapshots_follow_one_another_but_for_quarantined_ones(answered, outcome
     assert second["points"] == pytest.approx(points)
 
 
-def test_messages_are_shown_by_the_digits_of_their_ids_and_the_names_of_reasons(named, outcomes):
-    found = all_rows(named, Question("x", "", "", "SELECT * FROM routed_messages"))
-    named_so = {(x["qmgr"], x["put_seq"]): (x["message_id"], x["reason_name"]) for x in found}
-    assert len(found) == len(outcomes) > 0
-    for x in outcomes:
-        name = "MQRC_UNKNOWN_OBJECT_NAME" if x["reason"] else "MQRC_NONE"
-        assert named_so[x["qmgr"], x["put_seq"]] == (x["message_id"].hex().upper(), name)
-
-
 def test_shares_are_followed_from_hour_to_hour(answered, named):
     rows = all_rows(named, Question("x", "", "", "SELECT * FROM share_per_hour"))
     assert len(answered["shares-per-hour"]) == len(rows)

@@ -1,23 +1,28 @@
--- title: Internal: hop_outcomes with a weight, for other views to sum
+-- title: Internal: the outcomes of all hops with a weight, for other views to sum. A later hop counts
+--   as a put on the queue manager that the message has reached. The final delivery to a local queue
+--   is left out, because the hop before it already names that destination. So are the hops that a
+--   message never reaches, because it waits or fails before them
 -- row: one queue manager's choice for a message, or for several that are routed alike
--- column first_qmgr: As in hop_outcomes
--- column put_seq: As in hop_outcomes
--- column put_time: As in hop_outcomes
--- column hop: As in hop_outcomes
--- column qmgr: As in hop_outcomes
--- column object_type: As in hop_outcomes
--- column object_name: As in hop_outcomes
--- column object_qmgr: As in hop_outcomes
--- column snapshot_id: As in hop_outcomes
--- column plan_id: As in hop_outcomes
--- column reason: As in hop_outcomes
--- column dest_qmgr: As in hop_outcomes
--- column channel: As in hop_outcomes
--- column xmitq: As in hop_outcomes
--- column bound: As in hop_outcomes
--- column out_of_order: As in hop_outcomes
--- column is_sent: As in hop_outcomes
--- column final_reason: As in hop_outcomes
+-- column first_qmgr: Queue manager where the message was first put
+-- column put_seq: The message's put_seq on first_qmgr
+-- column put_time: When the message was first put
+-- column hop: Hop number; 1 = the application's put
+-- column qmgr: Queue manager of this hop
+-- column object_type: QUEUE or TOPIC
+-- column object_name: Queue name or topic string at this hop
+-- column object_qmgr: Object queue manager at this hop; blank = none
+-- column snapshot_id: Snapshot in effect at put_time
+-- column plan_id: Plan ID
+-- column reason: MQ reason code (MQRC) of the put at this hop; 0 = success
+-- column dest_qmgr: Next queue manager; null = the put failed
+-- column channel: Channel used; null = delivered locally, or sent to a transmission queue named in
+--   a definition
+-- column xmitq: Transmission queue used; null = delivered locally
+-- column bound: True if it was bound to the route of an earlier message
+-- column out_of_order: True at hop 1 if a message with a higher put_seq was routed before it
+-- column is_sent: True if the message leaves qmgr over a channel, and does not wait or fail there
+-- column final_reason: reason, or else the MQRC with which the message fails on qmgr after its
+--   route is chosen, such as 2053; 0 = none
 -- column is_local: As in hops
 -- column messages: Messages that the row stands for
 -- column last_put: Latest put_time of those messages

@@ -16,7 +16,7 @@
 -- column least: Fewest messages received by one destination
 -- column greatest_to_least: greatest / least; null = a destination received none
 -- column largest_deviation: Largest difference between share and ideal_share, 0 to 1
--- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
+-- column hop: Hop number; 1 = the application's put, 2 and up = a gateway
 -- column whole_paths: False if any later hops, or their plans, are missing (plan_traffic)
 WITH counted AS (
   SELECT plan_id, object_type, object_name, object_qmgr, hop, dest_qmgr, bound, {count} AS messages

@@ -7,7 +7,7 @@
 -- column dest_qmgr: Destination queue manager
 -- column messages: Routed messages, from all queue managers
 -- column share: Fraction of the object's routed messages under that snapshot, at that hop
--- column hop: Hop number; 1 = the application's put, 2 and up = a gateway (see hop_outcomes)
+-- column hop: Hop number; 1 = the application's put, 2 and up = a gateway
 -- column whole_paths: False if later hops are missing for messages of that snapshot (hop_coverage)
 WITH counted AS (
   SELECT object_type, object_name, object_qmgr, snapshot_id, hop, dest_qmgr, {count} AS messages
