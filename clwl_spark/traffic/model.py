@@ -14,7 +14,6 @@ do not count as records.
 Source: CONTRACT, `clwl load`.
 """
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -26,7 +25,6 @@ from numpy.typing import NDArray
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.read import RejectedRecord
 from clwl_spark.tables import (
     MESSAGES,
@@ -52,11 +50,9 @@ from clwl_spark.traffic.spool import (
     table_slices,
 )
 from clwl_spark.traffic.tabular.cells import ReadOptions
-from clwl_spark.traffic.tabular.file_table import LoadReject, replace_surrogates
+from clwl_spark.traffic.tabular.file_table import LoadReject, hash_of_record, replace_surrogates
 from clwl_spark.traffic.tabular.mapping import FieldMapping
 
-QUOTED_VALUE: Final = re.compile(r"'[^']*'|\"[^\"]*\"")
-"""Matches a value that a reject's reason or a warning quotes from a file."""
 WHEN_WHOLE: Final = "it is taken when it is whole"
 """Ends the reason of a reject that may be completed later. Lakes store it, so keep it."""
 OF_UNITS: Final = (UNIT_ENDS.name, PENDING_PUTS.name)
@@ -73,7 +69,6 @@ class FileOptions:
     Attributes:
         fields: column -> field, where the names do not show it; '' unmaps a column.
         strict: load nothing if any record is rejected.
-        redact: store only the location and the reason of a rejected record.
         seed: synthesize puts from counts with this random seed; None = do not.
         keep_repeated: also load the rows of tables that repeat an earlier load's puts.
         tables: catalog tables that are loaded along with the files.
@@ -87,7 +82,6 @@ class FileOptions:
     strict: bool = False
     dry_run: bool = False
     bounds: TimeBounds = field(default_factory=TimeBounds)
-    redact: bool = False
     seed: int | None = None
     keep_repeated: bool = False
     tables: Sequence[str] = ()
@@ -363,12 +357,12 @@ class LoadFile:
         return self.has_nothing_new and not self.is_cut
 
     def add_rejects(self, records: Iterable[RejectedRecord]) -> None:
-        """Add records to this input file's rejects, with their text shortened and valid UTF-8."""
+        """Add records to this input file's rejects. Only a hash is kept of their text."""
         self.rejects += [
             LoadReject(
                 self.name,
                 record.line,
-                replace_surrogates(record.text)[:MAX_REJECT_TEXT],
+                hash_of_record(record.text),
                 replace_surrogates(record.reason),
             )
             for record in records

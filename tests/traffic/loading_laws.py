@@ -3,7 +3,6 @@
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
-from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.tables import TABLES
 from clwl_spark.text.limits import LimitError
 from clwl_spark.traffic.loaded.ledger import LoadedContents
@@ -74,7 +73,7 @@ def _check(data, known=NOTHING):
         rows.validate(full=True)
     for reject in found.rejects:
         assert reject.reason.strip()
-        assert len(reject.text) <= MAX_REJECT_TEXT
-        assert (reject.text + reject.reason).encode()
+        assert len(bytes.fromhex(reject.hash)) in (0, 32)
+        assert reject.reason.encode()
         assert 0 <= reject.line <= len(data) + 1
     return found

@@ -115,7 +115,7 @@ def test_a_grown_file_loads_only_its_new_lines_and_put_seq_continues(lake, load,
     file.write_text(PUTS + "QM2,2026-09-14T09:00:00Z,STOCK,,,,,\nQM1,noon,ORDERS,,,,,\n")
     document = load(file)
     assert document["rows"] == {"messages": 1}
-    assert [(x["line"], x["text"][:9]) for x in document["rejects"]] == [(7, "QM1,noon,")]
+    assert [(x["line"], "'noon'" in x["reason"]) for x in document["rejects"]] == [(7, True)]
     assert messages(lake) == [*EXPECTED, ("QM2", 2, "09:00:00", "STOCK", None, None)]
     earlier = tmp_path / "late.csv"
     earlier.write_text("qmgr,put_time,queue\nQM2,2026-09-14T07:00:00Z,STOCK\n")

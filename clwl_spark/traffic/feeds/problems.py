@@ -123,11 +123,13 @@ def store_rejects(lake: Lake, delivery: Delivery) -> list[Row]:
     """
     if not delivery.rejects:
         return []
-    rows = [(row.file, row.line, row.text, row.reason) for row in delivery.rejects]
+    rows = [(row.file, row.line, row.hash, row.reason) for row in delivery.rejects]
     # The same rejects give the same transaction, which Delta commits only once.
     transaction = load_transaction(_digest(repr((delivery.period.load_id, rows))))
     lake.create([LOAD_REJECTS])
-    write_rejects(lake, delivery.rejects, transaction)
+    # The rejects expire with the period's puts.
+    file_times = {reject.file: delivery.period.start for reject in delivery.rejects}
+    write_rejects(lake, delivery.rejects, file_times, transaction)
     ((reason, _),) = Counter(reject.reason for reject in delivery.rejects).most_common(1)
     return [
         _problem(delivery.period, LoadProblem.INVALID, {loading.ROWS: len(rows), c.REASON: reason})

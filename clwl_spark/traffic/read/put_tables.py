@@ -64,12 +64,14 @@ from clwl_spark.traffic.tabular.mapping import (
     SERIES,
     TOPIC_STRING,
     FieldMapping,
+    are_field_names,
     count_needed_columns,
     map_fields,
     normalize_table_field,
     rival_fields,
     suggested_column,
 )
+from clwl_spark.traffic.tabular.own_values import OwnValues
 from clwl_spark.traffic.tabular.series import Series, expand_series, parse_series
 from clwl_spark.traffic.tabular.timestamps import (
     DATE_AND_TIME,
@@ -276,8 +278,9 @@ def add_table_puts(
         elif table.fields:
             _PutTable(file, table, options).convert(is_part=is_part)
     except pa.ArrowInvalid as error:
+        # Arrow's message can quote a value.
         raise UnreadableFileError(
-            f"a column of the file has a type that clwl cannot convert ({error}). Export that "
+            "a column of the file has a type or a value that clwl cannot convert. Export that "
             "column as text, or leave it out"
         ) from error
     file.add_rejects(sorted(table.refused, key=lambda record: record.line))
@@ -319,7 +322,7 @@ def _reject_sizes_with_ids(series_columns: dict[str, pa.Array], cells: Converted
 
 
 def _as_reject_texts(rows: pa.Table) -> list[pa.Array]:
-    """Return each column as text without nulls, cut to the length that a reject stores."""
+    """Return each column as text without nulls, cut to the length that a reject's hash covers."""
     columns = []
     for column in rows.columns:
         texts = cells_as_text(column.combine_chunks()).fill_null("")
@@ -375,7 +378,7 @@ def _add_span_puts(file: LoadFile, table: FileTable, options: FileOptions) -> No
     except (UnicodeError, OverflowError) as error:
         raise UnreadableFileError(
             "the file looks like OpenTelemetry spans, but has a value that cannot be read "
-            f"({error}). Export the spans again"
+            f"({type(error).__name__}). Export the spans again"
         ) from error
     parsed = rows_from_records(text, file.name, options.reading, table.first_line)
     file.rows.update(parsed.rows)
@@ -515,19 +518,22 @@ class _PutTable:
                 kept_values = self._kept.encode(rows, cells.usable)
                 cells.rows = with_columns(cells.rows, {KEPT_VALUES: kept_values})
 
+            own_values = OwnValues(rows, self._fields, cells.usable)
+            cells.reasons = own_values.withhold(cells.reasons)
             self._reject_invalid_rows(rows, cells, lines)
-            self._warn_of_remarks(cells, lines)
+            self._warn_of_remarks(cells, lines, own_values)
             if cells.other_calls is not None and cells.other_calls.any():
                 self._note_other_calls(lines[cells.other_calls])
             self._note_repeated_hour(cells)
             yield _Slice(cells, lines, series)
 
-    def _warn_of_remarks(self, cells: ConvertedRows, lines: Longs) -> None:
+    def _warn_of_remarks(self, cells: ConvertedRows, lines: Longs, own_values: OwnValues) -> None:
         """Turn the converter's remarks into warnings, if they are about rows that are loaded."""
         for key, remark in cells.remarks.items():
             indices = np.flatnonzero(remark.rows & cells.usable)
             if len(indices):
-                message = remark.describe(int(indices[0]))
+                first = int(indices[0])
+                message = own_values.withhold({first: remark.describe(first)})[first]
                 self._warn(key, lines[indices], message, is_loss=remark.is_loss)
 
     def _note_repeated_hour(self, cells: ConvertedRows) -> None:
@@ -706,11 +712,13 @@ def _check_required_columns(
             "the file looks like z/OS SMF records, but is not in the format that the mqsmfcsv "
             "tool writes. Load the original mqsmfcsv output, not a copy saved from a spreadsheet"
         )
-    field_list = ", ".join(field[:40] for field in fields[:12])
+    found = "the file may lack a header row"
+    if are_field_names(fields):
+        found = "the file's fields are " + ", ".join(field[:40] for field in fields[:12])
     remedies = [f"--map {column}=FIELD" for column in missing if column != c.QMGR]
     if c.QMGR in missing:
         remedies.append("--observer QM (or --map qmgr=FIELD)")
     raise UnreadableFileError(
-        f"cannot find a field for the required column {' or '.join(missing)} (the file's fields "
-        f"are {field_list}). Specify it with {' and '.join(remedies)}"
+        f"cannot find a field for the required column {' or '.join(missing)} ({found}). "
+        f"Specify it with {' and '.join(remedies)}"
     )

@@ -36,7 +36,7 @@ from clwl_spark.tables.loading import LINE
 from clwl_spark.text import limits
 from clwl_spark.traffic.kept.by_arrow import KeptFields
 from clwl_spark.traffic.loaded.ledger import LoadedContents, NewPart
-from clwl_spark.traffic.model import QUOTED_VALUE, CountedFrame, FileOptions, LoadFile, LoadWarning
+from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.read.closed_handles import (
     CLOSE,
     close_mask,
@@ -51,6 +51,7 @@ from clwl_spark.traffic.source_tables.tidy_rows import tidy_puts
 from clwl_spark.traffic.tabular.file_table import LINES, FileTable, LoadReject, UnreadableFileError
 from clwl_spark.traffic.tabular.json_tables import is_span_table
 from clwl_spark.traffic.tabular.mapping import COLUMNS, COUNT, PUT_DATE
+from clwl_spark.traffic.tabular.own_values import QUOTED_VALUE
 from clwl_spark.traffic.tabular.timestamps import NUMERIC_DATE
 
 SAMPLE_ROWS: Final = 1_000

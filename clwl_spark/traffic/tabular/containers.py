@@ -76,7 +76,7 @@ class Unpacker:
         return files
 
     def _reject(self, name: str, reason: str) -> None:
-        self.rejects.append(LoadReject(name, line=0, text="", reason=reason))
+        self.rejects.append(LoadReject(name, line=0, hash="", reason=reason))
 
     def _extract_members(self, file: IO[bytes], name: str) -> Iterator[PlainFile]:
         """Copy each member of an archive to a temporary file, and each sheet of a workbook."""

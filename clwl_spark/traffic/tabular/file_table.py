@@ -1,5 +1,6 @@
 """The table that the readers of CSV, JSON and typed files return, and their rejects and errors."""
 
+import hashlib
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
@@ -35,12 +36,21 @@ class TableLimitError(UnreadableFileError):
 
 @dataclass(frozen=True, slots=True)
 class LoadReject:
-    """A rejected record, as `load_rejects` stores it."""
+    """A rejected record, as `load_rejects` stores it. Its text may be sensitive, so it has none.
+
+    Attributes:
+        hash: the result of `hash_of_record`; '' if the whole file is rejected.
+    """
 
     file: str
     line: int
-    text: str
+    hash: str
     reason: str
+
+
+def hash_of_record(text: str) -> str:
+    """Return the SHA-256 of the start of a rejected record, by which it can be recognized again."""
+    return hashlib.sha256(text[:MAX_REJECT_TEXT].encode(errors="replace")).hexdigest()
 
 
 def replace_surrogates(text: str) -> str:

@@ -26,6 +26,7 @@ from clwl_spark.text.small_files import read_small_text
 
 FieldMapping = dict[str, str]
 """Column -> field of the file."""
+_VALUE_LIKE: Final = re.compile(r"\d[-/:.]\d|\d{4}|@.*\.")
 NEEDED: Final = (c.PUT_TIME, c.OBJECT_NAME)
 """The columns that every table of puts has."""
 PUT_DATE: Final = "put_date"
@@ -240,13 +241,21 @@ def map_fields(
     return {column: chosen[column] for column in COLUMNS if chosen.get(column)}
 
 
+def are_field_names(fields: Sequence[str]) -> bool:
+    """Return whether a table's fields may be shown, because they are not its first row of values.
+
+    A file without a header gets its names from a put, whose time has digits. Its other values may
+    be sensitive.
+    """
+    has_known_name = any(map(suggested_column, fields))
+    return has_known_name and not any(map(_VALUE_LIKE.search, fields))
+
+
 def _require_mapped_fields(fields: Sequence[str], user_mapping: Mapping[str, str]) -> None:
     for column, field in user_mapping.items():
         if field and field not in fields:
-            raise UsageError(
-                f"--map {column}={field}: the file has no field '{field}'; "
-                f"{did_you_mean(field, fields)}"
-            )
+            hint = did_you_mean(field, fields) if are_field_names(fields) else "check its header"
+            raise UsageError(f"--map {column}={field}: the file has no field '{field}'; {hint}")
 
 
 def _unmapped_fields(fields: Sequence[str], user_mapping: Mapping[str, str]) -> list[str]:

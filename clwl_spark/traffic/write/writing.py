@@ -304,7 +304,8 @@ def write_load(
 
     _store_closes_of(lake, files)
     _write_loads(lake, load_rows, pending=table_names)
-    write_rejects(lake, rejects, transaction)
+    file_times = {file.name: file.times.last for file in files if file.times}
+    write_rejects(lake, rejects, file_times, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):
         _delete_counts(lake, split)
 
@@ -428,13 +429,24 @@ def _write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -
         lake.merge(LOADS.name, pa.Table.from_pylist(loads, lake.arrow_schema(LOADS.name)))
 
 
-def write_rejects(lake: Lake, rejects: Sequence[LoadReject], transaction: Transaction) -> None:
-    """Append rejected input records to the table `load_rejects`, idempotently."""
-    if rejects:
-        rows = pa.Table.from_pylist(
-            list(map(asdict, rejects)), lake.arrow_schema(LOAD_REJECTS.name)
-        )
-        lake.append(LOAD_REJECTS.name, rows, transaction)
+def write_rejects(
+    lake: Lake,
+    rejects: Sequence[LoadReject],
+    file_times: Mapping[str, datetime],
+    transaction: Transaction,
+) -> None:
+    """Append rejected input records to the table `load_rejects`, idempotently.
+
+    A reject may have no valid time, so it expires by that of its file, from `file_times`.
+    """
+    now = datetime.now(UTC)
+    rows = [
+        {**asdict(reject), loading.FILE_TIME: file_times.get(reject.file, now)}
+        for reject in rejects
+    ]
+    if rows:
+        schema = lake.arrow_schema(LOAD_REJECTS.name)
+        lake.append(LOAD_REJECTS.name, pa.Table.from_pylist(rows, schema), transaction)
 
 
 def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[Row]:

@@ -1,4 +1,4 @@
-"""Readings become counts, counts synthetic puts; bounds, mappings and redaction of a load."""
+"""Readings become counts, counts synthetic puts; bounds and mappings of a load."""
 
 import json
 import shutil
@@ -174,15 +174,3 @@ def test_a_saved_mapping_can_be_read_back(load, tmp_path):
     assert f"--save-map {kept}: not saved, because the files have different mappings" in said
     _, said = load([PUTS], "--map", "@/nowhere/at/all", code=2)
     assert "cannot read the mapping file" in said
-
-
-@pytest.mark.slow
-def test_redacted_rejects_have_their_line_and_reason_but_no_content(lake, load):
-    bad = PUTS + "QM1,alice at 10.0.0.7(1414),ORDERS\n"
-    document, said = load([bad], *MAPS, "--redact")
-    (reject,) = document["rejects"]
-    assert (reject["line"], reject["text"]) == (5, "")
-    assert reject["reason"].startswith("put_time '...' is not a recognized timestamp")
-    (row,) = lake.read("load_rejects").collect()
-    assert "alice" not in str(row) + said
-    assert "10.0.0.7" not in str(row) + said

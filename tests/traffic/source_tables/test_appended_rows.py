@@ -1,10 +1,8 @@
 """Only the files that were appended to a catalog's table are read."""
 
 import pytest
-from support.platforms.spark_jobs import temporary_schema
+from support.platforms.spark_jobs import audited, temporary_schema
 
-from clwl_spark.spark.conf import with_settings
-from clwl_spark.store.mirror import READ_FILES
 from clwl_spark.traffic.source_tables.appended_rows import CatalogTable
 
 pytestmark = [pytest.mark.full, pytest.mark.spark]
@@ -66,5 +64,5 @@ def test_appends_from_before_the_change_feed_are_not_lost(spark):
     append(spark, 2)
     spark.sql(f"ALTER TABLE {TABLE} SET TBLPROPERTIES (delta.enableChangeDataFeed = true)")
     append(spark, 3)
-    with with_settings(spark, {READ_FILES: "false"}):
+    with audited(spark):
         assert_appended(spark, 2, 3)
