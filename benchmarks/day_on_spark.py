@@ -36,7 +36,6 @@ from whole_day import ESTATES, write_day
 import clwl_spark as cw
 from clwl_spark.job import daily
 from clwl_spark.pipeline.context import Context
-from clwl_spark.store.mirror import READ_FILES
 from clwl_spark.tables import HOPS
 
 # ruff: noqa: SLF001  (Spark's count of jobs and the job's steps have no public hook)
@@ -221,6 +220,8 @@ def main() -> None:
     setup = [name for name in ("slim", "governed") if getattr(options, name)]
     if options.slim:
         uninstall_embedded_engine()
+    if options.governed:
+        patch("clwl_spark.store.mirror.is_plain_session", lambda _: False).start()
     rows = []
     with TemporaryDirectory() as folder, plain_session(folder) as spark, chdir(folder):
         meter = Meter(spark)
@@ -228,7 +229,6 @@ def main() -> None:
             spark.sql(f"CREATE SCHEMA {schema}")
         for day, messages in enumerate(options.messages):
             session = spark.newSession()
-            session.conf.set(READ_FILES, not options.governed)
             run_day(session, meter, day, messages, files=options.files)
             case = {"day": day + 1, "messages": messages, "source": source}
             rows.append(case | figures_of_day(meter, setup))

@@ -7,6 +7,7 @@ including the embedded engine's, has none of the JVM members.
 """
 
 import importlib
+import re
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -29,6 +30,18 @@ from clwl_spark.tables.portable import CLASSIC_PACKAGE, classic_frame
 
 _METASTORE: Final = "_clwl_metastore"
 _TABLE_LOADERS: Final = "_clwl_table_loaders"
+_LISTENERS: Final = "_clwl_listeners"
+_PLAIN_SETTINGS: Final = {
+    "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
+    "spark.sql.extensions": "io.delta.sql.DeltaSparkSessionExtension",
+    "spark.sql.queryExecutionListeners": "",
+    "spark.extraListeners": "",
+    "spark.plugins": "",
+}
+_EXTENSION_SERVICE: Final = "META-INF/services/org.apache.spark.sql.SparkSessionExtensionsProvider"
+_SPARK_JAR: Final = re.compile(r"/spark-(mllib|sql|hive|connect|pipelines)_2\.\d+-[^/]+\.jar!")
+_OWN_LISTENERS: Final = re.compile(r"\[(org\.apache\.spark\.[\w.$]+@\w+(, )?)*\]")
+"""A Java list, as text, that has only objects of Spark's own classes."""
 
 # The JVM. PySpark has no public access to Java or to Hadoop's file systems.
 
@@ -82,27 +95,57 @@ def hadoop_file(spark: SparkSession, location: str) -> tuple[Any, Any] | None:
     return path.getFileSystem(conf), path
 
 
+def is_plain_session(spark: SparkSession) -> bool:
+    """Return whether a session has only Spark and Delta, and so cannot filter or audit a read.
+
+    A session that cannot be inspected, as through Spark Connect, does not count as plain.
+    """
+    if not has_jvm(spark):
+        return False
+    try:
+        # Extensions are fixed when the session starts, but a listener can be added at any time.
+        if _LISTENERS not in vars(spark):
+            vars(spark)[_LISTENERS] = None if _has_extensions(spark) else _listeners(spark)
+        if vars(spark)[_LISTENERS] is None:
+            return False
+        query_listeners, bus_listeners = vars(spark)[_LISTENERS]
+        return not query_listeners() and bool(_OWN_LISTENERS.fullmatch(bus_listeners()))
+    except (Py4JError, PySparkException):
+        return False
+
+
+def _has_extensions(spark: SparkSession) -> bool:
+    """Return whether the settings or the class path give a session plug-ins other than Delta."""
+    if any((spark.conf.get(name, None) or "") != plain for name, plain in _PLAIN_SETTINGS.items()):
+        return True
+    class_loader = _companion(spark, "util.Utils").getContextOrSparkClassLoader()
+    providers = class_loader.getResources(_EXTENSION_SERVICE)
+    files = cast("Any", spark._jvm).java.util.Collections.list(providers)
+    return any(_SPARK_JAR.search(file.toString()) is None for file in files)
+
+
+def _listeners(spark: SparkSession) -> tuple[Callable[[], int], Callable[[], str]]:
+    """Return functions that count a session's query listeners, and list its context's listeners."""
+    session = spark._jsparkSession
+    manager = session.listenerManager()
+    bus = session.sparkContext().listenerBus()
+    return lambda: len(manager.listListeners()), lambda: str(bus.listeners().toString())
+
+
 def delta_table_location(spark: SparkSession, schema: str, table: str) -> str:
     """Return the folder of a Delta table in Spark's own catalog; '' for anything else.
 
     DESCRIBE would open the table's log, which can take a job.
     """
     if _METASTORE not in vars(spark):
-        vars(spark)[_METASTORE] = _metastore(spark)
+        vars(spark)[_METASTORE] = spark._jsparkSession.sharedState().externalCatalog()
     metastore = vars(spark)[_METASTORE]
-    if metastore is None or not metastore.tableExists(schema.lower(), table):
+    if not metastore.tableExists(schema.lower(), table):
         return ""
     entry = metastore.getTable(schema.lower(), table)
     if entry.provider().toString().lower() != "some(delta)":
         return ""
     return unquote(entry.location().toString())
-
-
-def _metastore(spark: SparkSession) -> Any:
-    """Return the metastore behind `spark_catalog`; None if a plug-in has taken that name."""
-    plug_in = spark.conf.get("spark.sql.catalog.spark_catalog", None) or ""
-    is_built_in = plug_in.endswith(".DeltaCatalog")
-    return spark._jsparkSession.sharedState().externalCatalog() if is_built_in else None
 
 
 class DeltaVersion(NamedTuple):

@@ -31,7 +31,7 @@ from pyspark.sql import DataFrame, SparkSession
 from clwl_spark.spark.conf import serverless_folder, setting
 from clwl_spark.spark.files import HadoopPath, escape_glob, hadoop_path
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.spark.internals import delta_table_location, has_jvm
+from clwl_spark.spark.internals import delta_table_location, has_jvm, is_plain_session
 from clwl_spark.spark.java_errors import Py4JError
 from clwl_spark.spark.session_copies import origin_of
 from clwl_spark.store.creation import LOG
@@ -47,8 +47,6 @@ from clwl_spark.store.protocol import (
 from clwl_spark.store.spark_tables import BUILT_IN_CATALOG, TableNames
 from clwl_spark.tables import Table
 
-READ_FILES: Final = "spark.clwl.readTableFiles"
-"""A user sets this Spark setting to false so that only Spark's Delta reader opens the tables."""
 _MAX_BYTES: Final = 2**23
 _MAX_ROWS: Final = 100_000
 _MAX_FILES: Final = 1_000
@@ -287,9 +285,10 @@ _FOLDERS: Final[WeakKeyDictionary[SparkSession, dict[str, _TableFolder]]] = Weak
 def may_read_files(spark: SparkSession, catalog: str = BUILT_IN_CATALOG) -> bool:
     """Return whether a catalog's tables may be read as files.
 
-    Other catalogs than Spark's own can filter rows, and hand out the credentials themselves.
+    Other catalogs than Spark's own can filter rows, and hand out the credentials themselves. A
+    plug-in of the session can filter or audit any query, and would not see such a read.
     """
-    return catalog == BUILT_IN_CATALOG and setting(spark, READ_FILES, "").lower() != "false"
+    return catalog == BUILT_IN_CATALOG and is_plain_session(spark)
 
 
 def open_mirror(lake: TableNames, table: str) -> Mirror | None:

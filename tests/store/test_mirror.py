@@ -2,12 +2,13 @@
 
 import pyarrow as pa
 import pytest
-from support.platforms.spark_jobs import counting_jobs, temporary_schema
+from support.platforms.spark_jobs import audited, counting_jobs, temporary_schema
 
 from clwl_spark.errors import LakeBusyError
 from clwl_spark.pipeline.ledger.runs import begin_run, claim
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.mirror import may_read_files
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import ROUTER_MEMORY, RUNS, SNAPSHOTS
 
@@ -68,3 +69,19 @@ def test_a_batch_that_a_second_writer_claims_first_is_not_claimed_again(lake, ri
     with pytest.raises(LakeBusyError):
         claim(lake, ours)
     assert [row["run_id"] for row in lake.rows("runs")] == [theirs.run_id]
+
+
+def test_a_session_with_a_listener_reads_tables_through_spark(spark, lake):
+    assert lake.backend.mirror("snapshots")
+    with audited(spark), counting_jobs(spark) as jobs, releasing():
+        assert lake.backend.mirror("snapshots") is None
+        assert names(lake) == ["A"]
+    assert jobs
+    assert lake.backend.mirror("snapshots")
+
+
+def test_a_session_with_another_catalog_class_is_not_plain(spark):
+    session = spark.newSession()
+    session.conf.set("spark.sql.catalog.spark_catalog", "com.example.DeltaCatalog")
+    assert may_read_files(spark)
+    assert not may_read_files(session)

@@ -5,12 +5,11 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from deltalake import DeltaTable, write_deltalake
+from support.platforms.spark_jobs import audited
 
-from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.delta_log import Commit, Offsets
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.mirror import READ_FILES
 
 pytestmark = [pytest.mark.full, pytest.mark.spark]
 
@@ -23,7 +22,7 @@ def here(spark, tmp_path):
 @pytest.fixture
 def elsewhere(spark, tmp_path):
     """The same tables, read as through Spark Connect or in a catalog that guards its files."""
-    with with_settings(spark, {READ_FILES: "false"}):
+    with audited(spark):
         yield Lake(spark, f"file:{tmp_path}")
 
 

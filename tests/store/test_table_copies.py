@@ -6,16 +6,15 @@ from dataclasses import replace
 import pyarrow as pa
 import pytest
 from pyspark.errors import PySparkException
-from support.platforms.spark_jobs import counting_jobs, temporary_schema
+from support.platforms.spark_jobs import audited, counting_jobs, temporary_schema
 
-from clwl_spark.spark.conf import in_one_task, with_settings
+from clwl_spark.spark.conf import in_one_task
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store import lake as lake_module
 from clwl_spark.store import table_copies
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.mirror import READ_FILES
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.store.table_copies import after_append, writing_through
 from clwl_spark.tables import COUNT_MARKS, MESSAGES, QUEUES, SNAPSHOTS
@@ -38,7 +37,7 @@ def governed(spark, rival, tmp_path):
     """The same tables in a catalog that guards its files."""
     with (
         temporary_schema(spark, "governed", tmp_path / "schema") as schema,
-        with_settings(spark, {READ_FILES: "false"}),
+        audited(spark),
         in_one_task(spark),
     ):
         register(rival, "snapshots")

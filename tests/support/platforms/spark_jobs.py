@@ -25,3 +25,28 @@ def temporary_schema(spark, name, folder):
         yield f"spark_catalog.{name}"
     finally:
         spark.sql(f"DROP SCHEMA {name} CASCADE")
+
+
+@contextmanager
+def audited(spark):
+    """Give a session a query listener, as an auditing plug-in does. This one does nothing."""
+    jvm = spark._jvm
+    invoke = jvm.java.lang.invoke
+    signature = invoke.MethodType.fromMethodDescriptorString(
+        "(Ljava/lang/Object;Ljava/lang/Object;Ljava/lang/Object;)Ljava/lang/Object;", None
+    )
+    handler = invoke.MethodHandleProxies.asInterfaceInstance(
+        jvm.java.lang.Class.forName("java.lang.reflect.InvocationHandler"),
+        invoke.MethodHandles.empty(signature),
+    )
+    interface = jvm.java.lang.Class.forName("org.apache.spark.sql.util.QueryExecutionListener")
+    interfaces = spark.sparkContext._gateway.new_array(jvm.java.lang.Class, 1)
+    interfaces[0] = interface
+    proxy = jvm.java.lang.reflect.Proxy
+    listener = proxy.newProxyInstance(interface.getClassLoader(), interfaces, handler)
+    manager = spark._jsparkSession.listenerManager()
+    manager.register(listener)
+    try:
+        yield
+    finally:
+        manager.unregister(listener)
