@@ -98,7 +98,7 @@ def test_no_table_or_output_has_a_rejects_values_and_expiry_deletes_it(tmp_path,
     main(["load", *map(str, inputs), *feed, f"--lake={lake}", "--json"])
 
     def stored(name):
-        return DeltaTable(lake / name).to_pyarrow_table().to_pylist()
+        return DeltaTable(lake / name).to_pyarrow_table(engine="datafusion").to_pylist()
 
     assert len(stored("load_rejects")) == len(inputs)
     assert_no_secret([stored(log.parent.name) for log in lake.glob("*/_delta_log")])

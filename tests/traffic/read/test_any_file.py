@@ -194,8 +194,9 @@ def test_statistics_in_the_repeated_hour_keep_their_distinct_intervals(minutes):
     assert [(x["from_time"], x["to_time"]) for x in rows] == times
 
 
-def test_the_text_of_a_long_rejected_record_is_truncated():
+def test_a_long_rejected_record_leaves_only_a_hash():
     words = {"eventType": {"name": "N" * 300, "value": 46}, "eventReason": {"value": 2283}}
     event = {"eventSource": {"queueMgr": "QM1"}, **words, "eventCreation": {}, "eventData": {}}
     (reject,) = check_loading(json.dumps(event).encode()).rejects
-    assert reject.text == "N" * 200
+    assert "NNN" not in str(reject)
+    assert len(reject.hash) == 64
