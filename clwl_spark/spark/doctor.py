@@ -104,10 +104,10 @@ def healthy(findings: Sequence[Check]) -> bool:
 def for_engine(findings: Sequence[Check], engine: str) -> list[Check]:
     """Return the `clwl doctor` checks, with those of engines that are not needed made optional.
 
-    With `auto`, one working engine is enough.
+    With `auto`, one working engine is enough, except where it cannot choose the embedded one.
     """
     passed = {x.name for x in findings if x.ok}
-    if engine == "auto":
+    if engine == "auto" and can_close_ports():
         needed = [x for x, names in ENGINE_CHECKS.items() if names[0] in passed][:1]
     else:
         needed = ["embedded" if engine == "embedded" else "spark"]
@@ -189,10 +189,6 @@ def check_embedded() -> Check:
     """Check that the embedded engine starts and can run a query."""
     if lacking := why_no_embedded_engine():
         problem, _, remedy = lacking.partition(": ")
-        return Check("engine embedded", ok=False, found=problem, remedy=remedy)
-    if not can_close_ports():
-        problem = "not used by default, because other users could run code through its port"
-        remedy = "use Spark, or --engine embedded if the machine has no other users"
         return Check("engine embedded", ok=False, found=problem, remedy=remedy)
     try:
         with embedded_session() as session:

@@ -34,6 +34,7 @@ from clwl_spark.spark.internals import without_call_sites
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.session_copies import session_copy
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.ownership import require_own_place
 from clwl_spark.store.sessions import (
     choose_engine,
     count_logged_rows,
@@ -177,12 +178,15 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
 
     Raises:
         MissingSchemaError: the catalog's schema does not exist and was not created.
+        ForeignTableError: the command writes, and a user's table has the name of one of the lake's.
     """
     lake, settings = context.lake, context.settings
     reads = (*tables.reads, *([tables.needs] if tables.needs else ()))
     with releasing(), without_call_sites():
         if settings.catalog:
             require_schema(lake.spark, settings.catalog, makes=tables.needs is None)
+        if tables.needs is None or tables.writes:
+            require_own_place(lake, tables.writes)
         with reporting_lineage(name, lake, reads) if settings.lineage else nullcontext():
             yield
 
