@@ -162,7 +162,7 @@ class DailyOptions(Options):
     )
     topology_table: Mapping[str, Frame | str] = flag(
         "--topology-table [TABLE=]NAME",
-        "Table or view in a catalog with a part of the MQ configuration, such as main.mq.queues. "
+        "Table or view in a catalog with a part of the MQ configuration, such as main.raw.queues. "
         "TABLE is clwl's name for it, if yours differs. Needs Apache Spark. May be repeated.",
         default={},
         parse=_parse_topology_tables,

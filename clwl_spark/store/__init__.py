@@ -40,6 +40,7 @@ Finding what has changed:
 
 Maintenance:
 
+- `ownership`: refuses to change a user's table that has the name of one of the lake's.
 - `table_maintenance`: compacts and vacuums a table, with delta-rs or Spark.
 - `maintenance`: does that work without Spark.
 - `retention`: how long files and commits must stay.

@@ -17,7 +17,6 @@ BYTES: Final = "bytes"
 FILE: Final = "file"
 PATH: Final = "path"
 LINE: Final = "line"
-TEXT: Final = "text"
 HASH: Final = "hash"
 FILE_TIME: Final = "file_time"
 ROWS: Final = "rows"
@@ -263,7 +262,6 @@ LOAD_REJECTS: Final = Table(
     (
         text(FILE, "File name, as given"),
         Column(LINE, "bigint", "Line number, or row number in formats without lines, from 1"),
-        text(TEXT, "The record, truncated"),
         text(c.REASON, "Why it was rejected"),
         text(HASH, "SHA-256 that stands for the record; blank = the whole file", optional=True),
         Column(
