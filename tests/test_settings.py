@@ -22,7 +22,7 @@ def refusal(tmp_path, text, assignments=()):
 
 def test_defaults_are_complete_and_each_is_explained():
     lines = (ROOT / "conf" / "default.toml").read_text().splitlines()
-    assert read_settings().binding_ttl == timedelta(hours=24)
+    assert read_settings().binding_ttl == timedelta(days=365)
     for name in Settings.model_fields:
         (number,) = [n for n, x in enumerate(lines) if x.startswith((f"{name} =", f"[{name}]"))]
         assert lines[number - 1].startswith("#"), name
