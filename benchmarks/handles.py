@@ -34,7 +34,7 @@ def route_days(topology: cw.Topology, opens: int, days: int, *, is_hashed: bool)
             f"{'xxhash64' if is_hashed else ''}({number}) AS open_id",
         )
         start = time.process_time()
-        rows, state = cw.route(puts, topology, state=state, return_state=True)
+        rows, state = cw.route(puts, topology, state=state, return_state=True, hops=0)
         if rows.where("bound").count() != opens:
             raise SystemExit("not every second put followed its open")
         seconds.append(round(time.process_time() - start, 1))

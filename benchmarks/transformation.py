@@ -129,9 +129,7 @@ class Bench:
     def route(self, messages: DataFrame) -> Run:
         """Call `cw.route` with a topology that has no plans yet."""
         topology = cw.topology(self._exports(), spark=self.spark)
-        return lambda: self.finish(
-            cw.route(messages, topology, hops=4 if self.has_gateways else None)
-        )
+        return lambda: self.finish(cw.route(messages, topology, hops=4 if self.has_gateways else 0))
 
     def lake(self, messages: DataFrame) -> Run:
         """Route a new lake in a catalog. Loading the messages is not timed."""

@@ -1,7 +1,7 @@
 """Predict and explain where each message goes in an IBM MQ cluster.
 
 >>> import clwl_spark as cw
->>> hops = cw.route(messages, cw.topology("data/samples/topology"), hops=8)
+>>> hops = cw.route(messages, cw.topology("data/samples/topology"))
 >>> cw.lake("build/demo-lake").explain("SHOP1", "PARCEL.IN").verdict
 'ok'
 

@@ -13,21 +13,20 @@ import clwl_spark as cw
 FIELDS = {"qmgr": "sent_from", "object_name": "sent_to", "put_time": "sent_at"}
 
 
-def route_orders(orders: DataFrame, topology: cw.Topology) -> DataFrame:
-    """Return one row per order, with the queue manager on which it ends."""
-    hops = cw.route(orders, topology, fields=FIELDS, hops=8)
-    # The gates fail if a row is lost or a choice breaks MQ's rules. A refused put only warns.
-    cw.check(hops, topology, messages=orders, fields=FIELDS, state=None).raise_if_failed()
-    ends = hops.where("disposition IS NOT NULL")
-    return ends.select("order_id", "region", "disposition", "final_qmgr", "final_reason", "error")
+def route_orders(orders: DataFrame, topology: cw.Topology) -> tuple[DataFrame, str]:
+    """Return one row per order, with the queue manager on which it ends, and the verdict on all."""
+    hops = cw.route(orders, topology, fields=FIELDS)
+    # The gates fail if a row is lost or a choice breaks MQ's rules.
+    result = cw.check(hops, topology, messages=orders, fields=FIELDS, state=None).raise_if_failed()
+    columns = ["order_id", "region", "disposition", "final_qmgr", "final_reason", "error"]
+    return hops.where("disposition IS NOT NULL").select(columns), result.verdict
 
 
-def check_delivered(routed: DataFrame) -> None:
-    """Raise if an order is invalid, is refused, or stops on its way."""
-    failed = routed.where("disposition != 'delivered'")
-    examples = failed.orderBy("order_id").take(3)
-    if examples:
-        raise RuntimeError(f"{failed.count()} order(s) do not arrive, such as {examples}")
+def check_delivered(routed: DataFrame, verdict: str) -> None:
+    """Raise unless all orders are known to arrive."""
+    if verdict != "ok":
+        examples = routed.where("disposition != 'delivered'").orderBy("order_id").take(3)
+        raise RuntimeError(f"the verdict is {verdict}. Orders that do not arrive: {examples}")
 
 
 def main() -> None:
@@ -39,14 +38,14 @@ def main() -> None:
 
     spark = SparkSession.builder.appName("route orders").getOrCreate()
     topology = cw.topology(arguments.topology, spark=spark)
-    topology.validate().raise_if_failed()
     orders = spark.read.csv(arguments.orders, header=True)
-    route_orders(orders, topology).write.parquet(arguments.output, mode="overwrite")
+    routed, verdict = route_orders(orders, topology)
+    routed.write.parquet(arguments.output, mode="overwrite")
 
     # The result is stored first, so that you can look up the orders that failed.
     routed = spark.read.parquet(arguments.output)
     routed.groupBy("disposition", "final_qmgr").count().orderBy("final_qmgr").show()
-    check_delivered(routed)
+    check_delivered(routed, verdict)
 
 
 if __name__ == "__main__":

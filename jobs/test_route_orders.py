@@ -28,15 +28,15 @@ def orders_to(topology: cw.Topology, queues: list[str]) -> DataFrame:
 
 
 def test_orders_are_shared_by_the_weights_of_the_depots(topology: cw.Topology) -> None:
-    routed = route_orders(orders_to(topology, ["ORDERS"] * 6), topology)
+    routed, verdict = route_orders(orders_to(topology, ["ORDERS"] * 6), topology)
 
     depots = sorted(order.final_qmgr for order in routed.collect())
     assert depots == ["DEPOT1"] * 4 + ["DEPOT2"] * 2
-    check_delivered(routed)
+    check_delivered(routed, verdict)
 
 
 def test_an_order_to_an_unknown_queue_fails_the_job(topology: cw.Topology) -> None:
-    routed = route_orders(orders_to(topology, ["ORDERS", "ORDRES"]), topology)
+    routed, verdict = route_orders(orders_to(topology, ["ORDERS", "ORDRES"]), topology)
 
-    with pytest.raises(RuntimeError, match=r"1 order.*o-2.*refused.*2085"):
-        check_delivered(routed)
+    with pytest.raises(RuntimeError, match=r"harm.*o-2.*refused.*2085"):
+        check_delivered(routed, verdict)

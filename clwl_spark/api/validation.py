@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final, Self
+from typing import Any, Final, Self
 
 import pandas as pd
 from rich.console import RenderableType
@@ -11,6 +11,7 @@ from clwl_spark.api.conversions import rows_to_pandas
 from clwl_spark.api.document import CheckResult
 from clwl_spark.checks.gates.evaluate import require_evaluated
 from clwl_spark.checks.gates.results import GateVerdict, ValidationReport, sort_by_urgency
+from clwl_spark.paths.verdicts import Assessment, Verdict
 
 _FINDING: Final = ("gate", "severity", "verdict", "failing", "title", "remedy", "error", "rows")
 
@@ -36,6 +37,25 @@ class ValidationResult(CheckResult[ValidationReport]):
         from clwl_spark.render.gates import explain_failed_gates  # noqa: PLC0415
 
         return explain_failed_gates(self.value)
+
+
+@dataclass(frozen=True, repr=False, kw_only=True)
+class BatchResult(ValidationResult):
+    """The result of `check`. `failed` is about the gates, and `verdict` about the messages."""
+
+    _assessment: Assessment
+
+    @property
+    def verdict(self) -> Verdict:
+        """Whether the messages arrive, as in the daily job: "ok", "unknown" or "harm"."""
+        return self._assessment.verdict
+
+    def to_json(self) -> Any:  # noqa: ANN401
+        """Return the verdict and the results of the gates."""
+        return self._assessment.to_json() | super().to_json()
+
+    def _parts(self) -> Sequence[RenderableType]:
+        return [self._assessment.sentence, *super()._parts()]
 
 
 def validation_result(report: ValidationReport, *, failed: bool) -> ValidationResult:

@@ -18,7 +18,7 @@ Each folder is a stage that a message passes through:
 
 The other modules:
 
-- `expected_hops` adds the expected ending to the first hops of a stream without whole paths.
+- `stream_checkpoint` lets a checkpoint of first hops keep that limit.
 - `options` has the options of a run.
 - `state` is what a sender keeps between batches, including its `stored_bindings`. `state_frames` is
   its form as a DataFrame.

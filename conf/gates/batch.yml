@@ -29,3 +29,17 @@ rules:
       route the batch again.
     runs_on: any
     sql: SELECT qmgr, put_seq, detail FROM differences WHERE gate = 'batch.choices'
+  - id: batch.followed
+    severity: warn
+    title: Every routed message is followed to its end, and no part of its path is in doubt.
+    why: These messages may fail on a part of their path that is not known.
+    remedy: >-
+      Route without hops=0, or with a higher limit, and include every queue manager in the
+      topology.
+    runs_on: any
+    sql: |
+      SELECT qmgr, NULL AS put_seq,
+        CAST(ROUND(SUM(messages)) AS BIGINT) || ' messages: ' || MIN(detail) AS detail
+      FROM disposition_counts WHERE disposition = 'unknown' GROUP BY qmgr, cause
+      UNION ALL
+      SELECT qmgr, put_seq, detail FROM differences WHERE gate = 'batch.followed'

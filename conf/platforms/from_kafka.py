@@ -46,6 +46,6 @@ if hops:
 
     # Each snapshot is planned, so leave out those that are older than the topic's records.
     topology = cw.lake(lake, spark=spark).topology(since=datetime.now(UTC) - RETENTION)
-    rows = cw.route(rows, topology, hops=8, whole_paths=True)
+    rows = cw.route(rows, topology)
 stream = rows.writeStream.format("delta").option("checkpointLocation", checkpoint)
 stream.trigger(availableNow=True).start(hops[0] if hops else f"{lake}/messages").awaitTermination()

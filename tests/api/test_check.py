@@ -71,7 +71,7 @@ def reported(result):
     assert not result.value.broken
     gates = {}
     for gate in result.value.results:
-        for row in (x for x in gate.found.rows if x.get("qmgr") == "GATE" and "put_seq" in x):
+        for row in (x for x in gate.found.rows if x.get("qmgr") == "GATE" and x.get("put_seq")):
             gates.setdefault(row["put_seq"], set()).add(gate.gate)
     return gates
 
@@ -137,7 +137,7 @@ def test_reversed_weights_are_found(days, topology):
 
 def test_rejected_messages_and_empty_batches_pass(spark, topology):
     messages = changed(puts(spark, 9).union(puts(spark, 1, first=2)), "put_seq = 5", qmgr="NULL")
-    earlier = cw.route(puts(spark, 1), topology)
+    earlier = cw.route(puts(spark, 1), topology, hops=0)
     rows = cw.route(messages, topology, hops=4, duplicates="reject", earlier=earlier)
     cw.check(rows, topology, messages=messages, state=None).raise_if_failed()
     assert cw.check(rows.limit(0), topology).findings.empty
@@ -168,9 +168,9 @@ def test_a_topology_can_follow_an_equal_one(spark, tmp_path):
         week = cw.topology(folder, after=week, valid_from=NOON.replace(second=second))
     at = F.timestamp_seconds(F.col("put_seq") + int(NOON.timestamp()))
     messages = puts(spark, 6).withColumn("put_time", at)
-    outcomes = cw.route(messages, week)
+    outcomes = cw.route(messages, week, hops=0)
     assert destinations(outcomes) == ["ONE", "TWO", "TWO", "TWO", "ONE", "TWO"]
-    assert cw.check(outcomes, week, messages=messages).findings.empty
+    assert {*cw.check(outcomes, week, messages=messages).findings["gate"]} == {"batch.followed"}
 
 
 @pytest.mark.core

@@ -62,7 +62,7 @@ def test_a_stream_fails_if_a_block_misses_its_task(spark, topology, tmp_path, mo
 
     def run():
         stream = spark.readStream.schema(batch.schema).parquet(str(tmp_path / "in"))
-        live = cw.route(stream, topology, senders="APP", plan_for=batch)
+        live = cw.route(stream, topology, senders="APP", plan_for=batch, hops=0)
         writer = live.writeStream.trigger(availableNow=True)
         writer = writer.option("checkpointLocation", str(tmp_path / "checkpoint"))
         writer.start(str(tmp_path / "out"), "parquet").awaitTermination()

@@ -61,7 +61,7 @@ def test_own_columns_pass_through_and_invalid_rows_come_back(spark, topology):
         "bind": F.when(F.col("put_seq") == 2, "SOMETIMES"),
     }
     messages = puts(spark, 3).select("*", *(x.alias(name) for name, x in own.items()))
-    outcomes = messages.transform(cw.route, topology)
+    outcomes = messages.transform(cw.route, topology, hops=0)
     assert outcomes.columns == [*OUTCOME_RESULTS.names, "error", *own]
     rows = outcomes.orderBy("put_seq").collect()
     assert [(x.dest_qmgr, x.error, x["order.no"], x.bind) for x in rows] == [
@@ -74,17 +74,21 @@ def test_own_columns_pass_through_and_invalid_rows_come_back(spark, topology):
 
 @pytest.mark.slow
 def test_no_messages_give_no_rows_and_keep_the_state(spark, topology):
-    _, first = cw.route(puts(spark, 1), topology, return_state=True)
-    none, same = cw.route(puts(spark, 0), topology, state=first, return_state=True)
+    _, first = cw.route(puts(spark, 1), topology, return_state=True, hops=0)
+    none, same = cw.route(puts(spark, 0), topology, state=first, return_state=True, hops=0)
     assert (none.count(), same.collect()) == (0, first.collect())
     assert cw.route(puts(spark, 0), topology, hops=2).count() == 0
-    assert destinations(cw.route(puts(spark, 1, first=2), topology, state=same)) == ["TWO"]
+    assert destinations(cw.route(puts(spark, 1, first=2), topology, state=same, hops=0)) == ["TWO"]
 
 
 def test_a_stored_state_can_be_overwritten_before_the_outcomes_are_read(spark, topology, tmp_path):
-    cw.route(puts(spark, 1), topology, return_state=True)[1].write.parquet(str(tmp_path / "s"))
+    cw.route(puts(spark, 1), topology, return_state=True, hops=0)[1].write.parquet(
+        str(tmp_path / "s")
+    )
     stored = spark.read.parquet(str(tmp_path / "s"))
-    outcomes, state = cw.route(puts(spark, 1, first=2), topology, state=stored, return_state=True)
+    outcomes, state = cw.route(
+        puts(spark, 1, first=2), topology, state=stored, return_state=True, hops=0
+    )
     for file in (tmp_path / "s").glob("*.parquet"):
         file.unlink()
     assert (destinations(outcomes), [x.batch_id for x in state.collect()]) == (["TWO"], [1])
@@ -115,7 +119,7 @@ def test_bad_input_is_refused(spark, topology, change, options, error, words):
 @pytest.mark.slow
 def test_check_finds_changed_and_lost_outcomes_and_runs_own_gates(spark, topology, tmp_path):
     messages = puts(spark, 10)
-    outcomes = cw.route(messages, topology)
+    outcomes = cw.route(messages, topology, hops=0)
     spare = outcomes.withColumns({"dest_qmgr": F.lit("SPARE"), "channel": F.lit("TO.SPARE")})
     (tmp_path / "own.yml").write_text(
         "suite: own\nscope: outcomes\nrules:\n  - id: own.spare\n    title: t\n    why: w\n"
@@ -131,14 +135,14 @@ def test_check_finds_changed_and_lost_outcomes_and_runs_own_gates(spark, topolog
 def test_a_changed_input_fails_instead_of_losing_rows(spark, topology, tmp_path):
     table = str(tmp_path / "puts")
     puts(spark, 2).write.format("delta").save(table)
-    outcomes = cw.route(spark.read.format("delta").load(table), topology)
+    outcomes = cw.route(spark.read.format("delta").load(table), topology, hops=0)
     puts(spark, 1, "FAR", first=3).write.format("delta").mode("append").save(table)
     with pytest.raises(Exception, match="have changed since"):
         outcomes.collect()
 
 
 @pytest.mark.spark
-def test_a_stream_gives_the_first_hop_and_the_expected_disposition(spark, topology, tmp_path):
+def test_a_stream_follows_each_message_to_its_end(spark, topology, tmp_path):
     rows = [
         ("APP", 1, "FAR", "", 50),
         ("APP", 2, "FAR", "", 500),
@@ -152,22 +156,21 @@ def test_a_stream_gives_the_first_hop_and_the_expected_disposition(spark, topolo
     batch = spark.createDataFrame(rows, names).withColumn("put_time", F.lit(NOON))
     batch.write.parquet(str(tmp_path / "in"))
     stream = spark.readStream.schema(batch.schema).parquet(str(tmp_path / "in"))
-    live = cw.route(stream, topology, hops=4, senders="APP")
+    live = cw.route(stream, topology, senders="APP")
     writer = live.writeStream.option("checkpointLocation", str(tmp_path / "checkpoint"))
     writer.trigger(availableNow=True).start(str(tmp_path / "out"), "parquet").awaitTermination()
-    found = spark.read.parquet(str(tmp_path / "out")).orderBy("put_seq").collect()
-    assert [(x.dest_qmgr, x.dest_object, x.disposition, x.error) for x in found] == [
-        ("GATE", "FAR", "delivered", None),
-        ("GATE", "FAR", "blocking", None),
-        ("TWO", "AMQ.1234", "delivered", None),
-        ("ONE", "WORK", "delivered", None),
-        (None, None, "refused", None),
-        (None, None, "unknown", "NOT_PLANNED"),
-        (None, None, "rejected", "NO_OBJECT"),
+    ends = spark.read.parquet(str(tmp_path / "out")).dropna(subset="disposition")
+    found = ends.orderBy("put_seq").collect()
+    assert [(x.disposition, x.final_qmgr, x.error) for x in found] == [
+        ("delivered", "ONE", None),
+        ("delivered", "TWO", None),
+        ("delivered", "TWO", None),
+        ("delivered", "ONE", None),
+        ("refused", "APP", None),
+        ("unknown", None, "NOT_PLANNED"),
+        ("rejected", None, "NO_OBJECT"),
     ]
     assert (found[4].reason, found[4].cause_object) == (2085, "UNKNOWN")
-    shares = topology.endings().where(f"ending_id = {found[1].ending_id} AND copies > 0").collect()
-    assert {(x.final_qmgr, x.copies) for x in shares} == {("ONE", 0.5), ("TWO", 0.5)}
     with pytest.raises(cw.InputError, match="NOBODY"):
         cw.route(stream, topology, senders=["NOBODY"])
     with pytest.raises(cw.UsageError, match="put_seq"):

@@ -43,7 +43,7 @@ def test_no_setting_changes(spark, lake_root, monkeypatch, helper):
     elif helper != "works":
         monkeypatch.setattr(private_source, "MAX_ROWS_IN_MEMORY", 1)
     with capture_logs() as logs:
-        outcomes = cw.route(puts(spark, 3), lake.topology())
+        outcomes = cw.route(puts(spark, 3), lake.topology(), hops=0)
     assert len([x for x in logs if x["log_level"] == "warning"]) == (helper == "fails")
     assert destinations(outcomes) == ["ONE", "TWO", "ONE"]
     assert not changed

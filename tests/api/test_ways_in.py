@@ -104,7 +104,7 @@ def case(topology):
     """Return respelled and shuffled puts, and the outcomes of the clean ones."""
     rng = random.Random(SEED)
     puts = [clean_put(rng, x) for x in range(400)]
-    outcomes = cw.route(pd.DataFrame(puts), topology)
+    outcomes = cw.route(pd.DataFrame(puts), topology, hops=0)
     assert outcomes.where("error IS NOT NULL OR reason <> 0 OR out_of_order").isEmpty()
     rows = pa.Table.from_pylist([respelled(rng, x) for x in rng.sample(puts, len(puts))])
     names = [rng.choice([x, x.upper(), x.title()]) for x in rows.column_names]
@@ -115,7 +115,7 @@ def case(topology):
 def test_spark_and_pandas_dataframes(spark, topology, case):
     rows, expected = case
     for messages in (spark.createDataFrame(rows), rows.to_pandas()):
-        assert compared(cw.route(messages, topology)) == expected
+        assert compared(cw.route(messages, topology, hops=0)) == expected
 
 
 @pytest.mark.core
@@ -146,7 +146,7 @@ def numbers_and_ids(rows):
 @pytest.mark.core
 def test_each_way_in_maps_names_numbers_puts_and_keeps_own_ids(spark, topology, tmp_path):
     expected = list(enumerate(IDS.values(), 1))
-    routed = cw.route(orders()[::-1], topology, fields=FIELDS)
+    routed = cw.route(orders()[::-1], topology, fields=FIELDS, hops=0)
     assert numbers_and_ids(routed.where("error IS NULL AND `Order No.` IS NOT NULL")) == expected
 
     orders().to_csv(tmp_path / "orders.csv", index=False)
@@ -165,9 +165,9 @@ def test_each_way_in_maps_names_numbers_puts_and_keeps_own_ids(spark, topology, 
 
 
 def test_numbers_continue_from_the_state_and_pass_the_gates(topology):
-    _, state = cw.route(orders(), topology, fields=FIELDS, hops=8, return_state=True)
+    _, state = cw.route(orders(), topology, fields=FIELDS, return_state=True)
     later = orders(NOON + timedelta(hours=1))
-    routed = cw.route(later, topology, fields=FIELDS, state=state)
+    routed = cw.route(later, topology, fields=FIELDS, state=state, hops=0)
     assert numbers_and_ids(routed.where("NOT out_of_order")) == list(enumerate(IDS.values(), 6))
     for known in ({"state": state}, {}):
         assert not cw.check(routed, topology, messages=later, fields=FIELDS, **known).failed
@@ -198,7 +198,7 @@ def test_an_unusable_value_gets_an_error_and_no_reason_code(topology):
         ({"operation": "MQGET"}, "NOT_A_PUT"),
         ({"operation": "GET", "scope": "retail"}, None),
     ]
-    rows = cw.route(puts(x for x, _ in cases), topology).orderBy("put_seq").collect()
+    rows = cw.route(puts(x for x, _ in cases), topology, hops=0).orderBy("put_seq").collect()
     assert [(x.error, x.reason) for x in rows] == [(x, None if x else 0) for _, x in cases]
 
 

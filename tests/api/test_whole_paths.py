@@ -5,9 +5,8 @@ from pathlib import Path
 
 import pytest
 from api.test_plan_ahead import assert_same_rows
-from api.test_transformation import puts, write_scripts
+from api.test_transformation import destinations, puts, write_scripts
 from pyspark.errors import PySparkException
-from structlog.testing import capture_logs
 from support.estates.week import DAYS, SCHEMA, Week
 
 import clwl_spark as cw
@@ -57,7 +56,7 @@ def test_the_printed_stream_follows_changing_topologies_like_one_batch(spark, tm
     names |= {"root": tmp_path, "is_running": lambda: periods, "current_topology": current_topology}
     exec(recipe, names)  # noqa: S102
     days = DAYS[:3]
-    batch = cw.route(week_puts(spark, week, days), topology_of(spark, week, days, tmp_path), hops=8)
+    batch = cw.route(week_puts(spark, week, days), topology_of(spark, week, days, tmp_path))
     assert_same_rows(spark.read.parquet(str(tmp_path / "hops")), batch)
 
 
@@ -69,23 +68,49 @@ def test_a_stream_never_guesses_what_its_checkpoint_means(spark, tmp_path):
         batch.write.parquet(str(tmp_path / "in"), mode="append")
         stream = spark.readStream.schema(batch.schema).parquet(str(tmp_path / "in"))
         topology = cw.topology(write_scripts(tmp_path / str(number), **scripts), spark=spark)
-        writer = cw.route(stream, topology, hops=3, senders="APP", **options).writeStream
+        writer = cw.route(stream, topology, senders="APP", **options).writeStream
         writer = writer.option("checkpointLocation", str(tmp_path / "checkpoint"))
         writer.trigger(availableNow=True).start(str(tmp_path / "out"), "parquet").awaitTermination()
 
-    run(1, {}, whole_paths=True)
-    run(2, {"ONE": "DELETE QLOCAL(WORK)"}, whole_paths=True)
-    with capture_logs() as logs, pytest.raises(PySparkException, match="SCHEMA_NOT_COMPATIBLE"):
-        run(3, {})
-    assert any("whole_paths" in x.get("why", "") for x in logs)
+    run(1, {})
+    run(2, {"ONE": "DELETE QLOCAL(WORK)"})
+    with pytest.raises(PySparkException, match="SCHEMA_NOT_COMPATIBLE"):
+        run(3, {}, hops=0)
     ends = spark.read.parquet(str(tmp_path / "out")).dropna(subset="disposition").orderBy("put_seq")
     assert [x.disposition for x in ends.collect()] == ["delivered", "unknown"]
+
+
+@pytest.mark.spark
+@pytest.mark.usefixtures("one_partition")
+def test_a_checkpoint_of_first_hops_keeps_its_limit_and_its_history(spark, tmp_path):
+    topology = cw.topology(write_scripts(tmp_path / "in"), spark=spark)
+
+    def run(name, change=lambda rows: rows, **options):
+        stream = spark.readStream.schema(puts(spark, 1).schema).parquet(str(tmp_path / "puts"))
+        writer = change(cw.route(stream, topology, senders="APP", **options)).writeStream
+        writer = writer.option("checkpointLocation", str(tmp_path / f"{name}.checkpoint"))
+        writer.trigger(availableNow=True).start(str(tmp_path / name), "parquet").awaitTermination()
+        return spark.read.parquet(str(tmp_path / name))
+
+    puts(spark, 1).write.parquet(str(tmp_path / "puts"))
+    columns = run("first", hops=0).columns
+    puts(spark, 1, first=2).write.parquet(str(tmp_path / "puts"), mode="append")
+    with pytest.raises(PySparkException, match="hops=0"):
+        run("first", change=lambda rows: rows.where("true"))
+    outcomes = run("first")
+    assert (outcomes.columns, destinations(outcomes)) == (columns, ["ONE", "TWO"])
+
+    # A new checkpoint takes over the history of the earlier puts from their state.
+    _, state = cw.route(puts(spark, 1), topology, return_state=True)
+    puts(spark, 1, first=2).write.parquet(str(tmp_path / "puts"), mode="overwrite")
+    ends = run("whole", state=state).dropna(subset="disposition")
+    assert [(row.final_qmgr, row.disposition) for row in ends.collect()] == [("TWO", "delivered")]
 
 
 def test_another_program_explains_any_selection_of_stored_hops(spark, tmp_path):
     week, days = Week(), DAYS[1:3]
     job, later = (topology_of(spark, week, days, tmp_path) for _ in range(2))
-    hops = inline(cw.route(week_puts(spark, week, days), job, hops=8))
+    hops = inline(cw.route(week_puts(spark, week, days), job))
     for stored in (hops, hops.where("disposition = 'dead_lettered'")):
         expected = job.endings().join(stored, "ending_id", "left_semi").collect()
         assert expected
@@ -102,7 +127,7 @@ def test_sparks_cache_is_released(spark, tmp_path):
         "qmgr", "put_seq", "put_time", "'Q' || put_seq object_name"
     )
     with topology.temporary_results():
-        outcomes, _ = cw.route(messages, topology, return_state=True)
+        outcomes, _ = cw.route(messages, topology, return_state=True, hops=0)
         assert outcomes.count() == 200
         assert cached() - before
     assert not cached() - before

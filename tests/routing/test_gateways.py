@@ -4,7 +4,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from support.estates.small_worlds import alias, message, queue, rcvr, sender, tables
+from support.estates.small_worlds import alias, message, qmgr, queue, rcvr, sender, tables
 from support.random_cases.worlds import frame
 
 import clwl_spark as cw
@@ -23,13 +23,14 @@ EARLIER = [
 
 def gateway_topology(spark):
     rows = tables(
+        *map(qmgr, ("APP", "GATE", "A", "B", "C")),
         *(rcvr(x, "FRONT", f"FRONT.{x}") for x in ("APP", "GATE")),
         *(rcvr(x, "BACK", clwlwght=60) for x in ("GATE", "A", "B", "C")),
         alias("GATE", "IN", "WORK", cluster="FRONT", defbind="GROUP"),
         *(queue(x, "WORK", "BACK") for x in "AB"),
         *(queue(x, "AUDIT", "BACK") for x in "AC"),
     )
-    frames = {x: frame(spark, x, rows[x]) for x in ("cluster_channels", "queues")}
+    frames = {x: frame(spark, x, rows[x]) for x in ("queue_managers", "cluster_channels", "queues")}
     return cw.topology(frames, name="S1")
 
 
@@ -78,14 +79,16 @@ def test_a_message_exit_sees_the_shared_history_and_changes_later_hops(topology)
 @pytest.mark.slow
 def test_a_bound_message_waits_for_a_stopped_channel_that_is_no_longer_a_candidate(spark, topology):
     bound = frame(spark, "messages", EARLIER[:1])
-    _, state = cw.route(bound, topology, return_state=True)
+    _, state = cw.route(bound, topology, return_state=True, hops=0)
     rows = tables(
+        *map(qmgr, ("GATE", "A", "C")),
         *(rcvr(x, "BACK") for x in ("GATE", "A", "C")),
         queue("A", "AUDIT"),
         queue("C", "AUDIT", "BACK"),
         sender("GATE", "A", "STOPPED"),
     )
-    frames = {x: frame(spark, x, rows[x]) for x in ("cluster_channels", "queues", "channel_status")}
+    names = ("queue_managers", "cluster_channels", "queues", "channel_status")
+    frames = {x: frame(spark, x, rows[x]) for x in names}
     (hop,) = on_gateway(cw.topology(frames, name="S1"), [EARLIER[0] | {"put_seq": 2}], state=state)
     assert (hop.dest_qmgr, hop.bound, hop.disposition) == ("A", True, "waiting")
 
@@ -99,6 +102,8 @@ def test_a_state_with_a_history_per_hop_continues(spark, topology):
     assert [(x.dest_qmgr, x.bound, x.at_seq) for x in rows] == [
         ("A", True, 11), ("A", True, 4), ("B", True, 5), ("B", False, 6),
     ]  # fmt: skip
-    _, merged = cw.route(frame(spark, "messages", []), topology, state=state, return_state=True)
+    _, merged = cw.route(
+        frame(spark, "messages", []), topology, state=state, return_state=True, hops=0
+    )
     assert sorted(x.qmgr for x in merged.collect()) == ["A", "APP", "B", "GATE"]
     assert on_gateway(topology, later, state=merged) == rows

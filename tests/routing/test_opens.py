@@ -82,6 +82,6 @@ def test_a_bound_put_checks_the_transmission_queue_of_a_route_that_is_gone(spark
     ingest(lake, tmp_path, 10, define("XQ", xmitq), jobs)
     ingest(lake, tmp_path, 11, define("XQ", f"{xmitq} PUT(DISABLED)") + jobs, define("JOBS", ""))
     rows = puts(spark, 10, [("JOBS", 1)]).union(puts(spark, 11, [("JOBS", 1), ("JOBS", 2)]))
-    assert results(cw.route(rows, lake.topology())) == [YARD, FAILS, HUB]
+    assert results(cw.route(rows, lake.topology(), hops=0)) == [YARD, FAILS, HUB]
     (refused,) = cw.route(rows, lake.topology(), hops=2).where("reason = 2051").collect()
     assert (refused.disposition, refused.cause) == ("refused", "CLUSTER_XMITQ")

@@ -22,7 +22,7 @@ def topology(spark, tmp_path_factory):
 def test_the_results_do_not_depend_on_how_many_puts_are_collected(spark, topology, monkeypatch):
     monkeypatch.setattr(survey, "ROWS_AT_ONCE", 2)
     found = (
-        cw.route(messages_of(spark, CLEAN + UNCLEAN, COLUMNS), topology)
+        cw.route(messages_of(spark, CLEAN + UNCLEAN, COLUMNS), topology, hops=0)
         .orderBy("put_seq")
         .collect()
     )

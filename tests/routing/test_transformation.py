@@ -61,11 +61,20 @@ def _open(world):
     return cw.lake(world.lake.root, spark=world.spark)
 
 
+def _as_checked(topology):
+    """The random estates have faults that would quarantine them, which the router must handle."""
+    snapshots = topology._snapshots
+    snapshots.checked.update(ref.snapshot_id for ref in snapshots.refs)
+    return topology
+
+
 def _chained(topologies, batches, **options):
     state, rows = None, []
     for topology, batch in zip(topologies, batches, strict=True):
         messages = frame(topology.spark, "messages", batch).repartition(3)
-        result, state = cw.route(messages, topology, state=state, return_state=True, **options)
+        result, state = cw.route(
+            messages, topology, state=state, return_state=True, hops=0, **options
+        )
         rows += _rows(result)
     return rows
 
@@ -78,7 +87,8 @@ def _topology_of(spark, cases, snapshot):
         for table, rows in merged_tables(cases).items()
         if table != "snapshots" and (own := [x for x in rows if x["snapshot_id"] == name])
     }
-    return cw.topology(tables, name=name, valid_from=snapshot["valid_from"].isoformat())
+    valid_from = snapshot["valid_from"].isoformat()
+    return _as_checked(cw.topology(tables, name=name, valid_from=valid_from))
 
 
 def _by_period(cases):
@@ -108,7 +118,7 @@ def _streamed(spark, folder, runs):
             file = next(staged.glob("*.parquet")).rename(source / f"{written}.parquet")
             os.utime(file, (1e9 + written, 1e9 + written))  # the source takes the oldest first
         reader = spark.readStream.schema(TABLES["messages"].schema).option("maxFilesPerTrigger", 1)
-        live = reader.parquet(str(source)).transform(cw.route, topology)
+        live = reader.parquet(str(source)).transform(cw.route, topology, hops=0)
         writer = live.writeStream.option("checkpointLocation", str(folder / "checkpoint"))
         writer.trigger(availableNow=True).start(str(folder / "sink"), "parquet").awaitTermination()
     return _rows(spark.read.parquet(str(folder / "sink")))
@@ -125,9 +135,16 @@ def test_a_state_continues_under_other_topologies(spark):
 def test_duplicates_are_rejected_as_by_the_reference(spark, tmp_path):
     world = _world(spark, tmp_path, CLUSTERS)
     first, second = world.batch(0), world.batch(1)
-    batches, topology = [first + first[::7], second + first[::5]], _open(world).topology()
+    batches, topology = (
+        [first + first[::7], second + first[::5]],
+        _as_checked(_open(world).topology()),
+    )
     one, state = cw.route(
-        frame(spark, "messages", batches[0]), topology, duplicates="reject", return_state=True
+        frame(spark, "messages", batches[0]),
+        topology,
+        duplicates="reject",
+        return_state=True,
+        hops=0,
     )
     two = cw.route(
         frame(spark, "messages", batches[1]),
@@ -135,6 +152,7 @@ def test_duplicates_are_rejected_as_by_the_reference(spark, tmp_path):
         duplicates="reject",
         state=state,
         earlier=one,
+        hops=0,
     )
     Expected(world.cases, duplicates="reject").route(*batches).assert_equal(_rows(one) + _rows(two))
 

@@ -173,7 +173,7 @@ def test_a_table_that_is_too_large_for_the_driver_is_cleaned_too(spark, monkeypa
     }
     puts = pd.DataFrame({"qmgr": "QM1", "object_name": ["A", "B"], "put_time": "2026-09-14T09:00Z"})
     with cw.topology(tables) as topology:
-        outcomes = cw.route(puts, topology).collect()
+        outcomes = cw.route(puts, topology, hops=0).collect()
     assert {row.object_name: row.reason for row in outcomes} == {"A": 2051, "B": 0}
 
 
@@ -193,5 +193,5 @@ def test_messages_are_routed_under_a_folder_of_tables(tmp_path):
     pq.write_table(pa.table(queues), tmp_path / "queues.parquet")
     put = {"qmgr": "GATE", "put_seq": 1, "put_time": "2026-09-14T09:00Z", "object_name": "ORDERS"}
     with cw.topology(tmp_path) as topology:
-        (outcome,) = cw.route(pd.DataFrame([put]), topology).collect()
+        (outcome,) = cw.route(pd.DataFrame([put]), topology, hops=0).collect()
     assert outcome.dest_qmgr == "HOST"

@@ -14,6 +14,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.batch import (
     CHOICES_GATE,
+    FOLLOWED_GATE,
     MESSAGE_KEY,
     OWN_COLUMNS,
     PATHS_GATE,
@@ -25,13 +26,15 @@ from clwl_spark.checks.gates.batch import (
 from clwl_spark.checks.gates.reconcile import row_hash
 from clwl_spark.checks.gates.row_matching import (
     DETAIL,
+    Example,
     first_examples,
     mismatches,
     rows_in,
     rows_not_in,
 )
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import End, ObjectType
+from clwl_spark.mq.vocabulary import Disposition, End, ObjectType
+from clwl_spark.routing.links.legs import NO_STATUS
 from clwl_spark.routing.results.answers import decode_dictionaries, possible_answers
 from clwl_spark.routing.router import Router
 from clwl_spark.routing.transport.blocks import NAMES
@@ -39,7 +42,19 @@ from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import HOPS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import AT_QMGR, AT_SEQ, DECIDING_RULE, ENDS, FINAL, FIRST_PLAN_ID, HOP
+from clwl_spark.tables.hops import (
+    AT_QMGR,
+    AT_SEQ,
+    CAUSE,
+    COPIES,
+    DECIDING_RULE,
+    DISPOSITION,
+    ENDING_ID,
+    ENDS,
+    FINAL,
+    FIRST_PLAN_ID,
+    HOP,
+)
 from clwl_spark.tables.portable import nullif
 
 _ROUTE: Final = (c.REASON, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, c.IS_LOCAL)
@@ -70,6 +85,7 @@ class BatchComparison:
             examples_by_gate[ROUTES_GATE] = first_examples(self._impossible_routes())
         if batch.has_hops:
             examples_by_gate[PATHS_GATE] = first_examples(self._broken_paths())
+            examples_by_gate[FOLLOWED_GATE] = self._doubts()
             if not (batch.equals_replay or batch.may_lack_rows) and batch.is_determined:
                 examples_by_gate[PATHS_GATE] += first_examples(self._lost_copies())
 
@@ -89,6 +105,26 @@ class BatchComparison:
                 f"{ROUTES_GATE} skipped {skipped:,} hops, because their first put or their binding "
                 "is not known. Pass the messages and the state that cw.route had."
             )
+
+    def _doubts(self) -> list[Example]:
+        """Return the first messages whose path is in doubt, although they have an ending."""
+        replay = self.batch.replay
+        # A doubt holds no copies of a message, so the counts of dispositions leave it out.
+        # NO_STATUS only notes that channels without a status are assumed to run.
+        doubts = {
+            ending[ENDING_ID]: ending[DETAIL]
+            for walk in replay.walks
+            for ending in walk.endings
+            if ending[DISPOSITION] == Disposition.UNKNOWN
+            and not ending[COPIES]
+            and ending[CAUSE] != NO_STATUS
+        }
+        if not doubts:
+            return []
+        schema = f"{ENDING_ID} bigint, {DETAIL} string"
+        details = frame_from_rows(replay.results.sparkSession, list(doubts.items()), schema)
+        in_doubt = replay.results.join(F.broadcast(details), ENDING_ID)
+        return first_examples(rows_in(in_doubt, self.batch.results, MESSAGE_KEY))
 
     def _other_puts(self) -> DataFrame:
         """Return the results whose message exists, but differs in its time, names or the like."""

@@ -1,6 +1,6 @@
 """Route a lake's messages, and summarize the outcomes. Set `CLWL_LAKE` to the lake's location.
 
-Each `spark-pipelines run` recomputes the views. The last two read what `clwl route --hops 8` has
+Each `spark-pipelines run` recomputes the views. The last two read what `clwl route` has
 stored. Without a lake, remove those, and use `cw.topology("exports/")` and any table of messages
 that exists before the pipeline starts.
 """
@@ -21,12 +21,14 @@ VIEWS = {x["name"]: x for x in cw.views().to_json()["views"]}
 # With plan_ahead, the messages are read only when the pipeline runs.
 spark = SparkSession.active()
 topology = cw.lake(LAKE, spark=spark).topology()
-predicted = cw.route(spark.read.load(f"{LAKE}/messages", "delta"), topology, plan_ahead=True)
+messages = spark.read.load(f"{LAKE}/messages", "delta")
+# The first two views are about the senders' own choices. Without hops=0, you get whole paths.
+predicted = cw.route(messages, topology, hops=0, plan_ahead=True)
 
 
 @dp.materialized_view(format="delta")
 def outcomes() -> DataFrame:
-    """Each message's predicted destination, with the hour in which it was put."""
+    """Each message's first hop, with the hour in which it was put."""
     return predicted.withColumn("hour", F.date_trunc("HOUR", "put_time"))
 
 

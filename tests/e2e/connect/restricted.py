@@ -29,12 +29,12 @@ def main(exports: str, file: str) -> None:
     RuntimeConf.get = get_if_allowed
     with block_session_mutations():
         topology = cw.topology(exports, spark=spark)
-        outcomes = cw.route(messages := puts(spark, 3), topology)
+        outcomes = cw.route(messages := puts(spark, 3), topology, hops=0)
         assert destinations(outcomes) == ["ONE", "TWO", "ONE"]
         topology.validate().raise_if_failed()
         assert topology.candidates(outcomes).count() == 3
         result = cw.check(outcomes.where("put_seq < 3"), topology, messages=messages)
-        assert {*result.findings["gate"]} == {"outcomes.lost"}, str(result)
+        assert {*result.findings["gate"]} == {"outcomes.lost", "batch.followed"}, str(result)
 
 
 if __name__ == "__main__":

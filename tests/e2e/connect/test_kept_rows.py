@@ -107,12 +107,12 @@ def test_a_batch_stays_the_same_while_its_tables_are_written(spark, session, tmp
         ).write.mode("append").saveAsTable("puts")
         return session.table("puts")
 
-    outcomes, state = cw.route(put(0, 1), topology, return_state=True)
+    outcomes, state = cw.route(put(0, 1), topology, return_state=True, hops=0)
     outcomes.write.saveAsTable("outcomes")
     state.write.saveAsTable("state")
     stored = {"state": session.table("state"), "earlier": session.table("outcomes")}
     outcomes, state = cw.route(
-        put(1, 3), topology, return_state=True, duplicates="reject", **stored
+        put(1, 3), topology, return_state=True, duplicates="reject", hops=0, **stored
     )
     put(3, 4)
     lose_blocks(spark)

@@ -58,7 +58,7 @@ def batch_results(topology):
         "validation": verdicts(validation),
         "check": verdicts(passed),
         "hops": as_text(first) + as_text(second),
-        "outcomes": as_text(cw.route(messages, topology).drop("error")),
+        "outcomes": as_text(cw.route(messages, topology, hops=0).drop("error")),
     }
 
 
@@ -127,7 +127,7 @@ def stream_results(topology, folder):
     spark, source, table = topology.spark, str(folder / "puts"), str(folder / "routed")
     for first, end in ((1, 51), (51, 101)):
         puts(spark, first, end).write.format("delta").mode("append").save(source)
-        routed = cw.route(spark.readStream.format("delta").load(source), topology)
+        routed = cw.route(spark.readStream.format("delta").load(source), topology, hops=0)
         writer = routed.writeStream.format("delta").option("checkpointLocation", f"{table}.offsets")
         writer.trigger(availableNow=True).start(table).awaitTermination()
     return {"stream": as_text(spark.read.format("delta").load(table).drop("error"))}

@@ -42,7 +42,7 @@ def from_kafka(spark, exports, servers, table, new_puts=None):
         **broker, subscribe="puts", startingOffsets="earliest", maxOffsetsPerTrigger=100
     )
     parsed = reader.load().select(F.from_json(F.col("value").cast("string"), COLUMNS).alias("put"))
-    _to_delta(cw.route(parsed.select("put.*"), _topology(spark, exports)), table)
+    _to_delta(cw.route(parsed.select("put.*"), _topology(spark, exports), hops=0), table)
 
 
 def in_store(spark, exports, root):
@@ -56,17 +56,17 @@ def in_store(spark, exports, root):
 
     topology, messages = _topology(spark, exports), spark.read.parquet(f"{root}/puts")
     topology.validate().raise_if_failed()
-    outcomes = saved(cw.route(messages, topology), "batch")
+    outcomes = saved(cw.route(messages, topology, hops=0), "batch")
     cw.check(outcomes.where("error is null"), topology).raise_if_failed()
     saved(cw.route(messages, topology, hops=3), "hops")
     state = None
     for number in range(2):
         part = spark.read.parquet(f"{root}/puts/{number}.parquet")
-        outcomes, state = cw.route(part, topology, state=state, return_state=True)
+        outcomes, state = cw.route(part, topology, state=state, return_state=True, hops=0)
         saved(outcomes, "chained")
         state = saved(state, f"state{number}")
     stream = spark.readStream.schema(COLUMNS).option("maxFilesPerTrigger", 1)
-    _to_delta(cw.route(stream.parquet(f"{root}/puts"), topology), f"{root}/stream")
+    _to_delta(cw.route(stream.parquet(f"{root}/puts"), topology, hops=0), f"{root}/stream")
 
 
 def kill_own_executor():
