@@ -7,6 +7,7 @@ from typing import Final
 
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import parse_duration, parse_timestamp
+from clwl_spark.tables.days import from_local
 from clwl_spark.tables.timestamps import (
     FIRST,
     LAST,
@@ -44,8 +45,21 @@ def is_age(given: TimeOption | None) -> bool:
     return isinstance(given, str) and not {"-", "T"} & {*given}
 
 
-def parse_time_or_age(option: str, given: TimeOption) -> datetime:
-    """Parse an option's timestamp, UTC date, or age such as 2d, which is counted back from now."""
+def is_date(given: TimeOption | None) -> bool:
+    """Return whether an option's value is a date, whose start depends on the lake's time zone."""
+    return isinstance(given, str) and bool(re.fullmatch(r"\d+-\d+-\d+", given))
+
+
+def parse_time_or_date(option: str, given: TimeOption, zone: tzinfo) -> datetime:
+    """Parse an option's timestamp or date. A date means its first instant in `zone`."""
+    if not is_date(given):
+        return parse_time_option(option, given)
+    local = option_micros(option, f"{given}T00:00:00Z")
+    return from_epoch_micros(from_local(local, zone))
+
+
+def parse_time_or_age(option: str, given: TimeOption, zone: tzinfo = UTC) -> datetime:
+    """Parse an option's timestamp, date, or age such as 2d, which is counted back from now."""
     if isinstance(given, str) and is_age(given):
         try:
             return datetime.now(UTC) - parse_duration(given)
@@ -54,8 +68,7 @@ def parse_time_or_age(option: str, given: TimeOption) -> datetime:
                 f"{option} {given!r} is not a valid timestamp, date or age. Examples: "
                 "2026-06-30T14:00:00Z, 2026-06-30, 2d"
             ) from error
-    is_date = isinstance(given, str) and re.fullmatch(r"\d+-\d+-\d+", given)
-    return parse_time_option(option, f"{given}T00:00:00Z" if is_date else given)
+    return parse_time_or_date(option, given, zone)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,10 +79,16 @@ class TimeSpan:
     until: datetime | None = None
 
     @classmethod
-    def parse(cls, since: TimeOption | None, until: TimeOption | None) -> "TimeSpan":
-        """Parse two timestamps, UTC dates or ages; raise `UsageError` if the period is empty."""
-        start, end = parse_since_until(since, until)
-        if start and end and end <= start:
+    def parse(
+        cls, since: TimeOption | None, until: TimeOption | None, zone: tzinfo | None = None
+    ) -> "TimeSpan":
+        """Parse two timestamps, dates or ages; raise `UsageError` if the period is empty.
+
+        `zone` is the lake's. Before the lake is open it is None, and dates are taken for UTC's.
+        """
+        start, end = parse_since_until(since, until, zone or UTC)
+        is_comparable = zone is not None or is_date(since) == is_date(until)
+        if start and end and end <= start and is_comparable:
             raise UsageError(
                 "--until is not later than --since. For one day, specify the next day as --until"
             )
@@ -113,12 +132,12 @@ ALL_TIME: Final = TimeSpan()
 
 
 def parse_since_until(
-    since: TimeOption | None, until: TimeOption | None
+    since: TimeOption | None, until: TimeOption | None, zone: tzinfo = UTC
 ) -> tuple[datetime | None, datetime | None]:
     """Parse `--since` and `--until`. One that was not specified stays None."""
     return (
-        None if since is None else parse_time_or_age("--since", since),
-        None if until is None else parse_time_or_age("--until", until),
+        None if since is None else parse_time_or_age("--since", since, zone),
+        None if until is None else parse_time_or_age("--until", until, zone),
     )
 
 
@@ -127,19 +146,26 @@ def option_micros(option: str, given: TimeOption) -> int:
     return to_epoch_micros(parse_time_option(option, given))
 
 
-def optional_micros(option: str, given: TimeOption | None) -> int | None:
+def optional_micros(option: str, given: TimeOption | None, zone: tzinfo = UTC) -> int | None:
     """Parse an option's timestamp, date or age into microseconds since 1970; None stays None."""
-    return None if given is None else to_epoch_micros(parse_time_or_age(option, given))
+    return None if given is None else to_epoch_micros(parse_time_or_age(option, given, zone))
 
 
-def micros_before(option: str, given: TimeOption, last: int) -> int:
+def micros_before(option: str, given: TimeOption, last: int, zone: tzinfo = UTC) -> int:
     """Parse an option's timestamp, date, age or time of day (14:00) into microseconds since 1970.
 
-    A time of day means its last occurrence up to `last`, in microseconds; without a zone it is UTC.
+    A time of day means its last occurrence up to `last`, in microseconds. Without an offset, it is
+    in `zone`.
     """
     if not isinstance(given, str) or not _OF_A_DAY.fullmatch(given):
-        return to_epoch_micros(parse_time_or_age(option, given))
-    zone = "" if given[-1] == "Z" or given[5:].strip("0123456789:") else "Z"
+        return to_epoch_micros(parse_time_or_age(option, given, zone))
+    has_offset = bool(given[5:].strip("0123456789:"))
     days = [from_epoch_micros(last) + timedelta(days=x) for x in (1, 0, -1, -2)]
-    candidates = (option_micros(option, f"{day:%Y-%m-%d}T{given}{zone}") for day in days)
+    stamps = [f"{day:%Y-%m-%d}T{given}" for day in days]
+    candidates = (
+        option_micros(option, stamp)
+        if has_offset
+        else from_local(option_micros(option, f"{stamp}Z"), zone)
+        for stamp in stamps
+    )
     return next(x for x in candidates if x <= last)

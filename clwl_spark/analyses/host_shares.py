@@ -6,7 +6,7 @@ chooses among the hosts. A stretch is a span of time in which one chooser's choi
 
 from collections.abc import Collection, Sequence
 from dataclasses import asdict, dataclass, fields, replace
-from datetime import datetime
+from datetime import datetime, tzinfo
 from enum import StrEnum
 from itertools import groupby
 from typing import Final
@@ -16,7 +16,6 @@ from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.counts.held import has_held, held_counts
 from clwl_spark.pipeline.counts.reading import current_tables
-from clwl_spark.pipeline.counts.recount import bucket_start
 from clwl_spark.pipeline.views.frames import open_views_over
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -24,10 +23,12 @@ from clwl_spark.spark.frames import NamedFrames, distinct_rows, frame_from_rows,
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.lookups import read_referenced
+from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import PATH_COUNTS, PATHS, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_PATH_ID, HELD_PATHS
 from clwl_spark.tables.counts import BUCKET, PATH_ID
+from clwl_spark.tables.days import round_down_sql
 from clwl_spark.tables.timestamps import format_timestamp, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
@@ -171,7 +172,7 @@ def read_host_shares(
         frames |= _narrowed(lake, paths, names, with_approach=with_approach)
         with open_views_over(lake, ["host_shares"], frames) as views:
             choosers = _choosers(views, names, with_approach=with_approach)
-            return _collect_shares(views, choosers, lake.span, width)
+            return _collect_shares(views, choosers, lake.span, width, lake_zone(lake))
 
 
 def _choosers(views: NamedFrames, names: Collection[str], *, with_approach: bool) -> DataFrame:
@@ -187,12 +188,12 @@ def _choosers(views: NamedFrames, names: Collection[str], *, with_approach: bool
 
 
 def _collect_shares(
-    views: NamedFrames, choosers: DataFrame, period: TimeSpan, width: int | None
+    views: NamedFrames, choosers: DataFrame, period: TimeSpan, width: int | None, zone: tzinfo
 ) -> HostShares:
     """Collect the shares of some choosers, and their intervals if a `width` is given."""
     shares = _view(views, "host_shares").join(choosers, list(_CHOOSER_COLUMNS), "left_semi")
     rows = [_cut(_share(row), period) for row in to_arrow(shares).to_pylist()]
-    intervals = _intervals(_view(views, "choice_intervals"), choosers, width) if width else []
+    intervals = _intervals(_view(views, "choice_intervals"), choosers, width, zone) if width else []
     return HostShares(sorted(rows, key=_order), sorted(intervals, key=_order))
 
 
@@ -310,14 +311,16 @@ def _cut(share: HostShare, period: TimeSpan) -> HostShare:
     return share
 
 
-def _intervals(counts: DataFrame, choosers: DataFrame, width: int) -> list[HostInterval]:
+def _intervals(
+    counts: DataFrame, choosers: DataFrame, width: int, zone: tzinfo
+) -> list[HostInterval]:
     """Sum each chooser's messages by host, in intervals of about `width` microseconds.
 
     `counts` is the view `choice_intervals`, and `choosers` selects the choosers to include.
     """
     # The counts are stored in buckets of time, so round the width up to whole buckets.
     whole_buckets = -(-width // BUCKET) * BUCKET
-    start = F.timestamp_micros(bucket_start(F.col(c.PUT_TIME), whole_buckets))
+    start = F.timestamp_micros(F.expr(round_down_sql(c.PUT_TIME, whole_buckets, zone)))
     host = F.when(F.col("host") != "", F.col("host"))
     groups = counts.join(choosers, _CHOOSER).groupBy(
         *_CHOOSER_COLUMNS, start.alias("starts_at"), host.alias("host")

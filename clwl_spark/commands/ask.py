@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
+from zoneinfo import ZoneInfo
 
 from clwl_spark.commands.base.flags import PeriodOptions
 from clwl_spark.commands.base.options import TableAccess, TextParts, flag, switch
@@ -77,12 +78,12 @@ class AskOptions(PeriodOptions):
         if (self.since or self.until) and not (self.name or self.page or self.sql):
             raise UsageError("--since and --until apply only to a named query, --page or --sql")
 
-    def question(self) -> Question:
+    def question(self, zone: tzinfo = UTC) -> Question:
         """Return the named built-in SQL query, limited by --object, --since and --until."""
         from clwl_spark.render.questions.sql import find_question, with_parameters
 
         name = self.object_name and jms.parse_destination(self.object_name).object_name
-        return with_parameters(find_question(str(self.name)), name, self.span)
+        return with_parameters(find_question(str(self.name)), name, self.span_in(zone))
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl ask` reads for the named SQL query, or for all queries."""
@@ -105,8 +106,8 @@ def run(context: Context, options: AskOptions) -> QueryAnswer:
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
 
-    context = context.during(options.span)
-    (result,) = run_questions(context, [options.question()], options.limit)
+    context = context.during(options.span_in(context.zone))
+    (result,) = run_questions(context, [options.question(context.zone)], options.limit)
     if SNAPSHOTS.name in options.table_access().reads and context.source.exists(SNAPSHOTS.name):
         snapshot_catalog(context.source).note_skipped()
     if result.question.name == "unbalanced":
@@ -144,8 +145,9 @@ def write_page(context: Context, options: AskOptions) -> AnswerPage:
     from clwl_spark.render.questions.sql import with_parameters
 
     file = Path(options.page or "")
-    questions = [with_parameters(x, None, options.span) for x in list_questions().questions]
-    results = run_questions(context.during(options.span), questions, options.limit)
+    span = options.span_in(context.zone)
+    questions = [with_parameters(x, None, span) for x in list_questions().questions]
+    results = run_questions(context.during(span), questions, options.limit)
     text = answers_page(context.source.root, results, all_views().values(), datetime.now(UTC))
     write_output_file(file, text, "--page")
     return AnswerPage(file, results)
@@ -184,15 +186,23 @@ def sql_script(settings: Settings, options: AskOptions) -> str:
     """Return a DuckDB script that runs the named query, or without a name defines all views."""
     from clwl_spark.pipeline.views.kept_columns import kept_types_in_folder
     from clwl_spark.render.questions.sql import question_script, views_script
+    from clwl_spark.store.zone import zone_in_folder
 
-    if options.name is not None:
-        return question_script(options.question(), settings.lake, options.span)
+    zone = ZoneInfo(settings.time_zone or "UTC")
+    kept = {}
+    remark = ""
     try:
-        kept = kept_types_in_folder(settings.lake) if settings.lake else {}
+        if settings.lake:
+            zone = zone_in_folder(settings.lake)
+            kept = kept_types_in_folder(settings.lake)
     except StorageError:
         # The script may be for another machine, which does have access to the store.
-        return _UNKNOWN_KEPT_COLUMNS + views_script(settings.lake, options.span)
-    return views_script(settings.lake, options.span, kept)
+        remark = f"-- The lake cannot be read from here. Its time zone is assumed to be {zone}.\n"
+        remark += _UNKNOWN_KEPT_COLUMNS if options.name is None else ""
+    span = options.span_in(zone)
+    if options.name is None:
+        return remark + views_script(settings.lake, span, kept, zone)
+    return remark + question_script(options.question(zone), settings.lake, span, zone)
 
 
 def main(common: Common, options: AskOptions) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import UTC, datetime, tzinfo
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -28,7 +28,7 @@ class ConformOptions(Options):
     qmgr: str | None = flag("--from QM", "Compare only messages put on this queue manager.")
     since: str | datetime | None = flag(
         "--since T",
-        "Compare only messages put from this time on (ISO 8601, a UTC date, or an age such as 2d).",
+        "Compare only messages put from this time on (ISO 8601, a date, or an age such as 2d).",
     )
     until: str | datetime | None = flag(
         "--until T",
@@ -59,18 +59,18 @@ class ConformOptions(Options):
 
     def __post_init__(self) -> None:
         jms.expand_uri(self)
-        self.records()
+        self.records(UTC)
         if self.fail_under is not None and not 0 <= self.fail_under <= 1:
             raise UsageError(f"--fail-under must be between 0 and 1, got {self.fail_under}")
 
-    def records(self) -> RecordFilter:
+    def records(self, zone: tzinfo) -> RecordFilter:
         """Return a filter, by object, queue manager and period, on the puts to compare."""
         from clwl_spark.analyses.conform.match import RecordFilter
         from clwl_spark.time_options import optional_micros
 
         since, until = (
-            optional_micros("--since", self.since),
-            optional_micros("--until", self.until),
+            optional_micros("--since", self.since, zone),
+            optional_micros("--until", self.until, zone),
         )
         return RecordFilter(self.object_name, self.qmgr, since, until)
 
@@ -79,7 +79,7 @@ class ConformOptions(Options):
         from clwl_spark.pipeline.counts.covered_period import covered_period
         from clwl_spark.time_options import TimeSpan, parse_since_until
 
-        limits = parse_since_until(self.since, self.until)
+        limits = parse_since_until(self.since, self.until, context.zone)
         period = covered_period(context.lake.during(TimeSpan.including(*limits)))
         return replace(period, span=TimeSpan(*limits))
 
@@ -117,7 +117,9 @@ def run(context: Context, options: ConformOptions) -> ConformResult:
     from clwl_spark.tables import SNAPSHOTS
 
     context.progress("records", 0, 1)
-    conformity = conform(context.lake, options.records(), options.explain, context.rule_set())
+    conformity = conform(
+        context.lake, options.records(context.zone), options.explain, context.rule_set()
+    )
     if context.lake.exists(SNAPSHOTS.name):
         snapshot_catalog(context.lake).note_skipped()
     context.progress("records", 1, 1)

@@ -93,7 +93,7 @@ def run(context: Context, options: DiagnoseOptions) -> Diagnosis:
     """Find why messages do not arrive, from a snapshot, the lake's messages and given files."""
     from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
 
-    context = context.during(options.span)
+    context = context.during(options.span_in(context.zone))
     snapshot_id = context.snapshot(options.snapshot, options.at)
     with options.read_evidence() as files:
         if not options.has_evidence:

@@ -22,8 +22,9 @@ class IncidentOptions(Options):
     object_name: str = flags.put_object()
     since: str | datetime = flag(
         "--since T",
-        "When the incident began, such as 2026-09-14T14:00:00Z, a UTC date, or an age like 2h. If "
-        "you give only a time, such as 14:00, it means the last 14:00 UTC before the queue's "
+        "When the incident began, such as 2026-09-14T14:00:00Z, a date, or an age like 2h. If "
+        "you give only a time, such as 14:00, it means the last 14:00 in the lake's time zone "
+        "before the queue's "
         "newest message.",
         default=REQUIRED,
     )

@@ -26,7 +26,7 @@ class MaintainOptions(Options):
     dry_run: bool = switch("--dry-run", "Show what would be done, without changing anything.")
     expire_before: str | None = flag(
         "--expire-before DATE",
-        "Delete the messages put before this UTC date, with their results and rejects. An age such "
+        "Delete the messages put before this date, with their results and rejects. An age such "
         "as 90d also works. By default no rows are deleted.",
     )
 
@@ -76,12 +76,16 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
     from clwl_spark.pipeline.maintenance import compaction
     from clwl_spark.pipeline.maintenance.compaction import parse_keep
     from clwl_spark.pipeline.maintenance.expiry import expire, parse_expiry
+    from clwl_spark.pipeline.time_zone import CallZones
     from clwl_spark.store.ownership import require_own
     from clwl_spark.tables import TABLES
 
     lake, keep, dry_run = context.lake, options.keep, options.dry_run
+    zones = CallZones.of(context)
     before = None if options.expire_before is None else parse_expiry(options.expire_before)
     require_own(lake, TABLES.values())
+    if not dry_run:
+        zones.remember(lake)
     expired = {} if before is None else expire(lake, before, dry_run=dry_run)
     if not dry_run:
         refresh(Inputs.of(context), Derived.ENDINGS)

@@ -88,7 +88,9 @@ def run(context: Context, options: MetricsOptions) -> Metrics:
     from clwl_spark.render.metrics import otlp_request, prometheus_text, read_lake_metrics
     from clwl_spark.render.output_files import write_output_file
 
-    figures = read_lake_metrics(context.lake.during(options.span), context.settings)
+    figures = read_lake_metrics(
+        context.lake.during(options.span_in(context.zone)), context.settings
+    )
     if options.format == MetricsFormat.OTLP:
         text = json.dumps(otlp_request(figures, context.lake.root), ensure_ascii=False) + "\n"
     else:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
@@ -69,14 +69,14 @@ def run(context: Context, options: ReallocateOptions) -> ReallocationResult:
     from clwl_spark.analyses.reallocate.reallocate import reallocate
     from clwl_spark.pipeline.ledger.run_record import count_own_opens, own_opens_notes
 
-    single = _single_event(options)
+    single = _single_event(options, context.zone)
     events = [single] if single else read_events(context.lake, str(options.events))
     summary = reallocate(context.lake, events, context.routed_rule_set())
     structlog.get_logger().info("reallocated", events=len(events), seconds=summary.seconds)
     return ReallocationResult(summary, own_opens_notes(count_own_opens(context.lake)))
 
 
-def _single_event(options: ReallocateOptions) -> ChannelEvent | None:
+def _single_event(options: ReallocateOptions, zone: tzinfo) -> ChannelEvent | None:
     """Return the channel status change that the options describe; None if --events is given."""
     from clwl_spark.analyses.reallocate.events import ChannelEvent, check_waiting_options
     from clwl_spark.time_options import option_micros, optional_micros
@@ -101,7 +101,7 @@ def _single_event(options: ReallocateOptions) -> ChannelEvent | None:
         )
     qmgr, channel, status = (str(value) for value in values[:3])
     when = option_micros("--at", options.at or "")
-    since = optional_micros("--since", options.since)
+    since = optional_micros("--since", options.since, zone)
     event = ChannelEvent(qmgr, channel, status.upper(), when, since, options.backlog)
     check_waiting_options(event.at, event.since, event.backlog)
     return event

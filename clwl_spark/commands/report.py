@@ -56,7 +56,7 @@ def run(context: Context, options: ReportOptions) -> ReportResult:
     """Write an HTML report on the routed messages as report.html in the --out folder."""
     from clwl_spark.render.report.write import write_report
 
-    return write_report(context.during(options.span), options.out)
+    return write_report(context.during(options.span_in(context.zone)), options.out)
 
 
 def show(_context: Context, _options: ReportOptions, result: ReportResult) -> TextParts:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime, tzinfo
 from typing import TYPE_CHECKING, Final
 
 from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
@@ -27,16 +27,13 @@ class RestateOptions(Options):
     dry_run: bool = switch("--dry-run", "Show what is stale, without changing anything.")
 
     def __post_init__(self) -> None:
-        self.start()
+        self.start(UTC)
 
-    def start(self) -> datetime | None:
-        """Parse --from, the put time from which to route again. A date means its start in UTC."""
-        from clwl_spark.time_options import parse_time_option
+    def start(self, zone: tzinfo) -> datetime | None:
+        """Parse --from, the put time from which to route again. A date is a day of `zone`."""
+        from clwl_spark.time_options import parse_time_or_date
 
-        if self.since is None:
-            return None
-        is_date = isinstance(self.since, str) and len(self.since) == len("2026-09-15")
-        return parse_time_option("--from", f"{self.since}T00:00:00Z" if is_date else self.since)
+        return None if self.since is None else parse_time_or_date("--from", self.since, zone)
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl restate` rewrites when it routes messages again."""
@@ -56,7 +53,7 @@ def run(context: Context, options: RestateOptions) -> RestateResult:
     """
     from clwl_spark.job.restate import refresh_restated_doubts, restate_lake
 
-    result = restate_lake(context, options.start(), dry_run=options.dry_run)
+    result = restate_lake(context, options.start(context.zone), dry_run=options.dry_run)
     if not options.dry_run:
         refresh_restated_doubts(context, result)
     return result

@@ -107,7 +107,8 @@ class ReviewOptions(flags.PeriodOptions):
         """Return the period of the lake's messages, which rank the findings."""
         from clwl_spark.pipeline.counts.covered_period import replayed_period
 
-        return None if self.traffic else replayed_period(context.lake.during(self.span), None)
+        lake = context.lake.during(self.span_in(context.zone))
+        return None if self.traffic else replayed_period(lake, None)
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl review` reads: the MQ configuration and `messages`."""
@@ -132,7 +133,7 @@ def run(context: Context, options: ReviewOptions) -> Review:
     criteria = Criteria(
         context.rule_set(),
         # The change is to today's definitions, whichever period supplies the messages.
-        count_traffic(context.during(options.span), options.traffic),
+        count_traffic(context.during(options.span_in(context.zone)), options.traffic),
         assertions=load_assertions(options.assertions) if options.assertions else (),
         allow_unknown=options.allow_unknown,
         wants_back_out=options.back_out is not None,

@@ -20,7 +20,8 @@ class UnloadOptions(Options):
     loads: Sequence[str] = flag(
         "FILE_OR_ID",
         "Files or folders that were loaded, or load IDs from the table loads. FEED@PERIOD, such "
-        "as orders@2026-09-22, is a feed's period in UTC. The ID of a problem, "
+        "as orders@2026-09-22, is a feed's period, with its dates in the lake's time zone. "
+        "The ID of a problem, "
         "which a doubt names, dismisses that problem and removes no put.",
         default=REQUIRED,
         kind=list[str],
@@ -50,9 +51,11 @@ class UnloadOptions(Options):
 
 def run(context: Context, options: UnloadOptions) -> UnloadSummary:
     """Delete the messages of the given `clwl load` runs, unless another load supplied them too."""
+    from clwl_spark.pipeline.time_zone import CallZones
     from clwl_spark.traffic.feeds.unload import unload_with_feeds
 
-    return unload_with_feeds(context.lake, options.loads, dry_run=options.dry_run)
+    zones = CallZones.of(context)
+    return unload_with_feeds(context.lake, options.loads, zones.of_dates, dry_run=options.dry_run)
 
 
 def show(_context: Context, _options: UnloadOptions, summary: UnloadSummary) -> Iterator[str]:

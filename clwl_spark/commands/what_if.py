@@ -75,7 +75,7 @@ class WhatIfOptions(flags.ReplayOptions):
     exit: str | None = flags.exit_function()
     start: str | datetime | None = flag(
         "--start TIME",
-        "Apply the change from this time on: a timestamp, or a time of day in UTC such as 10:00 on "
+        "Apply the change from this time on: a timestamp, or a time of day such as 10:00 on "
         "the period's last day. The default is the start of the period.",
         panel="Period",
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, tzinfo
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Final
 
@@ -160,7 +160,9 @@ def run(context: Context, options: XmitqOptions) -> XmitqResult | SwitchResult:
             "remove --start-at"
         )
     summary = simulate_switch(
-        context.lake, _switch_request(options, snapshot_id, pending), context.routed_rule_set()
+        context.lake,
+        _switch_request(options, snapshot_id, pending, context.zone),
+        context.routed_rule_set(),
     )
     steps = [*([pending.text] if pending.text else []), *describe_switch(summary)]
     return SwitchResult(
@@ -185,7 +187,7 @@ def _select_channel(
 
 
 def _switch_request(
-    options: XmitqOptions, snapshot_id: str, association: Association
+    options: XmitqOptions, snapshot_id: str, association: Association, zone: tzinfo
 ) -> SwitchRequest:
     """Check the options' times, and return the request to simulate a transmission queue switch."""
     from clwl_spark.analyses.reallocate.events import check_waiting_options
@@ -201,7 +203,7 @@ def _switch_request(
             "--stop-at is after --start-at, but the channel must stop before it restarts. "
             "Specify an earlier --stop-at"
         )
-    since = optional_micros("--since", options.since or None)
+    since = optional_micros("--since", options.since or None, zone)
     check_waiting_options(to_epoch_micros(stop or start), since, options.backlog)
     return SwitchRequest(
         qmgr=options.qmgr,

@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple, Self, TypeVar
+from zoneinfo import ZoneInfo
 
 import structlog
 
@@ -26,6 +27,7 @@ from clwl_spark.spark.engines import Engine, session_engine
 from clwl_spark.store.history import States, table_states
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import TIMED_TABLES
+from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import (
     MESSAGES,
     RUNS,
@@ -89,6 +91,11 @@ class Context:
     def engine(self) -> Engine:
         """The engine that the lake's session runs on."""
         return session_engine(self.source.spark)
+
+    @property
+    def zone(self) -> ZoneInfo:
+        """The time zone of the lake's dates."""
+        return lake_zone(self.source)
 
     @property
     def arguments(self) -> list[str]:

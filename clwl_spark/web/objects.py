@@ -95,6 +95,7 @@ class LakeContents(Document):
     latest: str | None
     has_messages: bool
     has_outcomes: bool
+    time_zone: str
 
 
 def lake_contents(context: Context) -> LakeContents:
@@ -120,6 +121,7 @@ def lake_contents(context: Context) -> LakeContents:
         usable[-1].snapshot_id if usable else None,
         lake.exists(MESSAGES.name),
         lake.exists(OUTCOMES.name),
+        str(context.zone),
     )
 
 

@@ -4,13 +4,14 @@ That takes dozens of joins and groupings, each of which would be a job in the us
 """
 
 from collections.abc import Mapping
+from datetime import UTC
 from typing import Final, NamedTuple
 
 import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.checks.gates.outcomes import counted_tables, utc_day
+from clwl_spark.checks.gates.outcomes import counted_tables, day_text
 from clwl_spark.checks.gates.results import Arrivals
 from clwl_spark.checks.gates.traffic import disposition_counts
 from clwl_spark.mq.algorithm.resolution import Request
@@ -47,7 +48,7 @@ class FirstHopPlans(NamedTuple):
 def count_results(routed: DataFrame, table: Table) -> pa.Table | None:
     """Combine each day's rows that differ only in their message; None if too many are left."""
     key = [name for name in table.names if name not in _PER_MESSAGE] + [c.ROUTE_SOURCE]
-    counted = routed.groupBy(*key, utc_day(F.col(c.PUT_TIME)).alias("day")).agg(
+    counted = routed.groupBy(*key, day_text(c.PUT_TIME, UTC)).agg(
         F.count(F.lit(1)).alias(WEIGHT),
         F.min(c.PUT_TIME).alias(c.PUT_TIME),
         F.max(c.PUT_TIME).alias(LAST_PUT),

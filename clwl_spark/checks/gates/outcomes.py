@@ -19,6 +19,7 @@ Source: SEMANTICS 6, P15, P16, P25; CONTRACT, "Messages and outcomes".
 
 from collections.abc import Mapping
 from dataclasses import replace
+from datetime import tzinfo
 from functools import reduce
 from typing import Final
 
@@ -32,7 +33,6 @@ from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, count_or
 from clwl_spark.mq.vocabulary import RouteSource, Via
 from clwl_spark.pipeline.account.stored import stored_doubts
 from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
-from clwl_spark.pipeline.counts.recount import bucket_start
 from clwl_spark.pipeline.ledger.staleness import stale_causes
 from clwl_spark.routing.plans.classes import RENAMED
 from clwl_spark.snapshots.table_source import TableSource
@@ -42,6 +42,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.lookups import read_referenced
 from clwl_spark.store.marks import read_mark
+from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import (
     COUNT_MARKS,
     MESSAGES,
@@ -55,6 +56,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import STEP_NAMES, WEIGHT
+from clwl_spark.tables.days import date_sql, round_down_sql
 from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HAPPENS, HOP
 from clwl_spark.tables.portable import nullif
 from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros, to_epoch_micros
@@ -70,6 +72,7 @@ def outcome_tables(
     replanned: ReplannedHops | None = None,
 ) -> dict[str, DataFrame]:
     """Build the summary DataFrames that quality gates on routing outcomes query, by name."""
+    zone = lake_zone(lake)
     stale = _stale_causes_table(lake)
     doubts = [doubt.to_json() for doubt in stored_doubts(lake)] if isinstance(lake, Lake) else []
     counts = counts or Counts.of_detail(Lake.of(lake))
@@ -87,7 +90,7 @@ def outcome_tables(
         forwarded = _forwarded_counts(counts)
 
     if replanned:
-        later_counts = later_counts.union(_outcome_counts(replanned.hops, HOP, IS_TURN))
+        later_counts = later_counts.union(_outcome_counts(replanned.hops, zone, HOP, IS_TURN))
         plans = plans.unionByName(replanned.plans, allowMissingColumns=True)
         candidates = candidates.unionByName(replanned.candidates, allowMissingColumns=True)
 
@@ -96,11 +99,11 @@ def outcome_tables(
     return {
         "stale_causes": stale,
         "period_doubts": frame_from_rows(lake.spark, doubts, _DOUBT_COLUMNS),
-        "outcome_counts": _outcome_counts(outcomes),
+        "outcome_counts": _outcome_counts(outcomes, zone),
         "later_counts": later_counts,
         "forwarded_counts": forwarded,
         "rejected_counts": _rejected_counts(lake, blank_if_null(c.QMGR)),
-        "rejected_days": _rejected_counts(lake, utc_day(F.col(c.PUT_TIME)).alias("day")),
+        "rejected_days": _rejected_counts(lake, day_text(c.PUT_TIME, zone)),
         "message_words": _message_counts(lake, uses_stored_counts=has_valid_counts),
         ORDERED_WORDS: count_ordered_messages(lake),
         "plans": _plans_table(lake, plans),
@@ -127,7 +130,7 @@ def _stale_causes_table(lake: TableSource) -> DataFrame:
 def counted_tables(counts: Counts, *, has_hops: bool) -> dict[str, DataFrame]:
     """Build those of a batch's `outcome_tables` that do not read single messages."""
     tables = {
-        "outcome_counts": _outcome_counts(counts.outcomes),
+        "outcome_counts": _outcome_counts(counts.outcomes, lake_zone(counts.lake)),
         "plans": _plans_table(counts.lake, counts.plans),
         "candidates": _candidates_table(counts.candidates),
     }
@@ -184,7 +187,7 @@ def _message_counts(lake: TableSource, *, uses_stored_counts: bool) -> DataFrame
         rows = rows.unionByName(with_unit_weight(stored.others), allowMissingColumns=True)
 
     blanks_as_null = {name: nullif(F.col(name), F.lit("")) for name in (c.QMGR, c.OBJECT_NAME)}
-    day = utc_day(F.col(c.PUT_TIME)).alias("day")
+    day = day_text(c.PUT_TIME, lake_zone(lake))
     return (
         rows.withColumns(blanks_as_null)
         .groupBy(day, c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.BIND, c.VIA)
@@ -192,7 +195,7 @@ def _message_counts(lake: TableSource, *, uses_stored_counts: bool) -> DataFrame
     )
 
 
-def _outcome_counts(outcomes: DataFrame, *keys: str) -> DataFrame:
+def _outcome_counts(outcomes: DataFrame, zone: tzinfo, *keys: str) -> DataFrame:
     """Count routed messages, and those out of order, by put, route, reason code and day."""
     is_recorded = F.col(c.ROUTE_SOURCE) == RouteSource.RECORDED.value
     route = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ)
@@ -205,7 +208,7 @@ def _outcome_counts(outcomes: DataFrame, *keys: str) -> DataFrame:
         *(blank_if_null(name) for name in route),
         c.IS_LOCAL,
         c.BOUND,
-        utc_day(F.col(c.PUT_TIME)).alias("day"),
+        day_text(c.PUT_TIME, zone),
         *keys,
     ).agg(
         F.sum(WEIGHT).alias("outcomes"),
@@ -227,15 +230,16 @@ def _later_counts(counts: Counts) -> DataFrame:
         c.OUT_OF_ORDER: F.lit(False),
     }
     hops = hops.withColumns(as_put)
+    zone = lake_zone(counts.lake)
     if counts.detail and counts.lake.memory is None:
         # These rows have real names, where the plans have those of their class.
-        hops = _with_class_names(_sum_by_day(hops), counts.lake)
-    return _outcome_counts(hops.withColumn(IS_TURN, F.lit(True)), HOP, IS_TURN)
+        hops = _with_class_names(_sum_by_day(hops, zone), counts.lake)
+    return _outcome_counts(hops.withColumn(IS_TURN, F.lit(True)), zone, HOP, IS_TURN)
 
 
-def _sum_by_day(hops: DataFrame) -> DataFrame:
+def _sum_by_day(hops: DataFrame, zone: tzinfo) -> DataFrame:
     """Combine the equal hops of each day."""
-    day = F.timestamp_micros(bucket_start(F.col(c.PUT_TIME), DAY))
+    day = F.timestamp_micros(F.expr(round_down_sql(c.PUT_TIME, DAY, zone)))
     return (
         hops.withColumn(c.PUT_TIME, day)
         .groupBy(*STEP_NAMES, CLASS_ID, c.PUT_TIME, c.OUT_OF_ORDER)
@@ -322,9 +326,9 @@ def _candidates_table(candidates: DataFrame) -> DataFrame:
     )
 
 
-def utc_day(timestamp: Column) -> Column:
-    """Return a timestamp column's UTC date as text, whatever the session's time zone is."""
-    return F.date_from_unix_date(F.floor(F.unix_micros(timestamp) / DAY).cast("int")).cast("string")
+def day_text(timestamp: str, zone: tzinfo) -> Column:
+    """Return a timestamp column's date in a zone as text, in a column named `day`."""
+    return F.expr(date_sql(timestamp, zone)).cast("string").alias("day")
 
 
 OUTCOME_INDEXES: Final[Mapping[str, tuple[str, ...]]] = {

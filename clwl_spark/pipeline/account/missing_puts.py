@@ -2,8 +2,9 @@
 
 The comparison needs weeks of counts. So only jobs make it, and other readers use its stored result.
 
-In this module an integer `day` or `hour` is counted from 1970 in UTC, as in `volumes`. The *feed*
-is the regular supply of new puts, and a *sender* is a queue manager on which puts are made.
+In this module an integer `day` or `hour` is counted from 1970 in the lake's time zone, as in
+`volumes`. The *feed* is the regular supply of new puts, and a *sender* is a queue manager on which
+puts are made.
 
 A *shortfall* is a period in which a sender has far fewer puts than usual.
 """
@@ -11,7 +12,7 @@ A *shortfall* is a period in which a sender has far fewer puts than usual.
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import partial
 from typing import Final
 
@@ -37,12 +38,13 @@ from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.sizing import sized_for_counts
+from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import PATH_ID, STEP, WEIGHT
+from clwl_spark.tables.days import from_local, local_sql, to_local
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.tables.timestamps import (
-    DAY,
     HOUR,
     format_timestamp,
     from_epoch_micros,
@@ -130,7 +132,8 @@ def _volume_doubts(inquiry: Inquiry, newest_run: Row, *, expects_puts: bool) -> 
     feed_stop_times = [doubt.since for doubt in stored if doubt.kind == DoubtKind.FEED_STOPPED]
     # The check must cover the period, the newest put and any stored stop of the feed.
     times_to_check = (inquiry.span.since, newest_run[NEWEST_PUT_TIME], *feed_stop_times)
-    first_day = _first_day_to_check(min(filter(None, times_to_check)), stored)
+    zone = inquiry.context.zone
+    first_day = _first_day_to_check(min(filter(None, times_to_check)), stored, zone)
     # The weeks before that are read too, to compare with.
     puts_by_sender = _read_volumes(inquiry.whole_lake, first_day - HISTORY_DAYS - 1)
     if not puts_by_sender:
@@ -140,7 +143,7 @@ def _volume_doubts(inquiry: Inquiry, newest_run: Row, *, expects_puts: bool) -> 
     # A stop that a job has stored shows that this lake has a feed, whoever the caller is.
     has_feed = expects_puts or feed_stop_times
     if has_feed and _is_feed_overdue(inquiry, newest_run, puts_by_sender):
-        doubts.append(_stop_doubt(puts_by_sender))
+        doubts.append(_stop_doubt(puts_by_sender, zone))
     return doubts
 
 
@@ -151,9 +154,13 @@ def _renew_shortfalls(
     first_day: int,
 ) -> list[Doubt]:
     """Keep the stored doubts that begin before `first_day`, and find later shortfalls afresh."""
-    kept = [doubt for doubt in stored if doubt.since and doubt.since < _midnight(first_day)]
-    shortfalls = _shortfalls_of_expected(inquiry, puts_by_sender, first_day, _reported_until(kept))
-    return kept + [_shortfall_doubt(shortfall, puts_by_sender) for shortfall in shortfalls]
+    zone = inquiry.context.zone
+    start = _midnight(first_day, zone)
+    kept = [doubt for doubt in stored if doubt.since and doubt.since < start]
+    shortfalls = _shortfalls_of_expected(
+        inquiry, puts_by_sender, first_day, _reported_until(kept, zone)
+    )
+    return kept + [_shortfall_doubt(shortfall, puts_by_sender, zone) for shortfall in shortfalls]
 
 
 def _is_feed_overdue(
@@ -162,10 +169,10 @@ def _is_feed_overdue(
     """Return whether a whole day's puts should have come since the run of the newest put."""
     now = _expected_feed_time(inquiry.whole_lake, newest_run)
     rule = volume_rule(inquiry.context.settings)
-    return has_stopped(puts_by_sender, to_epoch_micros(now) // HOUR, rule)
+    return has_stopped(puts_by_sender, _hour(now, inquiry.context.zone), rule)
 
 
-def _first_day_to_check(start: datetime, stored: Sequence[Doubt]) -> int:
+def _first_day_to_check(start: datetime, stored: Sequence[Doubt], zone: tzinfo) -> int:
     """Return the day on which the check begins, which is normally a week before `start`.
 
     It begins earlier if a stored doubt from before then is still open at `start`.
@@ -174,7 +181,7 @@ def _first_day_to_check(start: datetime, stored: Sequence[Doubt]) -> int:
     open_since = [doubt.since for doubt in stored if doubt.span.overlaps(TimeSpan(start))]
     week_before = start - timedelta(days=WEEK)
     checked_from = min(filter(None, (week_before, *open_since)))
-    return max(to_epoch_micros(checked_from) // DAY, 0)
+    return max(_hour(checked_from, zone) // HOURS, 0)
 
 
 def _shortfalls_of_expected(
@@ -212,14 +219,22 @@ def volume_rule(settings: Settings) -> VolumeRule:
     )
 
 
-def _midnight(day: int) -> datetime:
-    return from_epoch_micros(day * DAY)
+def _hour(time: datetime, zone: tzinfo) -> int:
+    return to_local(to_epoch_micros(time), zone) // HOUR
 
 
-def _reported_until(doubts: Sequence[Doubt]) -> dict[str, int]:
+def _start_of(hour: int, zone: tzinfo) -> datetime:
+    return from_epoch_micros(from_local(hour * HOUR, zone))
+
+
+def _midnight(day: int, zone: tzinfo) -> datetime:
+    return _start_of(day * HOURS, zone)
+
+
+def _reported_until(doubts: Sequence[Doubt], zone: tzinfo) -> dict[str, int]:
     """Return, by sender, the hour at which its last doubt ends, so no hour is reported twice."""
     ends = sorted((doubt.until, doubt.qmgr) for doubt in doubts if doubt.until)
-    return {qmgr: to_epoch_micros(until) // HOUR for until, qmgr in ends}
+    return {qmgr: _hour(until, zone) for until, qmgr in ends}
 
 
 def _run_of_newest_put(lake: Lake) -> Row | None:
@@ -240,8 +255,9 @@ def _read_volumes(lake: Lake, first_day: int) -> Mapping[str, PutsByHour]:
     The result is empty if the stored counts are missing or out of date.
     """
     # One put with a wrong clock must not make the days up to it look missing.
-    end = _midnight(to_epoch_micros(datetime.now(UTC) + _LIVE_FEED) // DAY)
-    period = lake.during(TimeSpan(_midnight(first_day), end))
+    zone = lake_zone(lake)
+    end = _midnight(_hour(datetime.now(UTC) + _LIVE_FEED, zone) // HOURS, zone)
+    period = lake.during(TimeSpan(_midnight(first_day, zone), end))
     stored = stored_counts(period)
     # `outdated` has the put times whose results have changed since they were counted.
     if stored is None or stored.outdated:
@@ -249,7 +265,7 @@ def _read_volumes(lake: Lake, first_day: int) -> Mapping[str, PutsByHour]:
     # The counts are by path. A path's first row names the queue manager on which its puts are made.
     first_steps = paths_of(period, stored.counts).where(F.col(STEP) == 1)
     paths = first_steps.select(PATH_ID, c.QMGR).distinct()
-    hours = F.floor(F.unix_micros(c.PUT_TIME) / HOUR).alias("hour")
+    hours = F.floor(F.expr(local_sql(c.PUT_TIME, zone)) / HOUR).alias("hour")
     sums = stored.counts.join(paths, PATH_ID).groupBy(c.QMGR, hours).agg(F.sum(WEIGHT))
     with sized_for_counts(period):
         volumes = sums.collect()
@@ -293,34 +309,36 @@ def _expected_feed_time(lake: Lake, newest_run: Row) -> datetime:
     return max(captured_since, default=newest_put)
 
 
-def _shortfall_doubt(shortfall: Shortfall, senders: Mapping[str, PutsByHour]) -> Doubt:
+def _shortfall_doubt(
+    shortfall: Shortfall, senders: Mapping[str, PutsByHour], zone: tzinfo
+) -> Doubt:
     """Build the doubt about a period with too few puts. `senders` has every sender's puts."""
     # A shortfall without senders was found only in the sum of them all.
     names = shortfall.senders or sorted(senders)
-    since = from_epoch_micros(shortfall.since * HOUR)
-    until = from_epoch_micros(shortfall.until * HOUR)
+    since = _start_of(shortfall.since, zone).astimezone(zone)
+    until = _start_of(shortfall.until, zone).astimezone(zone)
     end = f"{until:%R}" if until.date() == since.date() else f"{until:%A %F %R}"
     count = f"only {shortfall.puts:,}" if shortfall.puts else "none"
     return Doubt(
         DoubtKind.MISSING_PUTS,
         f"the lake has {count} of the usual {shortfall.usual:,} puts of {first_names(names)} "
-        f"from {since:%A %F %R} to {end} UTC",
+        f"from {since:%A %F %R} to {end} {zone}",
         "Load the missing records. If there are none, use the setting volume_quiet_days or "
         "volume_ignored_senders",
-        since,
-        until,
+        since.astimezone(UTC),
+        until.astimezone(UTC),
         qmgr=names[0] if len(names) == 1 else "",
         size=shortfall.usual - shortfall.puts,
     )
 
 
-def _stop_doubt(senders: Mapping[str, PutsByHour]) -> Doubt:
+def _stop_doubt(senders: Mapping[str, PutsByHour], zone: tzinfo) -> Doubt:
     """Build the doubt that the feed has stopped. It starts at the midnight after the last put."""
     newest_hour = max(max(by_hour) for by_hour in senders.values())
-    last_seen = format_timestamp(from_epoch_micros((newest_hour + 1) * HOUR), "seconds")
+    last_seen = format_timestamp(_start_of(newest_hour + 1, zone), "seconds")
     return Doubt(
         DoubtKind.FEED_STOPPED,
         f"no puts have come from {first_names(sorted(senders))} since {last_seen}",
         "Check the export of the records, and load the missing days",
-        _midnight(newest_hour // HOURS + 1),
+        _midnight(newest_hour // HOURS + 1, zone),
     )

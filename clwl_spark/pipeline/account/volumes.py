@@ -3,7 +3,8 @@
 Two things are suspicious: a silent stretch of hours that usually have puts, and any 24 hours with
 far fewer puts than usual. Neither depends on where the sender's day begins.
 
-Days and hours are in UTC, and are counted from 1970.
+Days and hours are those of the lake's time zone, and are counted from 1970. Every day has 24 hours:
+one is empty when the clocks go forward, and one has the puts of two when they go back.
 
 These terms are used below:
 
@@ -322,8 +323,8 @@ class _Sender:
         if len(silence) <= _MIN_LEEWAY:
             return {}
         usual = self._usual_puts_during(silence)
-        # Count the silent hours that usually have puts. A holiday begins at local midnight, whose
-        # hour is not known, so each one excuses any 24 of them.
+        # Count the silent hours that usually have puts. A sender's holiday may begin at another
+        # midnight than the lake's, so each one excuses any 24 of them.
         unexcused = len(usual) - HOURS * self.rule.count_quiet_days(last_put + 1, next_put)
         if unexcused <= _MIN_LEEWAY or sum(usual.values()) < self.rule.min_puts:
             return {}

@@ -12,6 +12,7 @@ shape's rows and a hash of its snapshot.
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from datetime import UTC, tzinfo
 from functools import cached_property
 from itertools import pairwise
 from typing import Final
@@ -53,6 +54,7 @@ from clwl_spark.tables.counts import (
     TOTALS,
     WEIGHT,
 )
+from clwl_spark.tables.days import to_local
 from clwl_spark.tables.hops import AT_QMGR, CAME_BACK, ENDS, FIRST_PLAN_ID, HOP
 from clwl_spark.tables.timestamps import DAY
 
@@ -67,6 +69,7 @@ class PathCounter:
 
     legs: pa.Table
     run_id: str
+    zone: tzinfo = UTC
 
     def count(self, blocks: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         """Yield each block's counts, with COUNTED_SCHEMA."""
@@ -95,7 +98,9 @@ class PathCounter:
         columns = {name: sums[name] for name in sums.column_names}
         for name, values in by_sequence.items():
             columns[name] = values.take(sums[_CODES])
-        columns[PUT_DATE] = (sums[c.PUT_TIME].to_numpy() // DAY).astype(np.int32)
+        buckets, bucket_of_row = np.unique(sums[c.PUT_TIME].to_numpy(), return_inverse=True)
+        days = [to_local(int(bucket), self.zone) // DAY for bucket in buckets]
+        columns[PUT_DATE] = np.array(days, np.int32)[bucket_of_row]
         columns[c.RUN_ID] = pa.repeat(self.run_id, sums.num_rows)
         return pa.table(columns).select(COUNTED_SCHEMA.names).cast(COUNTED_SCHEMA)
 

@@ -15,7 +15,7 @@ stands for the puts that failed before a host was chosen.
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from html import escape
 from textwrap import wrap
 from typing import Final, NamedTuple
@@ -156,8 +156,9 @@ def _percent(share: float) -> str:
     return f"{rounded}%"
 
 
-def _time(at: datetime) -> str:
+def _time(instant: datetime, zone: tzinfo) -> str:
     """Format a time for a label, such as "Mon 4 Jan 18:30"."""
+    at = instant.astimezone(zone)
     return f"{at:%a} {at.day} {at:%b %H:%M}"
 
 
@@ -241,7 +242,9 @@ class _Chart:
         parts += self._axis()
         parts += self._key()
 
-        changes = "".join(f" {_time(change.at)}: {change.text}." for change in self.changes)
+        changes = "".join(
+            f" {_time(change.at, self.history.zone)}: {change.text}." for change in self.changes
+        )
         return _element(
             "svg",
             *parts,
@@ -272,7 +275,9 @@ class _Chart:
             else counted(len(self.choosers), "queue manager")
         )
         scale = f"Bars: puts per {_length(history.width)}, up to {format_amount(self.peak)}"
-        yield _text(0, 30, f"Chosen on {chosen_on}. {scale}. Times in UTC.", opacity=0.75)
+        yield _text(
+            0, 30, f"Chosen on {chosen_on}. {scale}. Times in {history.zone}.", opacity=0.75
+        )
 
         right = float(_RIGHT)
         totals = results_of(history.intervals)
@@ -337,8 +342,10 @@ class _Chart:
         if episode.choosers != self.choosers:
             text += f" (on {_names_or_count(episode.choosers)})"
         area = {"x": left, "y": top, "width": width, "height": bottom - top}
+        start = _time(episode.starts_at, self.history.zone)
+        end = _time(episode.ends_at, self.history.zone)
         parts = [
-            _element("title", f"{_time(episode.starts_at)} to {_time(episode.ends_at)}: {text}"),
+            _element("title", f"{start} to {end}: {text}"),
             _element("rect", **_shading(episode), **area),
         ]
         if width >= _measure(share):
@@ -366,7 +373,11 @@ class _Chart:
                     area = {"x": left, "y": top, "width": width, "height": size}
                     parts.append(_element("rect", fill=_COLOURS[result], **area))
                     amounts.append(f"{format_amount(count)} {_WORDS[result]}")
-            yield _element("g", _element("title", f"{_time(start)}: {', '.join(amounts)}"), *parts)
+            yield _element(
+                "g",
+                _element("title", f"{_time(start, self.history.zone)}: {', '.join(amounts)}"),
+                *parts,
+            )
 
     def _marks(self, top: float) -> Iterator[Element]:
         """Draw a line through all lanes at each change. Numbers that would collide move aside.
@@ -389,10 +400,10 @@ class _Chart:
         """Draw the time axis. Its ticks are at round times, and the first of a day has the date."""
         history = self.history
         step = _tick_step(history.end - history.start)
-        tick = _first_tick(history.start, step)
+        tick = _first_tick(history.start.astimezone(history.zone), step)
         previous_day = None
         while tick < history.end:
-            left = self._place(tick)
+            left = self._place(tick.astimezone(UTC))
             yield _element("path", d=f"M{left:.1f} {self.top:g}v4", stroke=_GREY)
             labels = _tick_labels(tick, step, is_new_day=tick.date() != previous_day)
             for number, label in enumerate(labels, 1):
@@ -425,7 +436,9 @@ class _Chart:
         """
         choosers = {row.qmgr for row in change.after}
         where = "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
-        heading = _wrapped(f"{_time(change.at)} · {change.text}{where}", _WIDTH - 80, 2)
+        heading = _wrapped(
+            f"{_time(change.at, self.history.zone)} · {change.text}{where}", _WIDTH - 80, 2
+        )
         return [*map(_bold, heading), *_wrapped(_effect(change), width, 3)]
 
 
@@ -457,7 +470,8 @@ def _tick_step(axis_length: timedelta) -> timedelta:
 
 def _first_tick(start: datetime, step: timedelta) -> datetime:
     """Return the next multiple of the step, or the next midnight if it is longer than a day."""
-    epoch = datetime(1970, 1, 1, tzinfo=UTC)
+    # Arithmetic within one zone follows its clocks, so the ticks stay round when those change.
+    epoch = datetime(1970, 1, 1, tzinfo=start.tzinfo)
     return start + (epoch - start) % min(step, timedelta(days=1))
 
 

@@ -13,7 +13,7 @@ host chose again.
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -186,6 +186,7 @@ class QueueHistory:
     intervals: Sequence[HostInterval]
     episodes: dict[str | None, list[Episode]]
     changes: Sequence[Change]
+    zone: tzinfo = UTC
 
     @property
     def all_episodes(self) -> list[Episode]:
@@ -198,7 +199,9 @@ class QueueHistory:
         return troubled + sum(change.size for change in self.changes)
 
 
-def summarize_queue(name: str, shares: HostShares, width: timedelta) -> QueueHistory | None:
+def summarize_queue(
+    name: str, shares: HostShares, width: timedelta, zone: tzinfo = UTC
+) -> QueueHistory | None:
     """Build the content of one queue's chart; None if the queue has no messages.
 
     `shares` must have been read for this `name`, and `width` is the length of their intervals.
@@ -219,7 +222,9 @@ def summarize_queue(name: str, shares: HostShares, width: timedelta) -> QueueHis
     changes = _changes(stretches, width)
     start, end = _axis_bounds(intervals, width, changes)
     episodes = _episodes(stretches, start, end)
-    return QueueHistory(name, start, end, width, intervals, _ranked(episodes, changes), changes)
+    return QueueHistory(
+        name, start, end, width, intervals, _ranked(episodes, changes), changes, zone
+    )
 
 
 def _is_put_to(row: HostShare, name: str) -> bool:

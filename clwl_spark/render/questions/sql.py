@@ -10,7 +10,7 @@ columns to a query of `puts`.
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -21,6 +21,7 @@ from clwl_spark.filesystem.locations import is_uri
 from clwl_spark.pipeline.views.definitions import (
     View,
     can_use_counts,
+    duckdb_sql,
     header_values,
     parse_sql_file,
     read_sql_files,
@@ -183,7 +184,9 @@ _TYPES: Final[Mapping[str, str]] = {
 }
 
 
-def question_script(question: Question, lake: str = "", span: TimeSpan = ALL_TIME) -> str:
+def question_script(
+    question: Question, lake: str = "", span: TimeSpan = ALL_TIME, zone: tzinfo = UTC
+) -> str:
     """Return a DuckDB script with a built-in query, and the tables and views that it needs.
 
     `lake` is a lake's folder or URI. If it is blank, the reader must supply the tables.
@@ -195,20 +198,22 @@ def question_script(question: Question, lake: str = "", span: TimeSpan = ALL_TIM
             "hop_coverage."
         )
     body = [*map(_create_view_sql, required_views(question.sql)), f"{question.sql};\n"]
-    return _script(head, body, lake, span)
+    return _script(head, body, lake, span, zone)
 
 
-def views_script(lake: str = "", span: TimeSpan = ALL_TIME, kept: KeptTypes | None = None) -> str:
+def views_script(
+    lake: str = "", span: TimeSpan = ALL_TIME, kept: KeptTypes | None = None, zone: tzinfo = UTC
+) -> str:
     """Return a DuckDB script that creates all views, on the tables in `lake` if it is given.
 
     `kept` has the types of the user's own columns that were loaded with the messages.
     """
     head = _comment_lines("The views used by the `clwl ask` questions.")
     views = views_with(kept or {}, DUCKDB).values()
-    return _script(head, [*map(_create_view_sql, views)], lake, span)
+    return _script(head, [*map(_create_view_sql, views)], lake, span, zone)
 
 
-def _script(head: list[str], body: list[str], lake: str, span: TimeSpan) -> str:
+def _script(head: list[str], body: list[str], lake: str, span: TimeSpan, zone: tzinfo) -> str:
     """Assemble a DuckDB script from the comment lines in `head` and the statements in `body`.
 
     If `span` is a period, the statements read the tables of traffic through views that select it.
@@ -226,7 +231,7 @@ def _script(head: list[str], body: list[str], lake: str, span: TimeSpan) -> str:
         for table, view in limited.items()
     ]
     # Replace the names of those tables with the names of their views.
-    body = [with_sources(statement, limited) for statement in body]
+    body = [duckdb_sql(with_sources(statement, limited), zone) for statement in body]
     return "\n".join([*head, *_table_statements(tables, lake), *periods, *body])
 
 
@@ -240,7 +245,7 @@ def empty_table_sql(table: Table) -> str:
 
 def _table_statements(tables: Iterable[str], lake: str) -> list[str]:
     """Return the DuckDB statements that make the lake's tables readable by their bare names."""
-    zone = "SET TimeZone = 'UTC'; -- hours are in UTC"
+    zone = "SET TimeZone = 'UTC'; -- for the timestamps in this script"
     if not lake:
         return [f"-- It reads the tables {', '.join(tables)}.", zone, ""]
     names = list(tables)

@@ -19,6 +19,7 @@ from clwl_spark.render.report.aggregate import bucket_width
 from clwl_spark.render.report.endings import RoutedFlow
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables.counts import BUCKET
 from clwl_spark.tables.timestamps import to_epoch_micros
@@ -74,7 +75,8 @@ def read_charts(lake: Lake, names: Sequence[str]) -> HostCharts:
     # `with_approach` adds the hops that lead to a queue, because messages that are held up before a
     # gateway explain a gap in its arrivals. A queue without messages has the history None.
     shares = read_host_shares(lake, names, width=width, with_approach=True)
-    histories = (summarize_queue(name, shares, timedelta(microseconds=width)) for name in names)
+    length = timedelta(microseconds=width)
+    histories = (summarize_queue(name, shares, length, lake_zone(lake)) for name in names)
     # A history's `size` is its number of messages that moved, waited or failed.
     ranked = sorted(filter(None, histories), key=lambda history: -history.size)
     eventful = [history for history in ranked if history.size] or ranked[:1]

@@ -9,6 +9,7 @@ from clwl_spark.render.report.causes import ListedCause
 from clwl_spark.render.report.endings import Bar, RoutedEndings
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.tables.days import round_down
 from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
 
 
@@ -27,6 +28,7 @@ def timeline_json(
         sums[bar.start, _result_of(bar), cause_id, bar.progress] += bar.messages
     return {
         "bucket_seconds": routed.width / SECOND,
+        "time_zone": str(routed.zone),
         "bars": [
             {
                 "from": _time(start),
@@ -65,7 +67,9 @@ def _marks(routed: RoutedEndings, snapshots: Sequence[SnapshotRef]) -> list[Row]
 
     base = snapshots[first - 1].snapshot_id if first else None
     marks = []
-    for _, group in groupby(marked, lambda snapshot: snapshot.valid_from // routed.width):
+    for _, group in groupby(
+        marked, lambda snapshot: round_down(snapshot.valid_from, routed.width, routed.zone)
+    ):
         *others, last = group
         mark = {"snapshot_id": last.snapshot_id, "valid_from": _time(last.valid_from)}
         marks.append({**mark, "base": base, "count": len(others) + 1})

@@ -22,6 +22,7 @@ from clwl_spark.spark.frames import count_rows, where_in
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import MESSAGES, REPEATED_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_ID
@@ -64,6 +65,18 @@ class StoredPeriod:
             if other and other.feed == period.feed and other.span.overlaps(period.span):
                 load_ids.append(load[LOAD_ID])
         return cls(lake, period, loads, sorted(load_ids))
+
+    @classmethod
+    def named(cls, lake: Lake, load_id: str) -> Self | None:
+        """Find a stored load by its ID, or else FEED@PERIOD; None if it is not a feed's."""
+        zone = lake_zone(lake)
+        period = FeedPeriod.of_load(load_id, zone)
+        if period is None:
+            return None
+        stored = cls.read(lake, period)
+        if load_id in stored.load_ids:
+            return stored
+        return cls.read(lake, FeedPeriod.of_target(load_id, zone) or period)
 
     @property
     def deliveries(self) -> list[FeedPeriod]:

@@ -6,7 +6,7 @@ period as SINCE and UNTIL.
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 
 import pyarrow as pa
 
@@ -25,9 +25,14 @@ from clwl_spark.traffic.unload import UnloadSummary, unload
 
 
 @releasing()
-def unload_with_feeds(lake: Lake, targets: Sequence[str], *, dry_run: bool) -> UnloadSummary:
-    """Do what `unload` does, and also accept `FEED@PERIOD` for any period of a feed."""
-    periods = _find_periods(lake, targets)
+def unload_with_feeds(
+    lake: Lake, targets: Sequence[str], zone: tzinfo, *, dry_run: bool
+) -> UnloadSummary:
+    """Do what `unload` does, and also accept `FEED@PERIOD` for any period of a feed.
+
+    Its dates are in `zone`.
+    """
+    periods = _find_periods(lake, targets, zone)
     other_targets = [target for target in targets if target not in periods]
     summary = unload(lake, other_targets, dry_run=dry_run)
     for period in periods.values():
@@ -42,18 +47,20 @@ def unload_with_feeds(lake: Lake, targets: Sequence[str], *, dry_run: bool) -> U
     return summary
 
 
-def _find_periods(lake: Lake, targets: Sequence[str]) -> dict[str, FeedPeriod]:
-    """Parse the targets of the form `FEED@PERIOD`, and raise if one of them matches no load."""
+def _find_periods(lake: Lake, targets: Sequence[str], zone: tzinfo) -> dict[str, FeedPeriod]:
+    """Parse the targets of the form `FEED@PERIOD`, and raise if one is unknown or unclear."""
     periods = {}
     for target in dict.fromkeys(targets):
-        period = FeedPeriod.of_load(target)
+        period = FeedPeriod.of_target(target, zone)
         if period is None:  # It is a file, a folder or an ordinary ID.
             continue
-        if not StoredPeriod.read(lake, period).load_ids:
+        stored = StoredPeriod.read(lake, period)
+        if not stored.load_ids:
             raise UsageError(
                 f"'{target}' matches no load of that feed, so nothing was unloaded. The table "
                 "loads lists them"
             )
+        stored.require_same_days()
         periods[target] = period
     return periods
 

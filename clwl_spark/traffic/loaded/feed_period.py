@@ -138,12 +138,16 @@ class FeedChange:
 
 
 def parse_feed_period(
-    feed: str | None, period: PeriodOption | None, zone: tzinfo | None
+    feed: str | None,
+    period: PeriodOption | None,
+    zone: tzinfo | None,
+    stated_zone: tzinfo | None = None,
 ) -> FeedPeriod | None:
     """Parse --feed and --period; return None if neither is specified.
 
     Args:
-        zone: of dates, and of times without an offset; None = UTC.
+        zone: the lake's, for dates and for times without an offset; None = UTC.
+        stated_zone: the zone of the input. It is an error if the period would be another there.
     """
     if feed is None and period is None:
         return None
@@ -158,7 +162,16 @@ def parse_feed_period(
             "underscores, starting with a letter or a digit"
         )
     start, end, depends_on_zone = _parse_period(period, zone or UTC)
-    return FeedPeriod(str(feed), start, end, zone or UTC, depends_on_zone)
+    parsed = FeedPeriod(str(feed), start, end, zone or UTC, depends_on_zone)
+    as_stated = parse_feed_period(feed, period, stated_zone) if stated_zone else None
+    if as_stated and as_stated != parsed:
+        raise UsageError(
+            f"the lake's dates are in {parsed.zone}, but the stated time zone is {stated_zone}, so "
+            f"--period is unclear. Specify {parsed.timestamps} for the lake's period, or "
+            f"{as_stated.timestamps} for the other. If the lake's zone is wrong, run `clwl init "
+            f"--time-zone {stated_zone}`"
+        )
+    return parsed
 
 
 def _parse_period(period: PeriodOption, zone: tzinfo) -> tuple[datetime, datetime, bool]:

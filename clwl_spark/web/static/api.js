@@ -1,6 +1,7 @@
 // Fetch documents. Views call `use` while they draw, and are drawn again when a document arrives.
 
 import { SAVED, period, query, redraw } from "./state.js";
+import { parseTime, useZone } from "./zone.js";
 
 const MOST_KEPT = 60;
 const POLL_MS = 3000;
@@ -10,6 +11,7 @@ const entries = new Map();
 
 /** The latest document of /api/lake, and `error` while the server cannot be reached. */
 export const lake = {};
+useZone(SAVED?.traffic?.history.time_zone);
 
 async function request(path, parameters, options) {
   const response = await fetch(`api/${path}?${query(parameters)}`, options).catch(() => {
@@ -49,7 +51,7 @@ export function use(path, parameters = {}) {
 
 /** The selected snapshot, or else the last one of the selected period, or else the latest. */
 export function currentSnapshot(now) {
-  const until = /^\d{4}-/.test(now.until) ? Date.parse(now.until) : NaN;
+  const until = parseTime(now.until);
   const last = lake.snapshots.findLast((head) => head.status === "VALID" && Date.parse(head.valid_from) < until);
   return now.snapshot || last?.snapshot_id || lake.latest;
 }
@@ -64,6 +66,7 @@ export async function watchLake() {
     const latest = await get("lake").then((x) => ({ skipped_snapshots: [], ...x, error: null }), (x) => ({ ...lake, error: x.message }));
     const hasChanged = latest.version !== lake.version || latest.error !== lake.error;
     Object.assign(lake, latest);
+    useZone(lake.time_zone);
     if (hasChanged) {
       forgetErrors();
       redraw();

@@ -1,19 +1,27 @@
 // Format numbers, and quote names for the places they are pasted into.
 
+import { parseTime, toLocal, zone } from "./zone.js";
+
+function clock(iso) {
+  const local = toLocal(Date.parse(iso));
+  return Number.isNaN(local) ? iso : new Date(local).toISOString().slice(0, 19).replace("T", " ");
+}
+
 export const count = (n) => n.toLocaleString("en", { maximumFractionDigits: n < 10 ? 1 : 0 });
 export const counted = (n, noun) => `${count(n)} ${noun}${count(n) === "1" ? "" : "s"}`;
 /** A little is not rounded to none, nor nearly all to all. */
 export const percent = (share) => (share > 1e-6 && share < 0.0005 ? "<0.1%" : share >= 0.9995 && share < 1 - 1e-6 ? ">99.9%" : `${+(100 * share).toFixed(1)}%`);
-export const time = (iso) => (iso ? `${iso.slice(0, 19).replace("T", " ")} UTC` : "");
+export const time = (iso) => (iso ? `${clock(iso)} ${zone}` : "");
 /** Start a clause with a capital, unless its first word could be a name. */
 export const capitalised = (text) => text.replace(/^(?:all|cannot|channel|every|in|messages|no|nothing|some|the|there) /, (x) => x[0].toUpperCase() + x.slice(1));
 
 /** State a document's `period`. */
 export function periodText({ since, until, first_put: first, last_put: last }) {
-  const short = (iso) => iso.slice(0, 19).replace("T", " ").replace(/:00$/, "");
-  if (since?.includes("T00:00:00") && Date.parse(until) - Date.parse(since) === 864e5) return `on ${new Date(since).toUTCString().slice(0, 3)} ${since.slice(0, 10)} (UTC)`;
-  if (since || until) return `${[since && `from ${short(since)}`, until && `until ${short(until)}`].filter(Boolean).join(" ")} UTC`;
-  return first ? `from ${short(first).slice(0, 16)} to ${short(last).slice(0, 16)} UTC` : "";
+  const short = (value) => (value.includes("T") ? clock(value).replace(/:00$/, "") : value);
+  const [start, end] = [since, until].map((x) => toLocal(parseTime(x)));
+  if (start % 864e5 === 0 && end - start === 864e5) return `on ${new Date(start).toUTCString().slice(0, 3)} ${new Date(start).toISOString().slice(0, 10)} (${zone})`;
+  if (since || until) return `${[since && `from ${short(since)}`, until && `until ${short(until)}`].filter(Boolean).join(" ")} ${zone}`;
+  return first ? `from ${short(first).slice(0, 16)} to ${short(last).slice(0, 16)} ${zone}` : "";
 }
 
 export function duration(minutes, round = Math.floor) {

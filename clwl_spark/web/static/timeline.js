@@ -7,6 +7,7 @@ import { causeName } from "./problems.js";
 import { NO_SELECTION, SAVED, show } from "./state.js";
 import { count, counted, percent, periodText, time } from "./text.js";
 import { column, link, loaded, section } from "./widgets.js";
+import { fromLocal, parseTime, toLocal, zone } from "./zone.js";
 
 const [SECOND, MINUTE, HOUR, DAY] = [1e3, 6e4, 36e5, 864e5];
 const STEPS = [SECOND, 5 * SECOND, 15 * SECOND, MINUTE, 5 * MINUTE, 10 * MINUTE, 30 * MINUTE, HOUR, 2 * HOUR, 3 * HOUR, 6 * HOUR, ...[1, 2, 7, 14, 28, 56, 112, 448, 1792, 7168].map((x) => x * DAY)];
@@ -19,6 +20,9 @@ const sum = (rows) => rows.reduce((total, x) => total + x.messages, 0);
 const iso = (ms) => new Date(ms).toISOString().replace(".000", "");
 const select = (since, until) => show({ since: since != null && iso(since), until: until != null && iso(until), cause: "", snapshot: "", map: "", estimate: "" });
 
+/** Add a length of time. Beyond an hour it follows the clocks, so that a day can have 23 or 25 hours. */
+const later = (ms, size) => (Math.abs(size) > HOUR ? fromLocal(toLocal(ms) + size) : ms + size);
+
 function length(ms) {
   const [size, unit] = [[DAY, "day"], [HOUR, "hour"], [MINUTE, "minute"], [SECOND, "second"]].find(([x]) => ms % x === 0);
   return ms === size ? unit : counted(ms / size, unit);
@@ -29,13 +33,15 @@ function scaleOf({ bars, bucket_seconds: seconds }, labels) {
   const width = seconds * SECOND;
   const first = Date.parse(bars[0].from);
   const last = Math.max(Date.parse(bars.at(-1).from), first + (LEAST_BARS - 1) * width);
-  const startOf = (step) => Math.floor(first / Math.min(step, DAY)) * Math.min(step, DAY);
+  const startOf = (step) => later(first, -(((toLocal(first) % Math.min(step, DAY)) + Math.min(step, DAY)) % Math.min(step, DAY)));
   const fits = (x) => x % width === 0 && (last - startOf(x)) / x < labels && (x >= DAY || last - first < DAY);
   const step = STEPS.find(fits) ?? width * Math.ceil((last - first) / width / labels);
   const start = startOf(step);
-  const end = start + (Math.floor((last - start) / step) + 1) * step;
+  const steps = [start];
+  while (steps.at(-1) <= last) steps.push(later(start, steps.length * step));
+  const end = steps.pop();
   const at = (ms) => Math.min(100, Math.max(0, (100 * (ms - start)) / (end - start)));
-  return { width, step, start, end, at, place: (from, size) => ({ left: `${at(from)}%`, width: `${at(from + size) - at(from)}%` }) };
+  return { width, step, steps, start, end, at, place: (from, size) => ({ left: `${at(from)}%`, width: `${at(from + size) - at(from)}%` }) };
 }
 
 /** The series in stacking order. The largest causes have their own colour and pattern. */
@@ -58,7 +64,7 @@ function makeSelectable(plot, starts, width) {
     end = to;
     bars.forEach((x, at) => x.classList.toggle("chosen", anchor != null && (at - anchor) * (at - to) <= 0));
   };
-  const commit = (to) => select(starts[Math.min(anchor ?? to, to)], starts[Math.max(anchor ?? to, to)] + width);
+  const commit = (to) => select(starts[Math.min(anchor ?? to, to)], later(starts[Math.max(anchor ?? to, to)], width));
   const nearest = ({ clientX }) => Math.max(0, bars.findLastIndex((x) => x.getBoundingClientRect().left <= clientX));
   plot.addEventListener("pointerdown", (event) => {
     if (event.button) return;
@@ -86,7 +92,7 @@ function lanes(series, scale, cause) {
   const plot = roving(h("div.plot", { role: "group", "aria-label": "Bars" }, buckets.map(([start, own]) => {
     const text = `${time(iso(start))}: ${own.map((x) => `${count(x.messages)} ${x.fails ? `${x.results} (${x.label})` : x.label}`).join(", ")}`;
     const [tell, clear] = [() => fill(readout, text), () => fill(readout)];
-    return h("button", { "aria-label": text, style: scale.place(start, scale.width), onpointerenter: tell, onfocus: tell, onpointerleave: clear, onblur: clear },
+    return h("button", { "aria-label": text, style: scale.place(start, later(start, scale.width) - start), onpointerenter: tell, onfocus: tell, onpointerleave: clear, onblur: clear },
       [...peaks].map(([fails, peak]) => h("span", {}, own.filter((x) => x.fails === fails).map((x) =>
         h(`i.fill.${x.fill}${isDimmed(x) ? ".dimmed" : ""}`, { style: { height: `${(100 * x.messages) / peak}%` } })))));
   })));
@@ -105,7 +111,7 @@ function snapshotMarks(marks, scale, pixels) {
     const room = (places[at + 1] ?? 100) - places[at];
     const text = `Snapshot ${x.snapshot_id}${x.count > 1 ? ` and ${count(x.count - 1)} before it` : ""}, from ${time(x.valid_from)}`;
     // An event's snapshot is named BASE@TIME, and only the time distinguishes it from its neighbours.
-    const label = x.snapshot_id.match(/@[\d-]{10}T(\d\d:\d\d)/)?.[1] ?? x.snapshot_id;
+    const label = /@[\d-]{10}T\d\d:\d\d/.test(x.snapshot_id) ? time(x.valid_from).slice(11, 16) : x.snapshot_id;
     const mark = link({ ...NO_SELECTION, view: "changes", snapshot: x.snapshot_id, base: x.base }, !isDense && room * pixels > 4500 && h("span", {}, label));
     Object.assign(mark, { title: text, className: isLater ? "later" : "" }, SAVED ? { role: "img", ariaLabel: text } : { ariaLabel: `${text}: what changed` });
     Object.assign(mark.style, { left: `${places[at]}%`, maxWidth: `${room}%` });
@@ -113,20 +119,22 @@ function snapshotMarks(marks, scale, pixels) {
   })));
 }
 
-function axis({ start, end, step, place }) {
+function axis({ steps, end, step, place }) {
   const day = (ms) => new Date(ms).toUTCString().slice(step > DAY ? 5 : 0, step > 28 * DAY ? 16 : 11).replace(",", "").replace(/\b0/, "");
-  const label = (ms) => (step < DAY ? iso(ms).slice(11, step < MINUTE ? 19 : 16) : day(ms));
-  const starts = Array.from({ length: (end - start) / step }, (_, at) => start + at * step);
-  return roving(h("div.steps", { role: "group", "aria-label": "Time axis" }, starts.map((x) =>
-    h(SAVED ? "span" : "button", { style: place(x, step), ...(!SAVED && { onclick: () => select(x, x + step), title: `Select this ${length(step)}` }) }, label(x)))));
+  const label = (ms) => (step < DAY ? iso(toLocal(ms)).slice(11, step < MINUTE ? 19 : 16) : day(toLocal(ms)));
+  const next = (at) => steps[at + 1] ?? end;
+  return roving(h("div.steps", { role: "group", "aria-label": "Time axis" }, steps.map((x, at) =>
+    h(SAVED ? "span" : "button", { style: place(x, next(at) - x), ...(!SAVED && { onclick: () => select(x, next(at)), title: `Select this ${length(step)}` }) }, label(x)))));
 }
 
 function periodForm(now, period = {}) {
   const [since, until] = [period.since, period.until].map(Date.parse);
-  const input = (name, label) => h("input", { name, "aria-label": `${label} (UTC)`, placeholder: `${label} (UTC)`, value: now[name].replace("T00:00:00Z", ""), title: "A date such as 2026-03-03, a timestamp, or an age such as 2d", autocomplete: "off" });
+  const size = toLocal(until) - toLocal(since) || until - since;
+  const asDate = (text) => (toLocal(parseTime(text)) % DAY === 0 ? iso(toLocal(parseTime(text))).slice(0, 10) : text);
+  const input = (name, label) => h("input", { name, "aria-label": `${label} (${zone})`, placeholder: `${label} (${zone})`, value: asDate(now[name]), title: "A date such as 2026-03-03, a timestamp, or an age such as 2d", autocomplete: "off" });
   const button = (label, onclick, name) => h("button.small", { type: "button", onclick, "aria-label": name, title: name }, label);
   const form = h("form", { "aria-label": "Period" },
-    now.since && until > since && [button("‹", () => select(2 * since - until, since), "Previous period"), button("›", () => select(until, 2 * until - since), "Next period")],
+    now.since && until > since && [button("‹", () => select(later(since, -size), since), "Previous period"), button("›", () => select(until, later(until, size)), "Next period")],
     (now.since || now.until) && button("All times", () => select()),
     input("since", "Since"), input("until", "Until"), h("button.small", {}, "Apply"));
   onSubmit(form, (x) => show({ since: x.since.trim(), until: x.until.trim(), cause: "", snapshot: "" }));

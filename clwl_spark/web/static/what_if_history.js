@@ -3,6 +3,7 @@
 import { h } from "./dom.js";
 import { count, duration, time } from "./text.js";
 import { column, notice, numberColumn, table, verdict } from "./widgets.js";
+import { zone } from "./zone.js";
 
 const SIDES = ["before", "after"];
 const ALWAYS_SHOWN = { arrived: "Arrived on time", arrived_late: "Arrived late", waiting: "Still waiting", failed: "Failed" };
@@ -59,7 +60,7 @@ export function historySection({ progress, error, result }, hadOutage, start) {
     hadOutage && !result && notice("warn", "This period had an outage. Replay it to see whether the changes would have helped."),
     progress
       ? h("label.progress", {}, "Replaying the period ", h("progress", { max: progress.total || 1, value: progress.done || null }))
-      : h("form.rehearsal", { onsubmit }, timeField("start", "Start (UTC)", "optional"), timeField("end", "End (UTC)", "optional"), h("button.small", {}, "Replay the period")),
+      : h("form.rehearsal", { onsubmit }, timeField("start", `Start (${zone})`, "optional"), timeField("end", `End (${zone})`, "optional"), h("button.small", {}, "Replay the period")),
     error && notice("error", error),
     result && replayedPeriod(result));
 }

@@ -21,10 +21,12 @@ from clwl_spark.pipeline.route.hops.coverage import hops_missing_from
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import END, TimeRanges
+from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import HOPS, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import LEFT_AT
 from clwl_spark.tables.counts import FIRST_PUT
+from clwl_spark.tables.days import from_local, round_down, to_local
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.tables.timestamps import DAY, FIRST, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeOption, micros_before
@@ -72,18 +74,20 @@ def change_times(
     Raises:
         UsageError: they are invalid, or outside the days of the period's puts.
     """
-    days = TimeRanges.of([(_midnight(first_put), _midnight(last_put) + DAY)])
+    zone = lake_zone(lake)
+    next_midnight = from_local((to_local(last_put, zone) // DAY + 1) * DAY, zone)
+    days = TimeRanges.of([(max(round_down(first_put, DAY, zone), FIRST), next_midnight)])
     days &= TimeRanges.during(lake.span)
     # A change need not fit a snapshot that was replaced before the first put.
     starts = [ref.valid_from for ref in snapshot_catalog(lake).refs if ref.valid_from <= first_put]
     since = max([TimeRanges.during(lake.span).start, *starts])
     # A time of day in --end means its last occurrence before `anchor`.
     if start is not None:
-        since = micros_before("--start", start, days.end - 1)
+        since = micros_before("--start", start, days.end - 1, zone)
         anchor = since + DAY
     else:
-        anchor = _midnight(last_put) + DAY
-    until = END if end is None else micros_before("--end", end, anchor)
+        anchor = next_midnight
+    until = END if end is None else micros_before("--end", end, anchor, zone)
     if start is not None and until <= since:
         raise UsageError("--end is not later than --start")
     times = TimeRanges.of([(since, until)])

@@ -4,7 +4,7 @@
 -- column object_type: QUEUE or TOPIC
 -- column object_name: Queue name or topic string
 -- column object_qmgr: Object queue manager named by the put; blank = none
--- column hour: Start of the hour of put_time, UTC
+-- column hour: Start of the hour of put_time, in the lake's time zone
 -- column messages: All messages, including failed puts
 -- column bound: Messages bound to the route of an earlier message in their open or group
 -- column bound_share: bound / messages

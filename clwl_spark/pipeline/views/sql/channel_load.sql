@@ -4,15 +4,15 @@
 -- column qmgr: Sending queue manager
 -- column channel: Channel, or the transmission queue if the snapshot lacks its sender channel
 -- column dest_qmgr: Queue manager that the channel leads to
--- column hour: Start of the hour of put_time, UTC
+-- column hour: Start of the hour of put_time, in the lake's time zone
 -- column messages: Messages over the channel
 -- column share: Fraction of all messages that qmgr routed in that hour, including local ones
 -- column sized: Messages whose length is known
 -- column bytes: Sum of their msg_length; null = no length is known
 -- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
 -- column forwarded: Messages that qmgr received from another queue manager and sent on, as a gateway
--- column day: Start of the day of put_time, UTC
--- column put_date: Date of the puts in UTC. As a DATE, it is the same in every session time zone
+-- column day: Start of the day of put_time, in the lake's time zone
+-- column put_date: Date of the puts in the lake's time zone, whatever the session's is
 WITH put_rows AS (
   SELECT
     qmgr AS first_qmgr, put_seq, sized, bytes, 0 AS messages, 0 AS hop, qmgr, '' AS snapshot_id,

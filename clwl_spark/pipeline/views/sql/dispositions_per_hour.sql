@@ -1,8 +1,8 @@
 -- title: How many messages end where and why, hour by hour. It sums final_dispositions, and adds
 --   the messages that were rejected or not followed
 -- row: an hour, a snapshot, a putting queue manager, an object, and one way of ending
--- column day: Start of the day of put_time, UTC
--- column hour: Start of the hour of put_time, UTC
+-- column day: Start of the day of put_time, in the lake's time zone
+-- column hour: Start of the hour of put_time, in the lake's time zone
 -- column snapshot_id: Snapshot in effect at put_time; null = the messages were rejected
 -- column qmgr: Queue manager where the messages were put
 -- column object_type: QUEUE or TOPIC
@@ -26,7 +26,7 @@
 -- column last_put: Latest put_time
 -- column progress: As in final_dispositions, or rejected
 -- column longest_delay_seconds: Greatest delay_seconds among them (final_dispositions)
--- column put_date: Date of the puts in UTC. As a DATE, it is the same in every session time zone
+-- column put_date: Date of the puts in the lake's time zone, whatever the session's is
 WITH first_hops AS (
   -- Subtracting counts is much cheaper than joining outcomes to hops.
   SELECT put_time, snapshot_id, qmgr, object_type, object_name, object_qmgr, reason, last_put,

@@ -1,7 +1,7 @@
 -- title: How many messages `clwl route --hops` has followed to their end, hour by hour
 -- row: a snapshot and an hour
 -- column snapshot_id: Snapshot in effect at put_time
--- column hour: Start of the hour of put_time, UTC
+-- column hour: Start of the hour of put_time, in the lake's time zone
 -- column messages: Routed messages, including failed puts; each copy of a publication counts
 -- column not_followed: Messages whose later hops are missing, because they were routed without
 --   --hops, reached the hop limit, or were rejected at a later hop

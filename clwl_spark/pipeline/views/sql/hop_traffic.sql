@@ -1,7 +1,7 @@
 -- title: The choices of every queue manager, from the same counts as traffic. A forwarded message
 --   counts once on each hop. Hops that a message never reaches are left out
 -- row: one hop of a group of messages that were put in the same ten minutes and take the same path
--- column put_date: Date of the puts in UTC. As a DATE, it is the same in every session time zone
+-- column put_date: Date of the puts in the lake's time zone, whatever the session's is
 -- column put_time: Start of the ten minutes in which the messages were put
 -- column snapshot_id: Snapshot in effect at put_time
 -- column run_id: Run that routed them (runs); null = an earlier release

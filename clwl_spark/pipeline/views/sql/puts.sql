@@ -33,7 +33,7 @@
 -- column delay_seconds: As in final_dispositions
 -- column application: Application that put the message; null = unknown
 -- column evidence: confirmed or corrected if MQ's records decide the result, and otherwise predicted
--- column put_date: Date of the put in UTC. As a DATE, it is the same in every session time zone
+-- column put_date: Date of the put in the lake's time zone, whatever the session's is
 -- column final_reason: The same as reason, under its name in traffic
 -- column failure: Why is_harm is true: the cause, or REFUSED for a failed put that was not followed;
 --   null = no harm is known

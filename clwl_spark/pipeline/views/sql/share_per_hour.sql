@@ -3,7 +3,7 @@
 -- column object_type: QUEUE or TOPIC
 -- column object_name: Queue name or topic string
 -- column object_qmgr: Object queue manager named by the put; blank = none
--- column hour: Start of the hour of put_time, UTC
+-- column hour: Start of the hour of put_time, in the lake's time zone
 -- column dest_qmgr: Destination queue manager
 -- column channel: Channel used; null = delivered locally, or sent to a transmission queue named in
 --   a definition

@@ -1,5 +1,5 @@
 -- question: How many messages arrived each day, and how many did not?
--- answers: One row per day (UTC). Each subscriber's copy of a publication counts as a message.
+-- answers: One row per day. Each subscriber's copy of a publication counts as a message.
 --   arrival_rate leaves out publications without a subscriber. rejected counts invalid puts, which
 --   are not among the messages. `clwl ask causes` shows why messages did not arrive. arrived includes
 --   arrived_late, and not_arrived is waiting plus failed. These are predictions.

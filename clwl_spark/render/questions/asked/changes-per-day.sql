@@ -1,5 +1,5 @@
 -- question: How many configuration changes were made each day?
--- answers: One row per day (UTC) with changes. snapshots counts the valid snapshots that took
+-- answers: One row per day with changes. snapshots counts the valid snapshots that took
 --   effect. created, changed and deleted count the objects in configuration events.
 WITH told AS (
   SELECT date_trunc('DAY', valid_from) AS day, 'SNAPSHOT' AS change
