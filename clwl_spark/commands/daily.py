@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import reduce
 from operator import or_
 from pathlib import Path
@@ -102,7 +102,8 @@ class DailyOptions(Options):
     time_zone: str | None = flag(
         "--time-zone ZONE",
         "Time zone of the queue managers, such as UTC or Europe/Paris. It applies to the times in "
-        "dumps and records that have none. Default: the setting time_zone.",
+        "dumps and records that have none. Default: the setting time_zone, or else the lake's. "
+        "A lake keeps the first zone that it is given, and its dates are days of that zone.",
     )
     time_format: str | None = same_flag(load.LoadOptions, "time_format")
     hops: int | None = flag(
@@ -237,12 +238,13 @@ class DailyOptions(Options):
         from clwl_spark.job.load import Records
         from clwl_spark.job.settings import JobSettings
         from clwl_spark.paths.verdicts import Verdict
+        from clwl_spark.pipeline.time_zone import CallZones
 
-        zone = context.settings.stated_zone(self.time_zone)
+        zones = CallZones.of(context, self.time_zone)
         accepted = self.accepted()
         captures = None
         if self.has_topology:
-            ingesting = replace(self.ingesting(), time_zone=zone)
+            ingesting = replace(self.ingesting(), time_zone=zones.of_input)
             captures = Captures(
                 self.topology, ingesting.reading(), self.snapshot, bare_names(accepted), self.retire
             )
@@ -255,19 +257,20 @@ class DailyOptions(Options):
         records = None
         loading = self.loading()
         if loading:
-            loading = replace(loading, time_zone=zone)
+            loading = replace(loading, time_zone=zones.of_input, lake_zone=zones.of_dates)
             records = Records(self.records, loading.reading(), self.frame, loading.feed_period())
         gates = self.validating(outcomes=False).request()
         return JobSettings(
             captures,
             records,
             gates,
-            self.scope(),
+            self.scope(zones.of_dates),
             self.hops,
             self.report,
             None if self.fail_on == _NEVER else Verdict(self.fail_on),
             accepted,
             tables=self.table_options(),
+            zones=zones,
             on_failure=self.on_failure,
         )
 
@@ -333,16 +336,16 @@ class DailyOptions(Options):
             suite_parameters=self.suite_parameters,
         )
 
-    def scope(self) -> Scope:
-        """Parse --since."""
+    def scope(self, zone: tzinfo) -> Scope:
+        """Parse --since, whose date is a day of `zone`."""
         from clwl_spark.job.settings import Scope
-        from clwl_spark.time_options import is_age
+        from clwl_spark.time_options import TimeSpan, is_age
 
         if self.since == _CHANGED:
             return Scope(includes_changes=True)
         if self.since == _ALL:
             return Scope()
-        return Scope(self.period_read(), includes_changes=is_age(self.since))
+        return Scope(TimeSpan.parse(self.since, None, zone), includes_changes=is_age(self.since))
 
     def period_read(self) -> TimeSpan:
         """Return the period of --since, by which the engine is chosen."""
@@ -410,7 +413,8 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
     if result.outages:
         yield from text.outage_lines(result.outages.result)
         if result.outages.result.rows and times:
-            days = (f"--since={times[0].date()}", f"--until={times[-1].date() + timedelta(days=1)}")
+            dates = [time.astimezone(context.zone).date() for time in times]
+            days = (f"--since={dates[0]}", f"--until={dates[-1] + timedelta(days=1)}")
             command = context.command_line("what-if", "--method=history", *days, "--change=MQSC")
             yield f"To test a fix: {command}"
     yield from _failure_parts(context, result)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
+from zoneinfo import ZoneInfo
 
 from clwl_spark.commands.base.options import Options, flag, switch
 from clwl_spark.commands.base.runner import Common, load_settings, open_screen
@@ -74,9 +75,8 @@ def run(settings: Settings, options: DdlOptions) -> DdlScript:
     creates = create_statements(location, in_catalog=in_catalog)
     alters = _alter_statements(location, options, in_catalog=in_catalog)
     if in_catalog:
-        return DdlScript(
-            location, creates, alters, create_schema_statement(location), view_statements(location)
-        )
+        views = view_statements(location, ZoneInfo(settings.time_zone or "UTC"))
+        return DdlScript(location, creates, alters, create_schema_statement(location), views)
     return DdlScript(location, creates, alters)
 
 

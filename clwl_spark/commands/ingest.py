@@ -76,7 +76,7 @@ class IngestOptions(Options):
     time_zone: str | None = flag(
         "--time-zone ZONE",
         "The time zone of the queue managers, such as Europe/Paris. It applies to --valid-from "
-        "captured, and to ALTDATE and ALTTIME. Default: the setting time_zone.",
+        "captured, and to ALTDATE and ALTTIME. Default: the setting time_zone, or else the lake's.",
     )
     keep_missing: bool = switch(
         "--keep-missing",
@@ -148,12 +148,17 @@ def run(context: Context, options: IngestOptions) -> IngestSummary:
     """Read MQSC, dumps and DISPLAY output into a snapshot, merging with what it already has."""
     from clwl_spark.job.ingest import ingest_files
     from clwl_spark.pipeline.ingest.gaps import GapPolicy
+    from clwl_spark.pipeline.time_zone import CallZones
 
-    options = replace(options, time_zone=context.settings.stated_zone(options.time_zone))
+    zones = CallZones.of(context, options.time_zone)
+    options = replace(options, time_zone=zones.of_input)
     policy = None
     if options.keep_missing:
         policy = GapPolicy.of(context.settings, options.accept, options.retire)
-    return ingest_files(context, options.paths, options.snapshot, options.reading(), policy=policy)
+    reading = options.reading()
+    summary = ingest_files(context, options.paths, options.snapshot, reading, policy=policy)
+    zones.remember(context.lake)
+    return summary
 
 
 def show(_context: Context, _options: IngestOptions, summary: IngestSummary) -> TextParts:

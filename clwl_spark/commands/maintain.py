@@ -82,7 +82,8 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
 
     lake, keep, dry_run = context.lake, options.keep, options.dry_run
     zones = CallZones.of(context)
-    before = None if options.expire_before is None else parse_expiry(options.expire_before)
+    zone = zones.of_dates
+    before = None if options.expire_before is None else parse_expiry(options.expire_before, zone)
     require_own(lake, TABLES.values())
     if not dry_run:
         zones.remember(lake)

@@ -131,8 +131,8 @@ class ValidateOptions(flags.PeriodOptions):
             suite_parameters=self.suite_parameters,
         )
 
-    def request(self) -> GateRequest:
-        """Return what to check, and where the results go."""
+    def request(self, context: Context | None = None) -> GateRequest:
+        """Return what to check, and where the results go. A period needs the lake's `context`."""
         from clwl_spark.job.validate import GateRequest
 
         return GateRequest(
@@ -140,7 +140,7 @@ class ValidateOptions(flags.PeriodOptions):
             snapshot=self.snapshot,
             outcomes=self.outcomes,
             observed=self.observed,
-            span=self.span,
+            span=self.span_in(context.zone) if context else self.span,
             suite_table=self.suite_table,
             html=self.html,
             on_failure=self.on_failure,
@@ -193,7 +193,7 @@ def run(context: Context, options: ValidateOptions) -> ValidationReport:
     """
     from clwl_spark.job.validate import validate
 
-    return validate(context, options.request())
+    return validate(context, options.request(context))
 
 
 def show(_context: Context, options: ValidateOptions, report: ValidationReport) -> TextParts:
@@ -237,7 +237,7 @@ def main(common: Common, options: ValidateOptions) -> int:
         # This loads Great Expectations.
         from clwl_spark.job.validate import deliver_report, run_gates
     with open_lake(common, options) as (context, screen):
-        request = options.request()
+        request = options.request(context)
         with showing_progress(context, screen, "validating") as reporting:
             report = run_gates(reporting, request)
         screen.document(report.to_json())

@@ -80,6 +80,9 @@ def _store_input(context: Context, settings: JobSettings) -> DailyResult:
         gates = validate_new_snapshots(current, settings.gates, summary)
     with _step(context, "load") as current:
         loaded, load_error = load_records(current, settings.records)
+        has_accepted_input = ingested or loaded or current.lake.exists(MESSAGES.name)
+        if has_accepted_input and not load_error:
+            settings.zones.remember(current.lake)
         # The gates or the new puts may show that missing dumps were filled in wrongly. The captures
         # are then ingested and validated again.
         if ingested:

@@ -14,6 +14,7 @@ from clwl_spark.job.topology_tables import TableOptions
 from clwl_spark.job.validate import GateRequest
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.pipeline.ledger.journal import Changes
+from clwl_spark.pipeline.time_zone import CallZones
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 
@@ -74,4 +75,5 @@ class JobSettings:
     fail_on: Verdict | None = Verdict.UNKNOWN
     accept: Sequence[str] = ()
     tables: TableOptions = field(default_factory=TableOptions)
+    zones: CallZones = field(default_factory=CallZones)
     on_failure: str | None = None

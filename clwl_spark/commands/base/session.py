@@ -187,6 +187,11 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
             require_schema(lake.spark, settings.catalog, makes=tables.needs is None)
         if tables.needs is None or tables.writes:
             require_own_place(lake, tables.writes)
+        # The commands that read input store the zone themselves, once they have accepted it.
+        if settings.time_zone and tables.writes and tables.needs and lake.exists(tables.needs):
+            from clwl_spark.pipeline.time_zone import CallZones
+
+            CallZones.of(context).remember(lake)
         with reporting_lineage(name, lake, reads) if settings.lineage else nullcontext():
             yield
 

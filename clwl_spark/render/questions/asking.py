@@ -131,7 +131,8 @@ def answer_from_account(
         inquiry.lake, questions, get_rule_set, inquiry.counts, inquiry.completed
     ) as frames:
         for question in questions:
-            result = replace(running.run_question(frames, question, limit), period=account.period)
+            result = running.run_question(frames, question, limit, inquiry.context.zone)
+            result = replace(result, period=account.period)
             answers[question.name] = QueryAnswer(_with_doubts(result, account.doubts))
     return answers
 
@@ -158,7 +159,7 @@ def _answers(
             # selects them too. The result must name the original query, by which the caller finds
             # it.
             with_kept = with_kept_columns(question, lambda: read_kept_types(context.lake))
-            result = running.run_question(frames, with_kept, limit)
+            result = running.run_question(frames, with_kept, limit, context.zone)
             yield replace(result, question=question, note=" ".join(filter(None, notes)))
 
 

@@ -8,6 +8,7 @@ messages of a period.
 
 from collections import Counter
 from dataclasses import dataclass, field
+from datetime import tzinfo
 from typing import Final
 
 from pyspark.sql import DataFrame
@@ -112,7 +113,7 @@ def read_trust(counts: Counts, dispositions: DispositionCounts) -> Trust:
     return Trust(confirmed, predicted, mismatches)
 
 
-def count_evidence(results: DataFrame) -> DataFrame:
+def count_evidence(results: DataFrame, zone: tzinfo) -> DataFrame:
     """Sum the decided messages to rows of `recorded_counts`."""
     decided = results.where(F.col(EVIDENCE) != Evidence.PREDICTED.value)
     # Count each message on its real path. HELD_PATH_ID is null if it keeps the predicted one.
@@ -122,7 +123,7 @@ def count_evidence(results: DataFrame) -> DataFrame:
         for kind in (Evidence.CONFIRMED, Evidence.CORRECTED)
     )
     # Each message becomes a row of counts for its ten-minute bucket, and those rows are summed.
-    rows = single_counts(decided, [*COUNT_KEY, FIRST_PUT, EVIDENCE]).groupBy(*COUNT_KEY)
+    rows = single_counts(decided, [*COUNT_KEY, FIRST_PUT, EVIDENCE], zone).groupBy(*COUNT_KEY)
     return rows.agg(F.min(FIRST_PUT).alias(FIRST_PUT), *totals).select(*RECORDED_COUNTS.names)
 
 
