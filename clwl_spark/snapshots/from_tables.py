@@ -1,6 +1,7 @@
 """Read a cluster configuration from CSV, Parquet or Delta tables that have clwl's table names."""
 
 import io
+import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
@@ -148,9 +149,11 @@ def read_table_files(files: Sequence[Path], encoding: str | None) -> pa.Table:
             advice += "every other line"
             if file.suffix.lower() == _PARQUET:
                 advice = "Export it again"
+            # Arrow quotes the whole row, with the values of the user's own columns.
+            cause = re.sub(r"(?s)(columns, got \d+):.*", r"\1", str(error))
             raise IngestError(
-                f"{source_name(file)} cannot be read as a table ({error}). {advice}"
-            ) from error
+                f"{source_name(file)} cannot be read as a table ({cause}). {advice}"
+            ) from None
     return _concatenated(parts)
 
 
@@ -230,7 +233,8 @@ def _read_csv(file: Path, encoding: str | None) -> pa.Table:
         strings_can_be_null=True,
         quoted_strings_can_be_null=False,
     )
-    return pyarrow.csv.read_csv(io.BytesIO(f"{text}\n".encode()), None, syntax, as_text)
+    in_order = pyarrow.csv.ReadOptions(use_threads=False)  # Only then does an error name its row.
+    return pyarrow.csv.read_csv(io.BytesIO(f"{text}\n".encode()), in_order, syntax, as_text)
 
 
 def _columns_by_name(rows: pa.Table, file: Path) -> dict[str, pa.ChunkedArray]:

@@ -25,6 +25,7 @@ from numpy.typing import NDArray
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.read.records import hash_of_record
 from clwl_spark.mq.traffic.read import RejectedRecord
 from clwl_spark.tables import (
     MESSAGES,
@@ -50,7 +51,7 @@ from clwl_spark.traffic.spool import (
     table_slices,
 )
 from clwl_spark.traffic.tabular.cells import ReadOptions
-from clwl_spark.traffic.tabular.file_table import LoadReject, hash_of_record, replace_surrogates
+from clwl_spark.traffic.tabular.file_table import LoadReject, replace_surrogates
 from clwl_spark.traffic.tabular.mapping import FieldMapping
 
 WHEN_WHOLE: Final = "it is taken when it is whole"

@@ -6,6 +6,7 @@ from support.mq_output.secret_scripts import SCRIPTS, SENDER
 
 from clwl_spark.analyses.mqsc.statements import statements_in
 from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.read.texts import parse_file
 
 
 @pytest.mark.parametrize("script", SCRIPTS)
@@ -31,3 +32,12 @@ def test_a_secret_is_neither_quoted_nor_stored(script):
 )
 def test_other_text_is_left_alone(text):
     assert without_passwords(text) == text
+
+
+@pytest.mark.parametrize(
+    "text", ["my password is hush\n", '{"qmgr": "QM1", "card": "hush"}\n', '{"card": "hush", "pay']
+)
+def test_a_file_that_is_not_from_mq_is_rejected_without_its_text(text):
+    reading = parse_file(text, "file", "QM1")
+    assert reading.rejects
+    assert "hush" not in str(reading.rejects)

@@ -11,7 +11,8 @@ from traffic.tables_of_puts import AT, rejected, table
 
 import clwl_spark as cw
 from clwl_spark.cli import main
-from clwl_spark.errors import UsageError
+from clwl_spark.errors import IngestError, UsageError
+from clwl_spark.snapshots.from_tables import read_table_files
 
 CARD = "4111-0000-0000-0002"
 HEADER = "qmgr,object_name,put_time,card,payload\n"
@@ -112,3 +113,13 @@ def test_no_table_or_output_has_a_rejects_values_and_expiry_deletes_it(tmp_path,
         assert len(stored("load_rejects")) == len(inputs)
         opened.maintain(expire_before="2026-09-15")
     assert stored("load_rejects") == []
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("row", ["QM1,B,hush,more", 'QM1,"B,hush'])
+def test_the_error_about_a_malformed_topology_row_names_it_without_its_values(tmp_path, row):
+    file = tmp_path / "queues.csv"
+    file.write_text(f"qmgr,queue,owner\nQM1,A,somebody\n{row}\n")
+    with pytest.raises(IngestError, match="#3") as caught:
+        read_table_files([file], None)
+    assert "hush" not in str(caught.value)

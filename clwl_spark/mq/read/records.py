@@ -4,6 +4,7 @@ Treat all of them as immutable. Those that exist once per object are not declare
 frozen instances take several times as long to create and to pickle.
 """
 
+import hashlib
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -17,6 +18,11 @@ Key = tuple[str, str]
 """Kind and name of an object."""
 
 MAX_REJECT_TEXT = 200
+
+
+def hash_of_record(text: str) -> str:
+    """Return the SHA-256 of a rejected record's start, to keep instead of text that is not MQ's."""
+    return hashlib.sha256(text[:MAX_REJECT_TEXT].encode(errors="replace")).hexdigest()
 
 
 BESIDE = "BESIDE"

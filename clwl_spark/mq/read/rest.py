@@ -32,7 +32,9 @@ from clwl_spark.mq.read.records import (
     SkippedOutput,
     UnreadableText,
     format_attributes,
+    hash_of_record,
 )
+from clwl_spark.mq.syntax import KEYWORDS
 from clwl_spark.mq.vocabulary import RULE_TYPES
 from clwl_spark.text import limits
 from clwl_spark.text.parsers import DECODER
@@ -392,7 +394,8 @@ def _salvage_items(text: str, at: int) -> list[JsonItem]:
         "skipped. Export the file again"
     )
     # The marker's line is 0 for now. `_item_events` sets it from the offset.
-    broken = UnreadableText(0, near, reason)
+    # Without one of MQ's lists, the JSON may be anything of the user's.
+    broken = UnreadableText(0, near if match else hash_of_record(near), reason)
     return [*items, JsonItem(offset, list_name, broken)]
 
 
@@ -603,6 +606,8 @@ def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]
             yield DisplayObject(line, kind, attributes)
         elif attributes:
             text = format_attributes(attributes)
+            if not attributes.keys() <= KEYWORDS:  # These may be the user's own fields.
+                text = hash_of_record(text)
             yield UnreadableText(
                 line, text, "an object in this REST API reply has no name attribute"
             )

@@ -41,6 +41,7 @@ from clwl_spark.mq.read.records import (
     StatementError,
     UnreadableText,
     format_attributes,
+    hash_of_record,
 )
 from clwl_spark.mq.read.scan import opens_session
 from clwl_spark.mq.read.values import USED
@@ -207,6 +208,7 @@ _MEANINGFUL: Final = USED - {"QMNAME", "STATUS", "LISTENER", "PORT", "IPADDR", "
 """Attributes that rows are made of. Those left out are also in the output of other programs."""
 _ENDS_IN_VALUE: Final = re.compile(r'\)(?:\s++[A-Z]++)*+[\s+;|"-]*+$')
 _COMMENT: Final = re.compile(r"\s*+(?:#|//\*|:\s*+\*)")
+_MQ_MESSAGE: Final = re.compile(r"\b(?:AMQ\d{4}|CSQ\w\d{3})|Process\(", re.IGNORECASE)
 _SURROUNDED_COMMAND: Final = "the command has other text around it; put it on a line of its own"
 
 
@@ -224,7 +226,11 @@ def reject_unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
         reason = "not an MQSC command; expected an MQSC script, a dump, DISPLAY output or REST JSON"
         # A command with other text around it has a more specific reason, so that is tried first.
         return reject_unread_lines(events, source)[:1] or [
-            _line_reject(source, event, reason) for event in most_like_mqsc[:1]
+            _line_reject(source, event, reason)
+            if _stray_line_reason(event.text) or _MQ_MESSAGE.search(event.text)
+            # Any file can end up among the dumps, such as an export of payments.
+            else Reject(source, event.line, hash_of_record(event.text), reason)
+            for event in most_like_mqsc[:1]
         ]
     reasons = ((event, _stray_line_reason(event.text)) for event in other_lines)
     return [_line_reject(source, event, reason) for event, reason in reasons if reason]

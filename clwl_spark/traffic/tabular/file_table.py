@@ -1,6 +1,5 @@
 """The table that the readers of CSV, JSON and typed files return, and their rejects and errors."""
 
-import hashlib
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
@@ -46,11 +45,6 @@ class LoadReject:
     line: int
     hash: str
     reason: str
-
-
-def hash_of_record(text: str) -> str:
-    """Return the SHA-256 of the start of a rejected record, by which it can be recognized again."""
-    return hashlib.sha256(text[:MAX_REJECT_TEXT].encode(errors="replace")).hexdigest()
 
 
 def replace_surrogates(text: str) -> str:
