@@ -33,18 +33,18 @@ class IngestOptions(Options):
         kind=list[str],
         parse=parse_locations,
     )
-    snapshot: str = flag(
+    snapshot: str | None = flag(
         "--snapshot ID",
-        "Required: a name for the snapshot (the stored copy of the cluster's configuration) that "
-        "the files become, such as monday.",
-        default=REQUIRED,
+        "A name for the snapshot (the stored copy of the cluster's configuration) that the files "
+        "become, such as monday. If it exists, the files are added to it. Default: their capture "
+        "time and a hash.",
         not_blank=True,
     )
     valid_from: str | datetime | None = flag(
         "--valid-from T",
         "The time from which this configuration applies to messages: ISO 8601 with Z or an "
-        "offset, or the word captured for the time when the files were captured. Default: now "
-        "for a new snapshot; an existing one keeps its time.",
+        "offset, or the word captured for the time when the files were captured. Default: "
+        "captured, or now with --base. An existing snapshot keeps its time.",
     )
     observer: str | None = flag(
         "--observer QM",
@@ -75,14 +75,10 @@ class IngestOptions(Options):
     )
     time_zone: str | None = flag(
         "--time-zone ZONE",
-        "The time zone of the queue managers, such as Europe/Paris. It applies to --valid-from "
-        "captured, and to ALTDATE and ALTTIME. Default: the setting time_zone, or else the lake's.",
+        "The time zone of the queue managers, such as Europe/Paris. It applies to the time of a "
+        "dump, and to ALTDATE and ALTTIME. Default: the setting time_zone, or else the lake's.",
     )
-    keep_missing: bool = switch(
-        "--keep-missing",
-        "Compare the files with the previous snapshot, as `clwl daily` does. A queue manager whose "
-        "dump is missing, failed or cut short keeps its last known definitions.",
-    )
+    keep_missing: bool = switch("--keep-missing", "This has no effect.")
     accept: Sequence[str] = flag(
         "--accept QM",
         "Take this queue manager's files as they are, although its dump seems missing, cut short "
@@ -102,14 +98,11 @@ class IngestOptions(Options):
     def __post_init__(self) -> None:
         from clwl_spark.snapshots.in_memory import check_snapshot_name
 
-        check_snapshot_name(self.snapshot)
-        if self.accept and not self.keep_missing:
-            raise UsageError("--accept needs --keep-missing")
-        if self.retire and not self.keep_missing:
-            raise UsageError("--retire needs --keep-missing")
-        if self.keep_missing and self.base:
+        if self.snapshot is not None:
+            check_snapshot_name(self.snapshot)
+        if self.base and (self.accept or self.retire):
             raise UsageError(
-                "--keep-missing cannot be combined with --base, which keeps everything"
+                "--accept and --retire cannot be combined with --base, which keeps everything"
             )
         self.reading()
 
@@ -144,19 +137,23 @@ class IngestOptions(Options):
         return TableAccess(writes=writes, is_much=may_be_large(self.paths))
 
 
-def run(context: Context, options: IngestOptions) -> IngestSummary:
-    """Read MQSC, dumps and DISPLAY output into a snapshot, merging with what it already has."""
-    from clwl_spark.job.ingest import ingest_files
-    from clwl_spark.pipeline.ingest.gaps import GapPolicy
+def run(context: Context, options: IngestOptions, *, is_collected: bool = False) -> IngestSummary:
+    """Read MQSC, dumps and DISPLAY output into a snapshot, merging with what it already has.
+
+    Args:
+        is_collected: store exactly these files, because an inventory has said who is missing.
+    """
+    from clwl_spark.job.ingest import Captures, merge_files
+    from clwl_spark.job.ingest_step import ingest_files
     from clwl_spark.pipeline.time_zone import CallZones
 
     zones = CallZones.of(context, options.time_zone)
-    options = replace(options, time_zone=zones.of_input)
-    policy = None
-    if options.keep_missing:
-        policy = GapPolicy.of(context.settings, options.accept, options.retire)
-    reading = options.reading()
-    summary = ingest_files(context, options.paths, options.snapshot, reading, policy=policy)
+    reading = replace(options, time_zone=zones.of_input).reading()
+    if is_collected and options.snapshot:
+        summary = merge_files(context, options.paths, options.snapshot, reading)
+    else:
+        files = Captures(options.paths, reading, options.snapshot, options.accept, options.retire)
+        summary = ingest_files(context, files)
     zones.remember(context.lake)
     return summary
 
@@ -218,13 +215,17 @@ def notes(_options: IngestOptions, summary: IngestSummary) -> list[str]:
 def main(common: Common, options: IngestOptions) -> int:
     """Read MQ configuration (dmpmqcfg, MQSC, DISPLAY output) into a snapshot.
 
+    The files of a new snapshot are the whole estate, as in clwl daily. A queue manager whose dump
+    is missing, failed or cut short keeps its last known definitions, with a doubt. Use --retire if
+    it no longer exists.
+
     Invalid records are reported on standard error, and the rest is loaded. With --base, the files
     need only contain a change, such as an ALTER, DELETE or SUSPEND command or newer DISPLAY
     CHSTATUS output.
 
     [bold]Examples[/bold]
 
-    clwl ingest dumps/ --lake build/lake --snapshot monday --valid-from captured
+    clwl ingest dumps/ --lake build/lake --snapshot monday
 
     clwl ingest exports/ --lake build/lake --snapshot monday --valid-from 2026-09-14T06:00:00Z
 

@@ -6,6 +6,7 @@ moment. The copy is derived, so it is dropped as soon as another capture is the 
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 import pyarrow.compute as pc
 
@@ -22,11 +23,22 @@ from clwl_spark.snapshots.catalog import EARLIER, SnapshotHead, snapshot_catalog
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import outermost_times
+from clwl_spark.store.properties import read_property, write_property
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import ACTIONS, CAPTURES, MESSAGES, SNAPSHOTS, STATUS_TABLES, VIEWS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, LAST, WRONG_CLOCK, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
+
+_STATED_START: Final = "stated_start"
+"""The property with the start, in microseconds, that the user has given the first snapshot."""
+
+
+def record_stated_start(lake: Lake, snapshot_id: str) -> None:
+    """Note that the user has said when a snapshot starts, so that it serves no earlier puts."""
+    first = _first_capture(lake)
+    if first and first.snapshot_id == snapshot_id:
+        write_property(lake, _STATED_START, str(first.valid_from))
 
 
 def serve_earlier_puts(lake: Lake) -> bool:
@@ -38,8 +50,7 @@ def serve_earlier_puts(lake: Lake) -> bool:
     if not drop_outdated_copy(lake):
         return False
     first_capture = _first_capture(lake)
-    # Only a snapshot with a capture log is copied. One from a plain ingest starts when the user
-    # said that it does.
+    # Only a snapshot with a capture log is known to be the whole estate.
     if first_capture is None or not read_log(lake, first_capture.snapshot_id):
         return True
 
@@ -48,6 +59,8 @@ def serve_earlier_puts(lake: Lake) -> bool:
     # LAST means that no put needs a copy. A copy makes all later puts stale. They cannot be routed
     # again if old messages were deleted or a state was imported, so then there is none either.
     if first_put == LAST or horizon(lake) or imported_before(lake):
+        return True
+    if read_property(lake, _STATED_START) == str(first_capture.valid_from):
         return True
 
     # The existing copy starts too late, so it is replaced by one that starts earlier.

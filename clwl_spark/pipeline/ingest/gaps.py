@@ -326,12 +326,22 @@ class GapSearch:
         # The archive shows that it comes back after this absence.
         if qmgr in self.policy.returning:
             return CaptureState.MISSING
+        if self._is_other_estate and qmgr not in self.policy.accepted:
+            return CaptureState.RETIRED
         # Nothing names it, but that is no proof, because an idle channel has no status. If the user
         # has accepted it or puts could go to it, it is retired only if the full repositories
         # confirm that.
         is_needed = qmgr in self.policy.accepted or self._was_destination(qmgr)
         is_unproven = is_needed and not self._has_left_its_clusters(qmgr)
         return CaptureState.MISSING if is_unproven else CaptureState.RETIRED
+
+    @cached_property
+    def _is_other_estate(self) -> bool:
+        """Whether the capture has no queue manager and no cluster in common with the one before."""
+        clusters = distinct(self.tables[CLUSTER_CHANNELS.name], c.CLUSTER)
+        earlier_clusters = distinct(self.previous.table(CLUSTER_CHANNELS.name), c.CLUSTER)
+        named = self._named_qmgrs | self.defined | distinct(self.tables[QUEUES.name], c.RQMNAME)
+        return bool(clusters) and not (clusters & earlier_clusters or named & self.previous.defined)
 
     def _was_destination(self, qmgr: str) -> bool:
         """Return whether puts could go to it, so that dropping it would hide their failures.

@@ -5,7 +5,7 @@ definitions (see `gaps`). A capture that is stored again becomes a new *revision
 (see `revisions`).
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -18,9 +18,10 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import IngestError, LakeStateError, first_names
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.mq.read.captures import DUMP
+from clwl_spark.mq.read.captures import DUMP, SCRIPT
 from clwl_spark.mq.read.records import DISPUTES, Reject
 from clwl_spark.mq.read.texts import FileReading, parse_file
+from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
 from clwl_spark.pipeline.ingest import ingest
 from clwl_spark.pipeline.ingest.gaps import GapPolicy, GapSearch
 from clwl_spark.pipeline.ingest.last_known import last_known_rows, last_known_scripts
@@ -31,6 +32,7 @@ from clwl_spark.pipeline.snapshots.capture_time import Start, files_time, usable
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
 from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.input_files import Sources, read_with_notes
 from clwl_spark.snapshots.inspection import Inspection, inspect_parsed
 from clwl_spark.snapshots.qmgr_rows import row_key
@@ -43,7 +45,7 @@ from clwl_spark.snapshots.reading import (
     reject_rows,
 )
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CAPTURES, INGEST_REJECTS, MESSAGES, SNAPSHOTS
+from clwl_spark.tables import CAPTURES, DEFINITIONS, INGEST_REJECTS, MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.time_options import TimeSpan
 
@@ -226,12 +228,55 @@ def _revisions_at(revisions: Revisions, start: datetime) -> Revisions:
     return Revisions(revisions.lake, nightly.snapshot_id)
 
 
+def supplied_dumps(
+    lake: Lake, sources: Sources, name: str, options: ingest.IngestSettings, policy: GapPolicy
+) -> dict[str, QmgrCapture]:
+    """Return the queue managers that some files define completely, if a snapshot lacks any."""
+    if not incomplete_captures(read_log(lake, name).values()):
+        return {}
+    revisions = Revisions(lake, name)
+    readings, _ = read_with_notes(sources, ignore_progress)
+    files = CaptureFiles.of(sources, readings, options.zone)
+    tables = read_snapshot(readings, name).tables
+    search = _gap_search(revisions, tables, files, _default_start(revisions).time, policy)
+    return {new.qmgr: new for new in search.captures() if new.state == CaptureState.COMPLETE}
+
+
+def drop_last_known(lake: Lake, name: str, qmgrs: Collection[str]) -> None:
+    """Remove what fills the gaps of some queue managers, before their own dumps are merged in.
+
+    A merge deletes nothing, so it would keep the objects that they no longer have.
+    """
+    gaps = [gap.qmgr for gap in read_log(lake, name).values() if gap.is_gap and gap.qmgr in qmgrs]
+    if not gaps:
+        return
+    tables = ingest.snapshot_tables(lake, name, merging=True)
+    is_of_gap = pc.field(c.QMGR).isin(gaps)
+    for table in {*DEFINING_TABLES, DEFINITIONS.name}:
+        has_displays = c.OBSERVER in tables[table].column_names
+        is_kept = (
+            is_of_gap & (pc.field(c.OBSERVER) == DEFAULT_OBSERVER) if has_displays else is_of_gap
+        )
+        tables[table] = tables[table].filter(~is_kept)
+    is_about_dump = pc.field(c.SUBJECT).isin([DUMP, SCRIPT])
+    tables[CAPTURES.name] = tables[CAPTURES.name].filter(~(is_of_gap & is_about_dump))
+    head = lake.read(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])
+    commit_snapshots(lake, inspect_tables(lake, name, tables), head)
+
+
+def incomplete_captures(captures: Iterable[QmgrCapture]) -> tuple[QmgrCapture, ...]:
+    """Select the gaps, and the queue managers that are accepted or retired."""
+    return tuple(capture for capture in captures if capture.state != CaptureState.COMPLETE)
+
+
 def store_tables(
     lake: Lake, captured: Tables, name: str, start: datetime | None, source: str, policy: GapPolicy
-) -> StoredCapture:
+) -> StoredCapture | None:
     """Store a capture that is given as validated topology tables, and not as files.
 
     As in `ingest_capture`, a queue manager that is missing keeps its last known definitions.
+    Return None, and store nothing, if the tables can simply replace the rows of a snapshot of that
+    name, because neither lacks a queue manager.
     """
     revisions = Revisions(lake, name)
     start = start or _default_start(revisions).time
@@ -241,6 +286,9 @@ def store_tables(
         tables[table] = rows.select(schema.names).cast(schema)
     search = _gap_search(revisions, dict(tables), CaptureFiles(), start, policy)
     captures = search.captures()
+    is_only_revision = revisions.latest is not None and revisions.latest.snapshot_id == name
+    if is_only_revision and not incomplete_captures([*captures, *read_log(lake, name).values()]):
+        return None
     for capture in captures:
         # `kept_from` names the earlier snapshot whose definitions fill this queue manager's gap.
         if capture.kept_from:
@@ -445,7 +493,7 @@ def _store(
         times: when its statuses were taken, and the zones of its local times.
     """
     lake = revisions.lake
-    incomplete = tuple(capture for capture in captures if capture.state != CaptureState.COMPLETE)
+    incomplete = incomplete_captures(captures)
     tables = _with_failed_dumps(tables, captures)
 
     # If the latest revision has the same start and content, only its time zone is updated. But if a

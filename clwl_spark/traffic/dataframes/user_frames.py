@@ -25,6 +25,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.ingest.earlier_puts import record_stated_start
 from clwl_spark.pipeline.ingest.gaps import GapPolicy
 from clwl_spark.pipeline.ingest.whole_capture import store_tables
 from clwl_spark.pipeline.ledger.run_record import RunSummary
@@ -112,7 +113,7 @@ class FrameIngestResult:
     Attributes:
         rows: its rows, by table.
         changed: false if the snapshot already had exactly these rows.
-        captures: with `keep_missing`, the queue managers that are missing, retired or accepted.
+        captures: the queue managers that are missing, retired or accepted.
     """
 
     snapshot_id: str
@@ -190,16 +191,20 @@ def ingest_frames(
     # The inspection also shows which tables differ from the stored snapshot (`changed_content`).
     # CONTENT, below, names the tables that make up a snapshot.
     inspection = checked_frames(lake, tables, snapshot, fields)
+    result = None
     if policy:
         # Missing queue managers are filled in as for ingested files, which needs the rows in Arrow.
         arrow_tables = {name: to_arrow(inspection.frames[name]) for name in tables}
-        return _ingest_with_gaps(lake, arrow_tables, snapshot, start, policy)
-
-    changed = bool(inspection.changed_content)
-    row = _snapshot_row(lake, snapshot, start, has_changed=changed)
-    written = commit_snapshots(lake, inspection, snapshot_frame(lake, row))
-    counts = {table: written[table] for table in CONTENT if table in written}
-    return FrameIngestResult(snapshot, counts, changed)
+        result = _ingest_with_gaps(lake, arrow_tables, snapshot, start, policy)
+    if result is None:
+        changed = bool(inspection.changed_content)
+        row = _snapshot_row(lake, snapshot, start, has_changed=changed)
+        written = commit_snapshots(lake, inspection, snapshot_frame(lake, row))
+        counts = {table: written[table] for table in CONTENT if table in written}
+        result = FrameIngestResult(snapshot, counts, changed)
+    if policy and start:
+        record_stated_start(lake, result.snapshot_id)
+    return result
 
 
 def _ingest_with_gaps(
@@ -208,9 +213,12 @@ def _ingest_with_gaps(
     snapshot: str,
     start: datetime | None,
     policy: GapPolicy,
-) -> FrameIngestResult:
+) -> FrameIngestResult | None:
     """Store tables as a snapshot, with the last known definitions of missing queue managers."""
-    snapshot, inspection, captures = store_tables(lake, tables, snapshot, start, SOURCE, policy)
+    stored = store_tables(lake, tables, snapshot, start, SOURCE, policy)
+    if stored is None:
+        return None
+    snapshot, inspection, captures = stored
     counts = {name: count for name, count in inspection.rows.items() if name in CONTENT}
     reported = [capture.to_json() for capture in captures]
     return FrameIngestResult(snapshot, counts, bool(inspection.changed_content), reported)
