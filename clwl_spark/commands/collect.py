@@ -252,7 +252,7 @@ def ingest_collection(context: Context, collection: Collection) -> Collection:
     files = ingest.IngestOptions(
         [replies.folder], name, replies.started, time_zone=options.time_zone
     )
-    summary = ingest.run(context, files)
+    summary = ingest.run(context, files, is_collected=True)
     return replace(collection, snapshot_id=name, ingest=summary, last_known=tuple(kept))
 
 

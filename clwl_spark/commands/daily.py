@@ -108,8 +108,8 @@ class DailyOptions(Options):
     time_format: str | None = same_flag(load.LoadOptions, "time_format")
     hops: int | None = flag(
         "--hops N",
-        f"Follow each message through up to N queue managers. Default: {DAILY_HOPS}, or the lake's "
-        "earlier limit if that is higher.",
+        "Follow each message through up to N queue managers. Default: the lake's limit, or "
+        f"{DAILY_HOPS} if it has none.",
         kind=int,
     )
     gates: Sequence[Path] = flags.gates()
@@ -292,14 +292,12 @@ class DailyOptions(Options):
 
     def ingesting(self) -> ingest.IngestOptions:
         """Return the options of the step `ingest`. Without --snapshot, the job chooses the name."""
-        snapshot = "unnamed" if self.snapshot is None else self.snapshot
         return ingest.IngestOptions(
             self.topology,
-            snapshot,
+            self.snapshot,
             "captured",
             self.observer,
             time_zone=self.time_zone,
-            keep_missing=True,
             member=self.member,
         )
 

@@ -207,7 +207,7 @@ SNAPSHOT_REPLACEMENTS: Final = Table(
 )
 CAPTURE_LOG: Final = Table(
     "capture_log",
-    "One row per queue manager in a snapshot of daily or --keep-missing, and per gap of collect",
+    "One row per queue manager in a snapshot of daily or ingest, and per gap of collect",
     (
         SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager"),
