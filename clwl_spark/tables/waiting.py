@@ -96,7 +96,8 @@ _STATUSES: Final = tuple(v.STATUS_TIERS)
 
 REALLOCATIONS: Final = Table(
     "reallocations",
-    "One row per waiting message and channel event: where it moved, or why it stayed",
+    "One row per waiting message and simulated channel event: where it would move, or why it would "
+    "stay. It has the last `clwl reallocate` of each queue manager",
     (
         text(EVENT_ID, "The event (reallocation_events)"),
         Column(AT, "timestamp", "When the channel stopped, or a retry failed"),

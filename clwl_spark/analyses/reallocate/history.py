@@ -1,7 +1,7 @@
 """The balancing history that a channel event starts from.
 
-It is the history after the last routed batch, plus the choices of all earlier events, which routing
-itself never sees. Only each event's totals per channel are needed.
+It is the history after the last routed batch. The events of one run add their choices to a copy of
+it, which neither routing nor a later run sees.
 
 `order` always lists the IDs of the valid snapshots, oldest first. A snapshot whose configuration
 differs from the one before it can reset the history, and each reset is applied only once.
@@ -18,7 +18,7 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.reallocate.events import LakeEvent, done_events
+from clwl_spark.analyses.reallocate.events import LakeEvent
 from clwl_spark.pipeline.ledger.state import states_in
 from clwl_spark.pipeline.snapshots.listing import known_snapshots
 from clwl_spark.routing.state import parse_state
@@ -37,12 +37,11 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     OUTCOMES,
-    REALLOCATION_CHOICES,
     ROUTER_MEMORY,
     SNAPSHOT_RESETS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.waiting import CHOICES_MADE, EVENT_ID, EVENT_NUMBER, FACTOR
+from clwl_spark.tables.waiting import FACTOR
 from clwl_spark.tables.waiting import LAST as LAST_CHOICE
 
 _RemoteChannel = tuple[str, str]
@@ -90,12 +89,11 @@ class PriorHistory:
 
 @dataclass(frozen=True, slots=True)
 class _EventStep:
-    """A stored or new event, reduced to what affects the history. A new one has no choices yet."""
+    """An event, reduced to what affects the history."""
 
     event_id: str
     qmgr: str
     snapshot_id: str
-    choices_made: int = 0
 
 
 def prior_histories(
@@ -103,42 +101,20 @@ def prior_histories(
 ) -> dict[str, PriorHistory]:
     """Return each queue manager's workload-balancing counters, from which reallocation starts.
 
-    They include routing and all stored reallocations. `events` are the new channel stops, in order.
+    `events` are the channel stops, in order.
     """
     qmgrs = sorted({event.what.qmgr for event in events})
     order = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
     by_qmgr = _histories_after_routing(lake, qmgrs, order)
-    earlier = _only_qmgrs(done_events(lake), qmgrs).orderBy(EVENT_NUMBER).collect()
-    stored = [
-        _EventStep(row[EVENT_ID], row[c.QMGR], row[c.SNAPSHOT_ID], row[CHOICES_MADE])
-        for row in earlier
-    ]
-    new = [_EventStep(event.event_id, event.what.qmgr, event.snapshot_id) for event in events]
-    resetting = _pending_resets(lake, by_qmgr, [*stored, *new], order, materialize)
-    _repeat_stored_events(lake, by_qmgr, stored, order, resetting)
+    steps = [_EventStep(event.event_id, event.what.qmgr, event.snapshot_id) for event in events]
+    resetting = _pending_resets(lake, by_qmgr, steps, order, materialize)
 
-    # The new events' choices are not known yet, so only note which of them start with a reset.
-    for step in new:
+    # The events' choices are not known yet, so only note which of them start with a reset.
+    for step in steps:
         history = by_qmgr[step.qmgr]
         if _advance_to_snapshot(history, step, order, resetting):
             history.resetting.append(step.event_id)
     return by_qmgr
-
-
-def _repeat_stored_events(
-    lake: Lake,
-    by_qmgr: dict[str, PriorHistory],
-    stored: Sequence[_EventStep],
-    order: Sequence[str],
-    resetting: set[tuple[str, str]],
-) -> None:
-    """Advance the histories by each stored event: first any reset that is due, then its choices."""
-    chosen = _choices_by_event(lake, [step.event_id for step in stored])
-    for step in stored:
-        history = by_qmgr[step.qmgr]
-        if _advance_to_snapshot(history, step, order, resetting):
-            history.reset()
-        history.add_choices(chosen[step.event_id], step.choices_made)
 
 
 def _histories_after_routing(
@@ -229,16 +205,6 @@ def _applied_by_routing(
     known_to_its_runs: set[str] = set().union(*(run for run in run_snapshots if snapshot_id in run))
     # If no run lists this snapshot, all earlier ones are assumed to have been known.
     return up_to_snapshot & (known_to_its_runs or up_to_snapshot)
-
-
-def _choices_by_event(lake: Lake, event_ids: Sequence[str]) -> dict[str, list[Row]]:
-    """Read how often reallocation chose each channel (`reallocation_choices`), by channel stop."""
-    by_event: dict[str, list[Row]] = defaultdict(list)
-    if event_ids:
-        rows = lake.read(REALLOCATION_CHOICES.name)
-        for row in rows.where(F.col(EVENT_ID).isin(list(event_ids))).collect():
-            by_event[row[EVENT_ID]].append(row.asDict())
-    return by_event
 
 
 def _pending_resets(

@@ -1,4 +1,4 @@
-"""The messages routed to a channel, after the moves of earlier reallocations.
+"""The messages routed to a channel. What `clwl reallocate` has simulated plays no part.
 
 `events` determines which of them are still unsent. A time `at` is in microseconds; events after
 it are ignored, and None includes all events. `channels` is a small DataFrame of distinct
@@ -19,7 +19,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.reallocate.account import GONE_AT, HELD_UNTIL, HOP_VIA, ORIGIN, routed_legs
-from clwl_spark.analyses.reallocate.events import Sender, WaitingFilter, done_events
+from clwl_spark.analyses.reallocate.events import Sender, WaitingFilter
 from clwl_spark.analyses.reallocate.plans import ineligible_reasons
 from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.pipeline.backlogs.routes import plan_privately
@@ -27,23 +27,14 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, REALLOCATIONS, ROUTE_PLANS
+from clwl_spark.tables import MESSAGES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import REACHED_AT, WAIT_END, WaitEnd
 from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HOP
 from clwl_spark.tables.timestamps import FIRST, LAST
 from clwl_spark.tables.waiting import (
-    AT,
     DUPLICATE,
-    EVENT_ID,
-    EVENT_NUMBER,
     MESSAGE_KEY,
-    OUTCOME,
-    TO_CHANNEL,
-    TO_CLUSTER,
-    TO_OBJECT,
-    TO_QMGR,
-    TO_XMITQ,
     IneligibleReason,
     Reallocation,
 )
@@ -76,7 +67,6 @@ by destination.
 """
 REROUTED: Final = (Reallocation.MOVED.value, Reallocation.STILL_FAVOURED.value)
 """The results for which a message is put again, with the time of the event."""
-_DESTINATION_COLUMNS: Final = (TO_CHANNEL, TO_XMITQ, TO_QMGR, TO_OBJECT, TO_CLUSTER)
 _KIND: Final = "put_kind"
 _PUT_FROM: Final = "put_from"
 _PUT_KEY: Final = "put_key"
@@ -101,25 +91,36 @@ def queued_legs(lake: Lake) -> DataFrame:
 def outcomes_on_channels(lake: Lake, channels: DataFrame, at: int | None = None) -> DataFrame:
     """Return the messages that are routed or reallocated to these channels at `at`, sent or not.
 
-    Grain: one row per leg, with its current channel and xmitq. Adds the columns of
-    `with_message_keys`; `moved_at` (its last move, or null) and `put_at` (its put time by P27), in
-    microseconds; and the original put's `first_put_at`, `put_to` (destination) and `put_by`
-    (channel).
+    Grain: one row per leg, with the columns of `with_puts` and `turn`.
     """
-    pairs = F.broadcast(channels)
-    outcomes = queued_legs(lake)
+    outcomes = queued_legs(lake).join(F.broadcast(channels), [c.QMGR, c.CHANNEL], "left_semi")
     if at is not None:
         # GONE_AT is when MQ really reallocated the message from this route, or null if it did not.
         outcomes = outcomes.where(F.isnull(GONE_AT) | (F.col(GONE_AT) >= at))
-    qmgrs = channels.select(c.QMGR).distinct()
-    moves = _read_moves(lake, qmgrs, at)
-    # Without simulated moves, the channels can be selected at once. With them, a message may have
-    # come from any other channel of its queue manager.
-    if moves is None:
-        outcomes = outcomes.join(pairs, [c.QMGR, c.CHANNEL], "left_semi")
-        return _with_turns(_apply_moves(with_message_keys(lake, outcomes), None))
-    keyed = with_message_keys(lake, outcomes.join(F.broadcast(qmgrs), c.QMGR, "left_semi"))
-    return _with_turns(_apply_moves(keyed, moves).join(pairs, [c.QMGR, c.CHANNEL], "left_semi"))
+    return _with_turns(with_puts(lake, outcomes))
+
+
+def with_puts(lake: Lake, legs: DataFrame) -> DataFrame:
+    """Add the columns of `with_message_keys`, and those that describe each leg's put.
+
+    PUT_AT is when the message took the route, and FIRST_PUT_AT when SENDER put it, in microseconds.
+    PUT_TO and PUT_BY are its destination and channel.
+    """
+    return with_message_keys(lake, legs).withColumns(
+        {
+            SENDER: F.coalesce(ORIGIN, c.QMGR),
+            FIRST_PUT_AT: F.unix_micros(c.PUT_TIME),
+            PUT_TO: F.col(c.DEST_QMGR),
+            PUT_BY: F.col(c.CHANNEL),
+            MOVED_AT: F.lit(None).cast("bigint"),  # `clwl where` fills it in from the earlier leg.
+            # REACHED_AT is set if the message took this route later than its put.
+            PUT_AT: F.coalesce(REACHED_AT, F.unix_micros(c.PUT_TIME)),
+        }
+    )
+
+
+def outcomes_after_events(lake: Lake, outcomes: DataFrame, _at: int) -> DataFrame:
+    return with_puts(lake, outcomes)
 
 
 def _with_turns(rows: DataFrame) -> DataFrame:
@@ -130,54 +131,6 @@ def _with_turns(rows: DataFrame) -> DataFrame:
     """
     in_order = Window.partitionBy(c.QMGR, SENDER).orderBy(c.PUT_SEQ)
     return rows.withColumn(TURN, F.max(FIRST_PUT_AT).over(in_order))
-
-
-def outcomes_after_events(lake: Lake, outcomes: DataFrame, at: int | None = None) -> DataFrame:
-    """Update routed messages with the moves of the reallocations stored up to time `at` (P27).
-
-    Grain: as `outcomes_on_channels`. A message moved to a local queue is local and has no channel.
-    """
-    moves = _read_moves(lake, outcomes.select(c.QMGR).distinct(), at)
-    return _apply_moves(with_message_keys(lake, outcomes), moves)
-
-
-def _apply_moves(outcomes: DataFrame, moves: DataFrame | None) -> DataFrame:
-    """Replace each routed message's destination and put time with those after its reallocation.
-
-    `moves` is the result of `_read_moves`, and None if no message was rerouted. The original put is
-    kept in the columns SENDER, FIRST_PUT_AT, PUT_TO and PUT_BY.
-    """
-    # REACHED_AT is set if the message took this route later than its put.
-    put_at = F.coalesce(REACHED_AT, F.unix_micros(c.PUT_TIME))
-    original_put = {
-        SENDER: F.coalesce(ORIGIN, c.QMGR),
-        FIRST_PUT_AT: F.unix_micros(c.PUT_TIME),
-        PUT_TO: F.col(c.DEST_QMGR),
-        PUT_BY: F.col(c.CHANNEL),
-    }
-    if moves is None:
-        return outcomes.withColumns(
-            {**original_put, MOVED_AT: F.lit(None).cast("bigint"), PUT_AT: put_at}
-        )
-    joined = outcomes.withColumns(original_put).join(
-        moves, [c.QMGR, MESSAGE_KEY, DUPLICATE], "left"
-    )
-    has_moved = F.col(MOVED_AT).isNotNull()
-    after_move = {
-        c.CHANNEL: F.col(TO_CHANNEL),
-        c.XMITQ: F.col(TO_XMITQ),
-        c.DEST_QMGR: F.col(TO_QMGR),
-        # Events stored by earlier versions have neither to_object nor to_cluster.
-        c.DEST_OBJECT: F.coalesce(TO_OBJECT, c.DEST_OBJECT),
-        c.CLUSTER: F.col(TO_CLUSTER),
-        c.IS_LOCAL: F.col(TO_CHANNEL).isNull() & F.col(TO_XMITQ).isNull(),
-    }
-    destinations = {
-        column: F.when(has_moved, moved).otherwise(F.col(column))
-        for column, moved in after_move.items()
-    }
-    updated = joined.withColumns(destinations).withColumn(PUT_AT, F.coalesce(PUT_AT, put_at))
-    return updated.drop(*_DESTINATION_COLUMNS)
 
 
 def unsent_outcomes(
@@ -204,10 +157,9 @@ def unsent_outcomes(
         rows = rank_newest_first(rows, at)
         is_among_last = (F.col(PUT_AT) > at) | (F.col(RANK) <= F.col(_LAST))
         is_unsent = F.when(F.col(_LAST).isNull(), is_unsent).otherwise(is_among_last)
-    # Where the lake's stored waits apply, they decide, except for a message that a simulated stop
-    # has moved.
+    # Where the lake's stored waits apply, they decide.
     is_held = (F.col(PUT_AT) > at) | (F.col(HELD_UNTIL) >= min(at, LAST))
-    is_unsent = F.when(F.col("stored") & F.isnull(MOVED_AT), is_held).otherwise(is_unsent)
+    is_unsent = F.when(F.col("stored"), is_held).otherwise(is_unsent)
     return rows.where(is_unsent).select(*outcomes.columns)
 
 
@@ -229,9 +181,8 @@ def messages_to_reallocate(lake: Lake, channels: DataFrame, rules: RuleSet) -> D
     Grain: one row per row of `outcomes_on_channels`; `ineligible` indexes `INELIGIBLE_REASONS`.
     """
     in_order = F.coalesce(F.col(c.LOGICAL_ORDER) | F.col(_WAS_LOGICAL), F.lit(False))
-    # A message without a stored wait never waits (FIRST). One that a simulated stop has moved waits
-    # without an end (LAST).
-    held_until = F.when(F.isnull(MOVED_AT), F.coalesce(HELD_UNTIL, F.lit(FIRST))).otherwise(LAST)
+    # A message without a stored wait never waits.
+    held_until = F.coalesce(HELD_UNTIL, F.lit(FIRST))
     # Add what eligibility depends on: the bind option, logical order and the plan. Their hash,
     # _KIND, lets eligibility be decided once for all messages that agree in these. If the put was
     # routed as one of a class of like names, the stored plan is that of the class (CLASS_ID).
@@ -315,40 +266,6 @@ def sort_nulls_first(rows: pa.Table, *columns: pa.ChunkedArray) -> pa.Table:
     keys = [key for column in columns for key in (pc.is_valid(column), column)]
     table = pa.table(keys, names=[str(index) for index in range(len(keys))])
     return rows.take(pc.sort_indices(table, [(name, "ascending") for name in table.column_names]))
-
-
-def done_reallocations(lake: Lake) -> DataFrame:
-    """Read the `reallocations` table, without the rows that a killed run left."""
-    rows = lake.read_or_empty(REALLOCATIONS.name)
-    return rows.join(done_events(lake).select(EVENT_ID), EVENT_ID, "left_semi")
-
-
-def _read_moves(lake: Lake, qmgrs: DataFrame, at: int | None) -> DataFrame | None:
-    """Read where earlier reallocations left the messages that they rerouted; None if none did.
-
-    Grain: one row per (qmgr, message_key, duplicate). The `to_...` columns and `moved_at` are null
-    for a message that never changed channel.
-    """
-    of_qmgrs = F.broadcast(qmgrs)
-    rerouted = (
-        done_reallocations(lake)
-        .where(F.col(OUTCOME).isin(*REROUTED))
-        .join(of_qmgrs, c.QMGR, "left_semi")
-    )
-    event_at = F.unix_micros(AT)
-    if at is not None:
-        rerouted = rerouted.where(event_at <= at)
-    if rerouted.isEmpty():
-        return None
-    # `max_by` skips the rows with a null order, so `last` is the latest real move. PUT_AT is the
-    # message's new put time, which MQ resets even if it chooses the same channel again.
-    moved = F.when(F.col(OUTCOME) == Reallocation.MOVED.value, F.col(EVENT_NUMBER))
-    last = F.max_by(F.struct(*_DESTINATION_COLUMNS, event_at.alias(MOVED_AT)), moved)
-    return (
-        rerouted.groupBy(c.QMGR, MESSAGE_KEY, DUPLICATE)
-        .agg(last.alias("last"), F.max(event_at).alias(PUT_AT))
-        .select(c.QMGR, MESSAGE_KEY, DUPLICATE, "last.*", PUT_AT)
-    )
 
 
 def with_message_keys(lake: Lake, outcomes: DataFrame) -> DataFrame:

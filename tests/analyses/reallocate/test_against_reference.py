@@ -22,7 +22,6 @@ from support.reference.waiting import Stop
 
 from clwl_spark.analyses.reallocate.events import ChannelEvent
 from clwl_spark.analyses.reallocate.reallocate import reallocate
-from clwl_spark.analyses.reallocate.waiting import outcomes_on_channels
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition
 from clwl_spark.planning.plans import RuleSet
@@ -80,6 +79,9 @@ class Chain:
     def run(self, stops: list[Stop]) -> Any:
         ordered = sorted(stops, key=in_order)
         of = {case.prefix: at for at, case in enumerate(self.world.cases)}
+        self.expected.clear()
+        for reference in self.references:
+            reference.forget_events()
         for stop in ordered:
             reference = self.references[of[stop.qmgr[: stop.qmgr.index(".") + 1]]]
             self.expected.update(_comparable(row) for row in reference.run(stop))
@@ -97,26 +99,11 @@ class Chain:
         ]
         return reallocate(self.world.lake, wanted, RuleSet(self.wanted))
 
-    def found(self) -> Counter[tuple[Any, ...]]:
-        rows = self.world.lake.read("reallocations").collect()
+    def found(self, summary: Any) -> Counter[tuple[Any, ...]]:
+        """The stored rows of the queue managers on which a run has had an effect."""
+        qmgrs = {x.event.what.qmgr for x in summary.events if x.event.counts}
+        rows = [x for x in self.world.lake.read("reallocations").collect() if x.qmgr in qmgrs]
         return Counter(_comparable(row.asDict()) for row in rows)
-
-    def places(self) -> Counter[tuple[Any, ...]]:
-        """What waits where, by the tables."""
-        lake = self.world.lake
-        pairs = lake.read("outcomes").select("qmgr", "channel")
-        moved = lake.read("reallocations").selectExpr("qmgr", "to_channel AS channel")
-        everywhere = pairs.union(moved).where("channel IS NOT NULL").distinct()
-        rows = outcomes_on_channels(lake, everywhere).select("qmgr", "put_seq", "channel", "xmitq")
-        return Counter(tuple(row) for row in rows.collect())
-
-    def expected_places(self) -> Counter[tuple[Any, ...]]:
-        return Counter(
-            (x.outcome["qmgr"], x.outcome["put_seq"], x.channel, x.xmitq)
-            for reference in self.references
-            for x in reference.waiting
-            if x.channel is not None
-        )
 
 
 def in_order(stop: Stop) -> tuple[Any, ...]:
@@ -167,13 +154,14 @@ def _compare(
     wanted: Semantics,
     cases: int,
 ) -> set[str]:
-    """Compare the outcomes of events between batches, and where each message is then.
+    """Compare the outcomes of chains of events between batches.
 
     Returns:
         The kinds of outcomes that there were.
     """
     print(f"CLWL_SEED={SEED} {wanted} clusters={cases}")  # noqa: T201
     chain = Chain(spark, tmp_path, wanted, cases)
+    outcomes = set()
     for batch in chain.world.batches():
         chain.route(batch)
         for most in (1, 3):
@@ -181,8 +169,8 @@ def _compare(
             stops += [chain.stop_in(x) for x in (CLOSING, MOVING) if most > 1]
             summary = chain.run(stops)
             assert len(summary.events) == len(stops), SEED
-        found = chain.found()
-        assert not (found - chain.expected), (SEED, list((found - chain.expected).items())[:3])
-        assert not (chain.expected - found), (SEED, list((chain.expected - found).items())[:3])
-    assert chain.places() == chain.expected_places(), SEED
-    return {row[8] for row in chain.expected.elements()}
+            found = chain.found(summary)
+            assert not (found - chain.expected), (SEED, list((found - chain.expected).items())[:3])
+            assert not (chain.expected - found), (SEED, list((chain.expected - found).items())[:3])
+            outcomes |= {row[8] for row in found}
+    return outcomes

@@ -33,12 +33,6 @@ def story(capsys, lake, put_seq, *more):
     return found
 
 
-@pytest.fixture
-def stopped_channel(lake):
-    event = ChannelEvent("GATE", "TO.QM1", "STOPPED", to_epoch_micros(NOON + timedelta(minutes=1)))
-    reallocate(lake, [event], RuleSet(FIRST))
-
-
 class Killed(BaseException):
     """Stands for the end of the process."""
 
@@ -92,15 +86,6 @@ def test_wrong_events_are_one_sentence(capsys, lake, words, said):
     shown = capsys.readouterr().err
     assert said in shown
     assert len(shown.strip().splitlines()) == 1
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("stopped_channel")
-def test_an_event_before_the_last_one_is_rejected(capsys, lake):
-    capsys.readouterr()
-    assert main(["reallocate", "--lake", lake.root, *EVENT[:-1], "2020-01-01T00:00:00Z"]) == 2
-    (error,) = capsys.readouterr().err.strip().splitlines()
-    assert "is earlier than the last event" in error
 
 
 def test_messages_that_are_not_there_are_refused(capsys, lake):

@@ -1,8 +1,5 @@
 """Where a message is: it waits exactly where a re-allocation would find it waiting."""
 
-import shutil
-from dataclasses import replace
-
 import pytest
 from analyses.reallocate.test_who_waits import event, half, run, waited, world
 from support.estates.small_worlds import (
@@ -29,8 +26,6 @@ from clwl_spark.analyses.where import (
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.render.transmission import render_message_hops
-from clwl_spark.store.local_writes import append_rows
-from clwl_spark.tables import REALLOCATIONS
 from clwl_spark.tables.timestamps import to_epoch_micros
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
@@ -81,24 +76,18 @@ def hop_of(lake, when, number=1):
     return found["hops"][0]
 
 
-def new_way(hop):
-    return tuple(hop[x] for x in ("dest_qmgr", "dest_object", "channel", "cluster"))
-
-
-def test_events_of_an_earlier_version_do_not_tell_the_cluster_and_later_ones_do(spark, tmp_path):
+@pytest.mark.core
+def test_a_rehearsal_changes_no_other_answer_and_can_be_repeated_for_any_time(spark, tmp_path):
     lake = two_ways(spark, tmp_path)
-    run(lake, event(2.5))
-    rows = lake.in_memory("reallocations").drop_columns(["to_object", "to_cluster"])
-    earlier = replace(
-        REALLOCATIONS, columns=tuple(x for x in REALLOCATIONS.columns if not x.optional)
-    )
-    shutil.rmtree(lake.path("reallocations"))
-    lake.create([earlier])
-    assert append_rows(lake.path("reallocations"), earlier, rows)
-    assert new_way(hop_of(lake, 3)) == ("QM2", "ONE", "TO.QM2", None)
-    run(lake, event(4.5, channel="TO.QM2"))
-    assert new_way(hop_of(lake, 5)) == ("QM1", "ONE", "TO.QM1", "K")
-    assert new_way(hop_of(lake, 3)) == ("QM2", "ONE", "TO.QM2", None)
+    before = hop_of(lake, 3)
+    (first,) = run(lake, event(2.5))
+    assert first.counts["moved"] == 1
+    assert hop_of(lake, 3) == before
+
+    run(lake, event(4.5))
+    (again,) = run(lake, event(2.5))
+    assert again.counts == first.counts
+    assert lake.in_memory("reallocations")["event_id"].to_pylist() == [again.event.event_id] * 2
 
 
 @pytest.mark.quick

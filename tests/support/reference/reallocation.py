@@ -6,11 +6,9 @@ Choices, where the text can be read in more than one way:
     3. A topic that is DIRECT at the event names a queue manager also where nobody subscribes, and
        where its PUBSCOPE is QMGR then: what is not eligible does not choose again (P31).
     4. Each event of a table is a run of its own, with its own `event_id` (P32).
-    5. Edition 1 lets events run in any order; edition 2 refuses an earlier one (P30).
 """
 
 from copy import deepcopy
-from datetime import datetime
 from typing import Any
 
 from support.reference.candidates import Candidate
@@ -36,7 +34,6 @@ class Reallocating(Reference):
         super().__init__(*args, **kwargs)
         self.waiting: list[Waiting] = []
         self._earlier: dict[str, list[tuple[str, list[Candidate]]]] = {}
-        self._last: dict[str, datetime] = {}
 
     def route_one(self, message: Row, *, takes_turn: bool = True) -> list[Row]:
         outcomes = super().route_one(message, takes_turn=takes_turn)
@@ -46,20 +43,25 @@ class Reallocating(Reference):
         ]
         return outcomes
 
-    def run(self, stop: Stop) -> list[Row]:
-        """Run one event; rows of `reallocations` less their ids.
+    def forget_events(self) -> None:
+        """Begin another rehearsal, with each message back on its routed channel (P30)."""
+        self._earlier = {}
+        for waits in self.waiting:
+            row = waits.outcome
+            waits.channel, waits.xmitq, waits.put_time = (
+                row["channel"],
+                row["xmitq"],
+                row["put_time"],
+            )
 
-        Raises:
-            ValueError: in edition 2, its time is before that of the last event (P30).
-        """
+    def run(self, stop: Stop) -> list[Row]:
+        """Run the next event of a rehearsal; rows of `reallocations` less their ids."""
         there = on_the_channel(self.waiting, stop)
         if self.edition > 1:
-            self._refuse_earlier(stop)
             waiting = still_waiting(there, stop, self.snapshots)
             if waiting is None:
                 return []
             there = waiting
-        self._last[stop.qmgr] = stop.at
         snapshot = self.snapshots.at(stop.at) or ""
         memory = self._memory_before(stop, snapshot)
         view = self.snapshots.fresh_view(snapshot, stop.qmgr)
@@ -68,10 +70,6 @@ class Reallocating(Reference):
         rows = [self._reallocate(w, stop, view, memory) for w in there]
         self._earlier.setdefault(stop.qmgr, []).append((snapshot, self._chosen))
         return rows
-
-    def _refuse_earlier(self, stop: Stop) -> None:
-        if stop.at < self._last.get(stop.qmgr, stop.at):
-            raise ValueError(f"an event of {stop.qmgr} before {self._last[stop.qmgr]}")
 
     def _memory_before(self, stop: Stop, snapshot: str) -> Memory:
         """L's history after routing, changed by all earlier events (P29)."""
