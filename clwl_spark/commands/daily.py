@@ -106,6 +106,7 @@ class DailyOptions(Options):
         "A lake keeps the first zone that it is given, and its dates are days of that zone.",
     )
     time_format: str | None = same_flag(load.LoadOptions, "time_format")
+    encoding: str | None = flags.encoding()
     hops: int | None = flag(
         "--hops N",
         "Follow each message through up to N queue managers. Default: the lake's limit, or "
@@ -298,6 +299,7 @@ class DailyOptions(Options):
             "captured",
             self.observer,
             time_zone=self.time_zone,
+            encoding=self.encoding,
             member=self.member,
         )
 
@@ -311,6 +313,7 @@ class DailyOptions(Options):
             self.map,
             time_zone=self.time_zone,
             time_format=self.time_format,
+            encoding=self.encoding,
             keep_repeated=self.keep_repeated,
             replace=self.replace,
             keep_columns=self.keep_columns,

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
+from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
@@ -57,10 +58,7 @@ class IngestOptions(Options):
         "Start from a copy of this existing snapshot and apply the files to it as changes. "
         "Objects that the files do not mention stay as they are.",
     )
-    encoding: str | None = flag(
-        "--encoding NAME",
-        "Character encoding of the files, such as cp1047 for z/OS. Detected by default.",
-    )
+    encoding: str | None = flags.encoding()
     strict: bool = switch(
         "--strict",
         "Store nothing and fail if any record in the files is invalid. By default, invalid "

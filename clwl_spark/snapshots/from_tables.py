@@ -21,7 +21,7 @@ from clwl_spark.snapshots.input_files import Sources, parse_each_file
 from clwl_spark.snapshots.table_columns import labels_by_name
 from clwl_spark.tables import TABLES
 from clwl_spark.text.archives import read_members
-from clwl_spark.text.encoding import decode
+from clwl_spark.text.encoding import decode_file
 
 _PARQUET: Final = ".parquet"
 _SUFFIXES: Final = frozenset({".csv", ".tsv", _PARQUET})
@@ -219,7 +219,7 @@ def _read_csv(file: Path, encoding: str | None) -> pa.Table:
         raise IngestError(
             f"{source_name(file)} has {len(contents)} files instead of one; unpack it"
         )
-    text = decode(contents[0], encoding).lstrip("\r\n")
+    text = decode_file(contents[0], source_name(file), encoding).lstrip("\r\n")
     if not text.strip():  # Spark writes no header for a part without rows.
         return pa.table({})
 

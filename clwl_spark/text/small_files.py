@@ -9,7 +9,7 @@ from typing import Any, Final
 from clwl_spark.errors import UsageError
 from clwl_spark.text import limits
 from clwl_spark.text.cleaning import clean
-from clwl_spark.text.encoding import decode, is_binary
+from clwl_spark.text.encoding import decode, encoding_problem, is_binary
 
 _NO_FILE: Final = (errno.EINVAL, errno.EISDIR)
 """The errors for a pipe or device, and for a folder."""
@@ -20,7 +20,7 @@ _LONG_DOTTED_KEY: Final = re.compile(
 
 
 def read_small_text(path: Path, longest: int = limits.HANDWRITTEN_BYTES) -> str:
-    """Read a hand-written file in any usual encoding, without artifacts of copy and paste.
+    """Read a hand-written file in UTF-8 or UTF-16, without artifacts of copy and paste.
 
     Raises:
         OSError: it cannot be read, is not a regular text file, or has more than `longest` bytes.
@@ -34,6 +34,8 @@ def read_small_text(path: Path, longest: int = limits.HANDWRITTEN_BYTES) -> str:
     text = decode(data)
     if "\0" in text and is_binary(text):
         raise OSError(errno.EILSEQ, "the file contains binary data, not plain text")
+    if encoding_problem(data):
+        raise OSError(errno.EILSEQ, "the file is neither UTF-8 nor UTF-16; save it as UTF-8")
     return clean(text)
 
 

@@ -1,22 +1,20 @@
-"""What bytes tell of their encoding where nobody names it, and which are no text."""
+"""Unicode is read without an option. Any other text gets a message that names its encoding."""
 
 import bz2
 import codecs
 import gzip
 import io
 import lzma
-from itertools import pairwise
 
 import pytest
-from hypothesis import assume, given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from clwl_spark.text.encoding import (
     decode,
     decode_blocks,
     detect_compression,
-    detect_ebcdic_page,
-    encoding_from_content,
+    encoding_problem,
     is_binary,
     to_utf8,
 )
@@ -34,42 +32,34 @@ OPEN_SYSTEMS = SCRIPT.encode("cp037").translate(bytes.maketrans(b"\xba\xbb\x25",
         (OPEN_SYSTEMS, "cp1047"),
     ],
 )
-def test_square_brackets_tell_the_page_of_ebcdic(data, page):
-    assert detect_ebcdic_page(data) == page
-    assert decode(data) == SCRIPT
+def test_the_message_names_the_encoding_that_reads_the_file(data, page):
+    assert encoding_problem(data).endswith(f"--encoding {page}")
+    assert (encoding_problem(data, page), decode(data, page)) == ("", SCRIPT)
 
 
 def test_without_a_pair_of_brackets_the_page_is_1047():
-    assert detect_ebcdic_page("DEFINE QLOCAL(ORDERS)".encode("cp037")) == "cp1047"
-    assert detect_ebcdic_page("DEFINE QLOCAL(ORDERS) DESCR('[')".encode("cp037")) == "cp1047"
+    assert encoding_problem("DEFINE QLOCAL(ORDERS)".encode("cp037")).endswith("cp1047")
 
 
-def test_fewer_than_sixteen_bytes_tell_of_no_ebcdic():
-    data = "DEFINE QLOCAL(A)".encode("cp037")
-    assert (detect_ebcdic_page(data), detect_ebcdic_page(data[:15])) == ("cp1047", None)
+def test_the_message_names_the_first_line_that_is_not_utf_8():
+    data = "END\n* Gr\u00f6\u00dfe\n".encode("cp1252")
+    assert encoding_problem(data).startswith("line 2 ")
+    assert encoding_problem(data).endswith("--encoding cp1252")
+    assert decode(data, "cp1252") == "END\n* Gr\u00f6\u00dfe\n"
 
 
 @pytest.mark.parametrize(
-    "data",
-    [
-        b"",
-        b"@" * 80,
-        ("\u00e9\u00e8" * 20).encode(),
-        ("\u00e9\u00e8" * 20).encode()[:-1],
-        ("Gr\u00f6\u00dfe \u00e4ndern " * 9).encode("latin-1"),
-        bytes(range(256)),
-    ],
-    ids=["empty", "at signs", "UTF-8", "UTF-8 that is cut", "Latin-1", "all bytes"],
+    "data", [b"", b"@" * 80, ("\u00e9\u00e8" * 20).encode(), bytes(range(256)), gzip.compress(b"A")]
 )
-def test_other_bytes_are_taken_for_neither_ebcdic_nor_utf_16(data):
-    assert encoding_from_content(data) is None
+def test_utf_8_and_binary_data_have_no_encoding_problem(data):
+    assert encoding_problem(data) == ""
 
 
 @pytest.mark.parametrize("length", [80, 121, 133])
 def test_a_data_set_is_cut_into_records_that_keep_their_indentation(length):
     lines = ["DEFINE QLOCAL(A) -", "", "  DESCR('" + "x" * (length - 11) + "')"]
     data = "".join(x.ljust(length) for x in lines).encode("cp037")
-    assert decode(data).split("\n") == lines
+    assert decode(data, "ebcdic").split("\n") == lines
 
 
 @pytest.mark.parametrize(
@@ -100,9 +90,20 @@ def test_a_page_may_be_spelt_as_ibm_and_as_python_do(name):
     assert decode(OPEN_SYSTEMS, name) == SCRIPT
 
 
-def test_a_named_encoding_goes_before_what_the_bytes_look_like():
-    assert decode("\u00e4".encode(), "latin-1") == "\u00c3\u00a4"
-    assert decode(b"A\xe4B", "utf-8") == "A\ufffdB"
+@pytest.mark.parametrize("named", ["cp1252", "cp1047"])
+@pytest.mark.parametrize("codec", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be"])
+def test_a_named_encoding_leaves_unicode_files_as_they_are(codec, named):
+    assert decode("DESCR('\u00e4')".encode(codec), named) == "DESCR('\u00e4')"
+
+
+@pytest.mark.parametrize(("codec", "named"), [("cp1252", "cp037"), ("cp037", "cp1252")])
+def test_a_file_of_the_other_family_still_gets_its_message(codec, named):
+    data = "DEFINE QLOCAL(A) DESCR('[\u00e4]')".encode(codec)
+    assert encoding_problem(data, named).endswith(f"--encoding {codec}")
+
+
+def test_naming_utf_8_reads_a_file_with_a_damaged_byte():
+    assert (encoding_problem(b"A\xe4B", "utf-8"), decode(b"A\xe4B", "utf-8")) == ("", "A\ufffdB")
 
 
 @given(
@@ -149,36 +150,21 @@ def test_a_packed_file_tells_what_packed_it(pack, by):
     assert detect_compression(decode(pack(SCRIPT.encode()))) == by
 
 
-PARTS = [
-    "DEFINE QLOCAL(A)\r\n",
-    "ALTER QMGR DESCR('Gr\u00f6\u00dfe \u2018x\u2019') +\n  REPOS(S)\n",
-    "* x\nEND\n",
-]
-SAVED_AS = [
-    ("", "utf-8"),
-    ("\ufeff", "utf-8"),
-    ("", "cp1252"),
-    ("", "utf-16-le"),
-    ("\ufeff", "utf-16-le"),
-    ("\ufeff", "utf-16-be"),
-]
-
-
-@settings(derandomize=True, deadline=None, max_examples=300)
-@given(st.lists(st.tuples(st.sampled_from(PARTS), st.sampled_from(SAVED_AS)), max_size=4))
-def test_the_encoding_may_change_between_concatenated_files(parts):
-    saved = [how for _, how in parts]
-    # Nothing marks a change of byte order to little-endian without a byte order mark.
-    assume((SAVED_AS[5], SAVED_AS[3]) not in pairwise(saved))
-    data = b"".join((mark + text).encode(codec) for text, (mark, codec) in parts)
-    assert to_utf8(data).decode() == "".join(text for text, _ in parts)
+@pytest.mark.parametrize("named", [None, "cp1252"])
+@pytest.mark.parametrize("wide", ["utf-16", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("narrow", ["utf-8", "utf-8-sig"])
+def test_a_file_that_is_partly_utf_16_is_reported(narrow, wide, named):
+    parts = (SCRIPT.encode(narrow), SCRIPT.encode(wide))
+    for data in (b"".join(parts), b"".join(reversed(parts))):
+        assert "partly UTF-16" in encoding_problem(data, named)
 
 
 @pytest.mark.parametrize("codec", ["utf-16-le", "utf-16-be"])
 @pytest.mark.parametrize("line", ["\u4e0a\u6d77\u5e02\u4e2d\u592e", "\u4e2d\u6587\u4e2d\u6587"])
 def test_utf_16_without_zero_bytes_in_a_line_stays_utf_16(codec, line):
     text = f"QM1\n{line}\n{line},QM2\r\n{line}\r\n"
-    assert to_utf8(("\ufeff" + text).encode(codec)).decode() == text
+    data = ("\ufeff" + text).encode(codec)
+    assert (encoding_problem(data), to_utf8(data).decode()) == ("", text)
 
 
 @pytest.mark.parametrize("codec", ["utf-8", "utf-8-sig", "cp1252", "utf-16", "utf-16-be", "utf-32"])
@@ -187,6 +173,6 @@ def test_a_file_that_is_read_in_blocks_has_the_same_whole_lines(codec, line_end)
     text = "".join(f"AMQ9202E: Host 'k\u00f6ln{x}' is not available.\n" for x in range(40))
     data = text.replace("\n", line_end).encode(codec) * 2
     for size in range(400, 600, 4):
-        blocks = [*decode_blocks(data[:size], io.BytesIO(data[size:]))]
+        blocks = [*decode_blocks(data[:size], io.BytesIO(data[size:]), "cp1252")]
         assert "".join(blocks) == text * 2
         assert all(x.endswith("\n") for x in blocks)

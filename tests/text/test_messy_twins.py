@@ -74,7 +74,8 @@ def messy(text, rng):
     lines = text.replace("\n", rng.choice(["\n", "\r\n"])).splitlines(keepends=True)
     cut = rng.randrange(len(lines))
     parts = ("".join(lines[:cut]), "".join(lines[cut:]))
-    return b"".join(x.encode(rng.choice(["utf-8", "utf-8-sig", "utf-16"])) for x in parts)
+    codec = rng.choice(["utf-8", "utf-8-sig", "utf-16"])
+    return b"".join(x.encode(codec) for x in parts)
 
 
 def result(reading):

@@ -38,10 +38,16 @@ def test_a_byte_order_mark_is_no_part_of_the_text(file):
     assert read_toml(file) == ({"a": 1}, "a = 1")
 
 
-@pytest.mark.parametrize("encoding", ["cp1252", "utf-16", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-be", "utf-32"])
 def test_toml_is_read_in_any_usual_encoding(file, encoding):
     file.write_text("a = '\u00e4'\r\n", encoding)
     assert read_toml(file)[0] == {"a": "\u00e4"}
+
+
+def test_toml_in_another_encoding_is_rejected(file):
+    file.write_text("a = '\u00e4'\r\n", "cp1252")
+    with pytest.raises(UsageError, match="save it as UTF-8"):
+        read_toml(file)
 
 
 def test_an_endless_dotted_key_is_rejected(file):

@@ -253,7 +253,5 @@ SAMPLES = {name: text.encode() for name, text in TEXTS.items()} | {
     "Parquet of spans, in JSON": _parquet(spans_in_json()),
     "Arrow": _arrow(),
     "CSV, UTF-16": CSV.encode("utf-16"),
-    "CSV, EBCDIC": CSV.encode("cp037"),
-    "events, EBCDIC": TEXTS["statistics and accounting"].encode("cp500"),
 }
 """Name -> the bytes of a file."""

@@ -275,7 +275,7 @@ def _read_traffic(context: Context, files: EvidenceFiles, observer: str | None) 
     # A pattern such as {stem} is not the name of a queue manager.
     observer = None if "{" in (observer or "") else observer
     # Times do not matter here, so those without a zone need not be rejected.
-    file_options = FileOptions(reading=parse_read_options(observer, "UTC", None))
+    file_options = FileOptions(reading=parse_read_options(observer, "UTC", None, files.encoding))
     plain = [PlainFile(*file) for file in files.traffic]
     # The files are read against an empty lake in memory, so nothing is stored.
     loaded = read_traffic_files(

@@ -35,7 +35,7 @@ from clwl_spark.snapshots.input_files import (
 )
 from clwl_spark.text import limits
 from clwl_spark.text.archives import ArchiveError, detect_container, read_members
-from clwl_spark.text.encoding import decode, decode_blocks, is_binary
+from clwl_spark.text.encoding import decode, decode_blocks, encoding_problem, is_binary
 
 _BLOCK: Final = 1 << 20
 _TABLES: Final = (".csv", ".tsv", ".parquet", ".arrow", ".xlsx", ".xls")
@@ -70,6 +70,7 @@ class EvidenceFiles:
         guessed: the names that were made up for definitions that name no queue manager.
         traffic: the names and paths of files and Delta tables that may be traffic. They are unread.
         recognized: how many of the `count` files have logs, browsed messages or failed calls.
+        encoding: of the files that are not Unicode.
     """
 
     damage: Damage = field(default_factory=Damage)
@@ -82,6 +83,7 @@ class EvidenceFiles:
     traffic: list[tuple[str, Path]] = field(default_factory=list)
     count: int = 0
     recognized: int = 0
+    encoding: str | None = None
     _from_mq: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
@@ -125,7 +127,7 @@ def evidence_files(
     if missing:
         raise InputError(f"no such file or folder: {missing}")
     with TemporaryDirectory(prefix="clwl-diagnose-") as folder:
-        sorter = _Sorter(EvidenceFiles(), Path(folder), observer, encoding)
+        sorter = _Sorter(EvidenceFiles(encoding=encoding), Path(folder), observer, encoding)
         if files:
             sorter.add_paths(files)
         # One of the paths stood for standard input.
@@ -249,6 +251,11 @@ class _Sorter:
         self.found.count += 1
         if not text.strip():  # MQ creates AMQERR02.LOG and AMQERR03.LOG empty.
             return
+        # A block can end within a character.
+        whole_lines = head[: head.rfind(b"\n") + 1] if len(head) == _BLOCK else head
+        problem = encoding_problem(whole_lines or head, self.encoding)
+        if problem:
+            self.found.damage.add(name, 0, problem)
         if _seems_to_come_from_mq(name, text):
             self.found.expect_evidence(name)
 
@@ -513,7 +520,9 @@ def _is_traffic(name: str, head: bytes, text: str) -> bool:
     is_binary_table = head.startswith(_TABLE_STARTS) and is_binary(text)
     is_table = name.lower().endswith(_TABLES) or is_binary_table
     # DISPLAY CHSTATUS output has message counters, but is read as status and not as traffic.
-    is_records = has_mq_records(head) and not counters.CHSTATUS_SIGN.search(text)
+    is_records = has_mq_records(
+        text.encode(errors="replace")
+    ) and not counters.CHSTATUS_SIGN.search(text)
     return (is_table and not _is_csv_export(text)) or is_records
 
 

@@ -239,13 +239,13 @@ def has_mq_records(data: bytes) -> bool:
     return any(sign.search(head) for sign in signs) or _find_text_reader(head) is not None
 
 
-def decode_records(data: bytes, start: int = 0) -> str:
+def decode_records(data: bytes, start: int = 0, encoding: str | None = None) -> str:
     """Decode a tool's output from the byte offset `start`.
 
     If that skips lines which the rest depends on, they are put in front: the header of an SMF file,
     or the timestamp and TYPE lines of Prometheus text.
     """
-    rest = decode(data[start:])
+    rest = decode(data[start:], encoding)
     head = decode(data[:_HEAD_BYTES])
     if start and (smf_header := smf.SIGN.search(head)):
         return smf_header[1] + "\n" + rest

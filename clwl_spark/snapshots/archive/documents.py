@@ -15,6 +15,7 @@ from clwl_spark.mq.read.dumps import COLLECTED, Dump, find_dumps, is_failed_dump
 from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.snapshots.input_files import read_texts
 from clwl_spark.text.archives import ArchiveError
+from clwl_spark.text.encoding import EncodingError
 
 LIST_OF_QUEUES: Final = "DISPLAY"
 """The method of DISPLAY output that has all queues."""
@@ -83,7 +84,7 @@ def describe_file(path: Path, encoding: str | None) -> list[Document]:
     try:
         for name, text in read_texts(path, encoding):
             documents += describe_text(file, name, text)
-    except ArchiveError:
+    except (ArchiveError, EncodingError):
         # A damaged file must stop only its own capture, which raises this again when it is read.
         return [Document(file, file, 0, Kind.FAILURE, _digest(file))]
     return documents

@@ -79,7 +79,7 @@ def load_feed_files(
         )
     options = replace(options, kept=with_stored_types(lake, options.kept))
     sources = find_record_sources(paths) if paths else RecordSources()
-    table_sources, record_files = _separate_records(sources)
+    table_sources, record_files = _separate_records(sources, options.reading.encoding)
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
         # The reader is told of no earlier load, so that it reads every file whole. Two equal files
         # both count, too.
@@ -105,9 +105,11 @@ def load_feed_files(
     return _joined(summary, record_summary)
 
 
-def _separate_records(sources: RecordSources) -> tuple[RecordSources, list[SourceFile]]:
+def _separate_records(
+    sources: RecordSources, encoding: str | None
+) -> tuple[RecordSources, list[SourceFile]]:
     """Return the sources without the files of MQ's records, and those files."""
-    are_records = in_threads(is_record_file, sources.files)
+    are_records = in_threads(lambda file: is_record_file(file, encoding), sources.files)
     record_files = list(compress(sources.files, are_records))
     table_files = [file for file in sources.files if file not in record_files]
     return replace(sources, files=table_files), record_files

@@ -12,6 +12,7 @@ import pickle
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from math import ceil
 from pathlib import Path
 from typing import Final
@@ -68,7 +69,8 @@ def read_on_executors(
     # The driver reads less than TASK_BYTES faster than Spark starts the jobs.
     if sum(map(_size, sources)) < TASK_BYTES:
         return {}
-    detected = zip(sources, in_threads(_is_table, sources), strict=True)
+    is_table_file = partial(_is_table, encoding=options.reading.encoding)
+    detected = zip(sources, in_threads(is_table_file, sources), strict=True)
     tables = [source for source, is_table in detected if is_table]
     files = dict(_loaded_local_files(tables, loaded, options))
     unread = [source for source in tables if source not in files]
@@ -145,12 +147,12 @@ def _size(source: SourceFile) -> int:
     return source.size if isinstance(source, StoreFile) else source.stat().st_size
 
 
-def _is_table(source: SourceFile) -> bool:
+def _is_table(source: SourceFile, encoding: str | None) -> bool:
     """Return whether a file, which may be gzipped, is neither an archive nor MQ's records."""
     head = unzipped_head(source)
     if head is None:  # The gzip file is damaged, which the driver will report.
         return False
-    _, has_records = identifying_bytes(head)
+    _, has_records = identifying_bytes(head, encoding)
     return not (has_records or detect_container(head))
 
 

@@ -152,9 +152,9 @@ def unzipped_head(source: SourceFile) -> bytes | None:
         return None
 
 
-def is_record_file(source: SourceFile) -> bool:
+def is_record_file(source: SourceFile, encoding: str | None) -> bool:
     """Return whether a file has MQ's traces, events or statistics."""
-    _, has_records = identifying_bytes(unzipped_head(source) or b"")
+    _, has_records = identifying_bytes(unzipped_head(source) or b"", encoding)
     return has_records
 
 

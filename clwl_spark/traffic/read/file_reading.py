@@ -12,7 +12,7 @@ from typing import Final
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.read import Bytes, RejectedRecord, complete_records_size
-from clwl_spark.text.encoding import decode, encoding_from_content, is_binary
+from clwl_spark.text.encoding import decode, encoding_problem, is_binary
 from clwl_spark.text.limits import LimitError, check_line_length
 from clwl_spark.traffic.loaded.ledger import (
     LoadedContents,
@@ -68,16 +68,19 @@ def read_new_content(
     original = data
     head = original[:HEAD_BYTES]
     # From here on, `data` may have been converted to UTF-8.
-    data, has_records = identifying_bytes(original)
+    data, has_records = identifying_bytes(original, options.reading.encoding)
     if is_text(head):
         check_line_length(data, source.name)
+    problem = encoding_problem(original, options.reading.encoding) if is_text(head) else ""
+    if problem:
+        return _reject_unless_loaded(source.name, data, problem, loaded, options)
     if has_records:
         file = _split_record_file(index, source, data, loaded, options)
     else:
-        file = _read_put_table(source.name, data, original, loaded, options)
-        # A reject without a line is about the whole file, whose encoding may be the cause.
+        file = _read_put_table(source.name, data, loaded, options)
+        # A reject without a line is about the whole file, which may be binary.
         file.rejects = [
-            reject if reject.line else _add_encoding_hint(reject, head) for reject in file.rejects
+            reject if reject.line else _explain_if_binary(reject, data) for reject in file.rejects
         ]
     head_is_whole_file = len(original) == len(head)
     file.is_blank = head_is_whole_file and not head.removeprefix(BOM_UTF8).strip()
@@ -88,16 +91,21 @@ def read_new_content(
     return file
 
 
-def _add_encoding_hint(reject: LoadReject, head: bytes) -> LoadReject:
-    """Explain in a reject that the file is EBCDIC or binary, if its first bytes suggest so."""
-    page = encoding_from_content(head) or ""
-    # The EBCDIC code pages have names such as cp500.
-    if page.startswith("cp"):
-        why = (
-            f"; the file was read as EBCDIC {page}. If it uses another code page, such as "
-            "IBM-273, convert it to UTF-8 with iconv"
-        )
-        return replace(reject, reason=reject.reason + why)
+def _reject_unless_loaded(
+    name: str, data: Bytes, reason: str, loaded: LoadedContents, options: FileOptions
+) -> LoadFile:
+    """Reject a file that cannot be decoded. It does not count as loaded, so a retry reads it."""
+    part = loaded.part(data, grows=True, bounds=options.bounds.name)
+    file = LoadFile(name, part, len(data))
+    if not file.has_nothing_new:
+        # The tables that a killed attempt has written would make the file count as loaded.
+        file.part = replace(part, written=frozenset())
+        file.rejects.append(LoadReject(name, 0, "", reason))
+    return file
+
+
+def _explain_if_binary(reject: LoadReject, data: Bytes) -> LoadReject:
+    head = data[:HEAD_BYTES]
     if is_text(head) and is_binary(decode(head)):
         return replace(
             reject,
@@ -108,12 +116,9 @@ def _add_encoding_hint(reject: LoadReject, head: bytes) -> LoadReject:
 
 
 def _read_put_table(
-    name: str, data: Bytes, original: Bytes, loaded: LoadedContents, options: FileOptions
+    name: str, data: Bytes, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile:
-    """Read the puts that are not loaded yet from a CSV, JSON, Parquet or Arrow file.
-
-    `data` is hashed to identify the file, and `original` is the file before conversion to UTF-8.
-    """
+    """Read the puts that are not loaded yet from a CSV, JSON, Parquet or Arrow file."""
     grows = can_grow(data)
     part = loaded.part(data, grows=grows, bounds=options.bounds.name)
     file = LoadFile(name, part, len(data))
@@ -121,7 +126,7 @@ def _read_put_table(
         return file
     cut_line = 0
     try:
-        table = _read_new_rows(data, original, part.start, options)
+        table = _read_new_rows(data, part.start, options)
         add_table_puts(file, table, options)
         cut_line = table.cut_line
     except TableLimitError as error:
@@ -141,14 +146,14 @@ def _read_put_table(
     return file
 
 
-def _read_new_rows(data: Bytes, original: Bytes, start: int, options: FileOptions) -> FileTable:
+def _read_new_rows(data: Bytes, start: int, options: FileOptions) -> FileTable:
     """Parse a table of puts after its first `start` bytes, which are loaded already."""
     if start:
-        table = read_appended_rows(data, start, options.fields)
+        table = read_appended_rows(data, start, options.fields, options.reading.encoding)
     else:
-        table = read_file_table(original, options.fields)
+        table = read_file_table(data, options.fields, options.reading.encoding)
     # In a text format, the types of the user's kept columns must be derived from their values.
-    table.is_untyped = is_text(original)
+    table.is_untyped = is_text(data)
     return table
 
 

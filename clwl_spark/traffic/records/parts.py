@@ -33,7 +33,7 @@ from clwl_spark.pipeline.route.engines.workers import workers
 from clwl_spark.tables import STATUS_EVENTS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import ORIGIN
-from clwl_spark.text.encoding import decode, encoding_from_bom, encoding_from_content
+from clwl_spark.text.encoding import decode, encoding_from_bom, is_ebcdic, to_utf8
 from clwl_spark.traffic.records.operations import SCHEMA, operations_table
 from clwl_spark.traffic.spool import memory_map
 from clwl_spark.traffic.tabular.cells import ReadOptions
@@ -216,6 +216,8 @@ MAPPED_BYTES: Final = 256 << 10
 """Files from this size on are mapped into memory, not read."""
 IN_PROCESS_BYTES: Final = 12 << 20
 """Smaller loads are read in this process, because workers take a second to start."""
+_UTF16_SAMPLE: Final = 400
+_MIN_ZERO_SHARE: Final = 0.4
 _HANDLE_SEARCH_BYTES: Final = 1 << 20
 _HANDLES: Final = re.compile(rb'"activityTrace"|^MonitoringType: MQI', re.MULTILINE)
 
@@ -255,11 +257,11 @@ def read_or_map(path: Path) -> Bytes:
         return memory_map(file)
 
 
-def convert_to_utf8(data: Bytes) -> Bytes:
+def convert_to_utf8(data: Bytes, encoding: str | None) -> Bytes:
     """Convert UTF-16, UTF-32, EBCDIC or text with a byte order mark to UTF-8.
 
-    Lakes recognize loaded files by the hash of this result, so it must never change. That is why
-    it does not use `to_utf8`, which also repairs mixed encodings.
+    Lakes recognize loaded files by the hash of this result, so it must never change. Other
+    encodings stay as they are, because their line ends and MQ's keywords are those of ASCII.
     """
     if data[:3] == codecs.BOM_UTF8:
         return data[3:]
@@ -268,13 +270,24 @@ def convert_to_utf8(data: Bytes) -> Bytes:
         text = data[:].decode(codec, "replace")
         return text[1:].encode()  # The first character is the byte order mark.
 
-    encoding = encoding_from_content(data[:HEAD_BYTES])
-    if not encoding:
-        return data
-    if encoding.startswith("utf"):
-        text = data[:].decode(encoding, "replace")
+    head = data[:HEAD_BYTES]
+    codec = utf16_from_zero_bytes(head)
+    if codec:
+        text = data[:].decode(codec, "replace")
         return text.replace("\r\n", "\n").replace("\r", "\n").encode()
-    return decode(data[:], encoding).encode(errors="replace")
+    if is_ebcdic(head, encoding):
+        return decode(data[:], encoding).encode(errors="replace")
+    return data
+
+
+def utf16_from_zero_bytes(head: bytes) -> str | None:
+    """Return the UTF-16 codec of a file in which every other byte is mostly zero, or None."""
+    even, odd = head[:_UTF16_SAMPLE:2], head[1:_UTF16_SAMPLE:2]
+    if odd.count(0) > _MIN_ZERO_SHARE * len(odd) and even.count(0) == 0:
+        return "utf-16-le"
+    if even.count(0) > _MIN_ZERO_SHARE * len(even) and odd.count(0) == 0:
+        return "utf-16-be"
+    return None
 
 
 def split_into_parts(data: Bytes, file: FilePart) -> Iterator[FilePart]:
@@ -310,7 +323,7 @@ def split_into_parts(data: Bytes, file: FilePart) -> Iterator[FilePart]:
 
 def _as_one_part(data: Bytes, file: FilePart) -> FilePart:
     """Return all of a file's new content as one part, which has its own bytes."""
-    text = decode_records(data[: file.stop], file.start)
+    text = decode_records(data[: file.stop], file.start, file.how.encoding)
     # `text` may begin with lines from the loaded part that are needed to parse the rest, such as an
     # SMF header. So its first line number is counted back from the end.
     last_line = 1 + count_line_feeds(data, 0, file.stop)
@@ -343,7 +356,7 @@ def loaded_trace_parts(path: Path, options: ReadOptions) -> Iterator[FilePart]:
     data = read_or_map(path)
     if not is_text(data[:HEAD_BYTES]):
         return
-    data = convert_to_utf8(data)
+    data = convert_to_utf8(data, options.encoding)
     if record_start_pattern(data) and _may_have_handles(data):
         # A part that starts at the end of the file marks all content as already loaded. A mapped
         # file can be read again from its path, but converted bytes have to be passed on.
@@ -379,7 +392,7 @@ def read_part(part: FilePart) -> RecordedRows:
             file.seek(part.start)
             data = file.read(part.stop - part.start)
     with _gc_paused():
-        text = data.decode(errors="replace")
+        text = to_utf8(data, part.how.encoding).decode()
         return rows_from_records(text, part.name, part.how, part.line, part.head)
 
 

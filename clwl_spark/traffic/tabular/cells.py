@@ -64,11 +64,13 @@ class ReadOptions:
         observer: the queue manager of rows that name none.
         zone: the zone of timestamps without one; None = they are rejected.
         time_format: a strptime format or `epoch`; None = detect the format.
+        encoding: of the files that are not Unicode.
     """
 
     observer: str | None = None
     zone: ZoneInfo | None = None
     time_format: str | None = None
+    encoding: str | None = None
 
 
 class Remark(NamedTuple):

@@ -31,14 +31,16 @@ _JSON: Final = re.compile(rf"{BETWEEN}(?P<bracket>\{{|\[(?![A-Za-z][\w ]*\]))".e
 _LINE_END: Final = re.compile(rb"\r\n?|\n|\Z")
 
 
-def read_file_table(data: Bytes, user_mapping: Mapping[str, str]) -> FileTable:
+def read_file_table(
+    data: Bytes, user_mapping: Mapping[str, str], encoding: str | None = None
+) -> FileTable:
     """Read a CSV, JSON, Parquet or Arrow file as a table, or raise `UnreadableFileError`.
 
     `user_mapping` has the fields of --map, which help to find the puts in it.
     """
     if not is_text(data):
         return FileTable(_read_parquet_or_arrow(data))
-    text = file_as_utf8(data)
+    text = file_as_utf8(data, encoding)
     return (
         read_json_table(text, user_mapping)
         if _JSON.match(text)
@@ -117,7 +119,9 @@ def start_of_line(data: Bytes, from_end: int) -> int:
     return len(text_before.encode(codec))
 
 
-def read_appended_rows(data: Bytes, start: int, user_mapping: Mapping[str, str]) -> FileTable:
+def read_appended_rows(
+    data: Bytes, start: int, user_mapping: Mapping[str, str], encoding: str | None = None
+) -> FileTable:
     """Read the rows that were appended to a text file after its first `start` bytes were loaded.
 
     If the last line had no end when it was loaded, and it now continues, the rest is rejected.
@@ -128,8 +132,8 @@ def read_appended_rows(data: Bytes, start: int, user_mapping: Mapping[str, str])
     codec = encoding_from_bom(data[:4])
     # The appended bytes need the file's byte order mark to be decoded. The head has the CSV header.
     byte_order_mark = "\ufeff".encode(codec) if codec else b""
-    appended = to_utf8(byte_order_mark + data[start:])
-    head = to_utf8(data[: min(start, HEADER_BYTES)])
+    appended = to_utf8(byte_order_mark + data[start:], encoding)
+    head = to_utf8(data[: min(start, HEADER_BYTES)], encoding)
     # A file without line feeds may end its lines with carriage returns.
     line = 1 + (count_line_feeds(data, 0, start) or data[:start].count(b"\r"))
 
@@ -148,7 +152,7 @@ def read_appended_rows(data: Bytes, start: int, user_mapping: Mapping[str, str])
         table = read_csv_table(appended, user_mapping, find_header(head, user_mapping), line)
     table.refused = rejects + table.refused
     # The rows that were loaded before are read again only if a later step asks for them.
-    table.earlier = cache(lambda: read_file_table(data[:start], user_mapping).rows)
+    table.earlier = cache(lambda: read_file_table(data[:start], user_mapping, encoding).rows)
     return table
 
 
@@ -170,16 +174,16 @@ def _reject_rest_of_line(rest: bytes, line: int) -> list[RejectedRecord]:
     return [RejectedRecord(line, rest[:MAX_REJECT_TEXT].decode(errors="replace"), why)]
 
 
-def file_as_utf8(data: Bytes) -> Bytes:
+def file_as_utf8(data: Bytes, encoding: str | None = None) -> Bytes:
     """Convert a file to UTF-8. Only UTF-16 and UTF-32 need the whole file in memory for that."""
     # Bytes are already in memory. A byte order mark or a zero byte suggests UTF-16 or UTF-32, which
     # cannot be split at line feeds.
     if isinstance(data, bytes) or encoding_from_bom(data[:4]) or data.find(b"\0") >= 0:
-        return to_utf8(data[:])
+        return to_utf8(data[:], encoding)
     # `to_utf8` returns its argument if that needs no conversion.
     if all(to_utf8(block) is block for block in _blocks_of_lines(data)):
         return data
-    return mapped_bytes(map(to_utf8, _blocks_of_lines(data)))
+    return mapped_bytes(to_utf8(block, encoding) for block in _blocks_of_lines(data))
 
 
 def _blocks_of_lines(data: Bytes) -> Iterator[bytes]:

@@ -13,11 +13,11 @@ from clwl_spark.paths.findings import merge_and_rank
 from clwl_spark.text.limits import LimitError
 
 
-def diagnosed(data, status=None):
+def diagnosed(data, status=None, encoding=None):
     with tempfile.NamedTemporaryFile() as file:
         file.write(data.encode() if isinstance(data, str) else data)
         file.flush()
-        with evidence_files([Path(file.name)]) as files:
+        with evidence_files([Path(file.name)], encoding=encoding) as files:
             found = [*log_findings(files.logs, lambda *_: status)]
             found += call_findings(files.calls, None)
             found += failure_findings([*browsed_failures(files.browsed)], None)

@@ -27,7 +27,7 @@ from clwl_spark.text import limits
 FAILS = attempt("AMQ9202E")
 PASTES = {
     "as it is": str,
-    "Windows": lambda x: x.replace("\n", "\r\n").encode("cp1252"),
+    "Windows": lambda x: x.replace("\n", "\r\n").encode("utf-8-sig"),
     "UTF-16": lambda x: x.encode("utf-16"),
     "gzip": lambda x: gzip.compress(x.encode()),
     "web page": lambda x: x.replace(" ", "\xa0"),
@@ -48,9 +48,13 @@ def test_the_deciding_values_are_found_in_any_layout_and_language(error, values,
     assert all(x in cause.summary + cause.fix for x in values)
 
 
+def test_a_log_in_an_encoding_that_is_not_named_is_reported_as_damage():
+    assert diagnosed(ZOS.encode("cp037")).damage.count == 1
+
+
 @pytest.mark.parametrize("codec", ["ascii", "cp037"])
 def test_a_job_log_is_read_across_continuation_lines(codec):
-    (cause,) = diagnosed(ZOS.encode(codec)).causes
+    (cause,) = diagnosed(ZOS.encode(codec), encoding=codec).causes
     assert (cause.qmgr, cause.object, cause.evidence[0].line) == ("MQ01", "TO.DEPOT", 2)
     assert "SEQNUM(5)" in cause.fix
 

@@ -56,7 +56,7 @@ def test_each_piece_that_cannot_be_used_is_a_reject_and_the_rest_is_used(text, r
         (" \n\t\n", "empty"),
         ("\0\1\2\3" * 40, "binary"),
         (
-            gzip.compress(b"DEFINE QLOCAL(A)", mtime=0).decode("latin-1"),
+            gzip.compress(b"DEFINE QLOCAL(A)", mtime=0).decode(errors="replace"),
             "compressed with gzip",
         ),
         ("\xc4\xc5\x04\x15\x00\x03" * 40, "EBCDIC"),

@@ -9,7 +9,7 @@ from support.estates.readings import read_text, read_texts
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.tables import ADMINISTRATION
-from clwl_spark.text.encoding import decode
+from clwl_spark.text.encoding import check_encoding_name, decode
 
 OWN = Path(__file__).parents[3] / "data" / "samples" / "topology"
 FOREIGN = Path(
@@ -64,7 +64,6 @@ def test_the_projects_own_cluster_reads_without_a_reject():
     [
         "\ufeffDEF QL(\u00c4)".encode(),
         "DEF QL(\u00c4)".encode("utf-16"),
-        "DEF QL(\u00c4)".encode("latin-1"),
         "DEF QL(\u00c4)".encode("utf-16-le"),
         "DEF QL(\u00c4)".encode("utf-16-be"),
         b"DEF QL(\xc3\x84)\r\n",
@@ -96,7 +95,7 @@ def test_code_page_1047_has_brackets_where_open_systems_have_them():
 @pytest.mark.parametrize("name", ["nonsense", "base64", "undefined"])
 def test_an_unknown_encoding_is_an_error_that_names_some(name):
     with pytest.raises(IngestError, match="cp1047"):
-        decode(b"DEF QL(A)", name)
+        check_encoding_name(name)
 
 
 LINES = st.sampled_from(

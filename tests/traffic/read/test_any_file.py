@@ -4,6 +4,7 @@
 """
 
 import json
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from zoneinfo import ZoneInfo
@@ -121,8 +122,9 @@ def in_ebcdic(text, page, end="\x85"):
 @pytest.mark.parametrize("name", TEXTS)
 def test_an_ebcdic_file_gives_the_same_rows_as_utf_8(name, page):
     text = TEXTS[name]
+    options = replace(OPTIONS, reading=replace(OPTIONS.reading, encoding=page))
     for end in ("\x85", "\n"):
-        _, tables = read(in_ebcdic(text, page, end))
+        _, tables = read(in_ebcdic(text, page, end), options=options)
         assert tables == read(text.encode())[1]
 
 

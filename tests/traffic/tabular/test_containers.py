@@ -130,12 +130,12 @@ def test_a_file_is_loaded_once_however_it_is_packed(lake, load, tmp_path):
     ],
 )
 def test_a_file_has_the_identity_that_released_versions_stored(encoding, hashed_as, line_end):
-    file = table(PUTS.replace("\n", "\r\n").encode(encoding))
+    file = table(PUTS.replace("\n", "\r\n").encode(encoding), encoding="cp037")
     hashed = PUTS.replace("\n", line_end).encode(hashed_as)
     assert (file.part.content, file.size) == (hashlib.sha256(hashed).hexdigest(), len(hashed))
 
 
 @pytest.mark.parametrize("encodings", [("utf-8", "utf-16"), ("utf-16", "utf-8-sig")])
-def test_files_of_different_encodings_may_be_concatenated(encodings):
+def test_a_file_that_is_partly_utf_16_is_rejected(encodings):
     file = table((PUTS * 9).encode(encodings[0]) + PUTS.replace(",A", ",B").encode(encodings[1]))
-    assert (column(file, "object_name"), file.rejects) == (["A"] * 9 + ["B"], [])
+    assert (column(file, "object_name"), [reject.line for reject in file.rejects]) == ([], [0])

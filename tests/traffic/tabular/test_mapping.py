@@ -90,9 +90,9 @@ def test_a_map_file_may_have_comments_and_later_options_override_it(tmp_path):
     assert found == {"qmgr": "Host", "put_time": "Col #2", "bind": "After"}
 
 
-def test_a_map_file_may_be_latin_1_but_not_a_folder(tmp_path):
-    (tmp_path / "latin").write_bytes("qmgr=Größe".encode("latin-1"))
-    assert parse_map_options([f"@{tmp_path / 'latin'}"]) == {"qmgr": "Größe"}
+def test_a_map_file_may_be_utf_16_but_not_a_folder(tmp_path):
+    (tmp_path / "wide").write_bytes("qmgr=Größe".encode("utf-16"))
+    assert parse_map_options([f"@{tmp_path / 'wide'}"]) == {"qmgr": "Größe"}
     with pytest.raises(UsageError, match="cannot read the mapping file"):
         parse_map_options([f"@{tmp_path}"])
 
