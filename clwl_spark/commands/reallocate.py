@@ -118,8 +118,9 @@ def show(_context: Context, _options: ReallocateOptions, result: ReallocationRes
 def main(common: Common, options: ReallocateOptions) -> int:
     """Simulate how MQ reallocates waiting messages when a channel stops.
 
-    Run it for each channel stop and each failed retry; each run builds on the earlier ones. Results
-    go to the reallocations table. Routing outcomes do not change.
+    This is a rehearsal. Each run starts from the real messages, and changes no other answer. To
+    chain several stops and failed retries, use --events. The reallocations table keeps the last
+    run for each queue manager.
 
     Use --since or --backlog to specify which messages are still waiting. Otherwise they are those
     that `clwl route --hops` found waiting, on any hop. In a lake without hops, they are inferred

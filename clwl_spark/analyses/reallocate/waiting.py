@@ -119,10 +119,6 @@ def with_puts(lake: Lake, legs: DataFrame) -> DataFrame:
     )
 
 
-def outcomes_after_events(lake: Lake, outcomes: DataFrame, _at: int) -> DataFrame:
-    return with_puts(lake, outcomes)
-
-
 def _with_turns(rows: DataFrame) -> DataFrame:
     """Add the column `turn`, by which several senders' messages are merged on one XMITQ.
 
