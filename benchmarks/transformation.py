@@ -144,7 +144,7 @@ class Bench:
         lake.load_frame(messages)
 
         def run() -> Callable[[], int]:
-            lake.route()
+            lake.route(hops=0)
             return lake.outcomes().dropna(subset="dest_qmgr").count
 
         return run

@@ -119,7 +119,7 @@ def test_every_gate_fails_at_50_percent(spark, tmp_path):
 
 def test_a_gate_on_paths_that_were_not_followed_is_an_error(spark, tmp_path):
     lake = estate(spark, tmp_path)
-    lake.route()
+    lake.route(hops=0)
     gates = ON_TRAFFIC | ON_DELAYS | {"first": "SELECT qmgr FROM puts WHERE dest_qmgr <> 'GATE'"}
     result = lake.validate(outcomes=True, gates=write_gates(tmp_path / "gates", gates))
     assert verdicts(result, gates) == dict.fromkeys(gates, "ERROR") | {"first": "PASSED"}
