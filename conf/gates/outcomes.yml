@@ -245,7 +245,7 @@ rules:
       FROM disposition_counts WHERE is_harm GROUP BY 1, 2, 3 ORDER BY 4 DESC, 1, 2, 3
   - id: outcomes.reasons
     severity: warn
-    title: At most 5% of a queue manager's messages fail to arrive on any UTC day.
+    title: At most 5% of a queue manager's messages fail to arrive on any day.
     why: >-
       Many failures suggest an outage, an object that is missing from the topology, or applications
       that use the wrong name.
