@@ -109,7 +109,10 @@ def is_plain_session(spark: SparkSession) -> bool:
         if vars(spark)[_LISTENERS] is None:
             return False
         query_listeners, bus_listeners = vars(spark)[_LISTENERS]
-        return not query_listeners() and bool(_OWN_LISTENERS.fullmatch(bus_listeners()))
+        # Spark itself adds a query listener for `observe`.
+        classes = (listener.getClass().getName() for listener in query_listeners())
+        are_own = all(name.startswith("org.apache.spark.") for name in classes)
+        return are_own and bool(_OWN_LISTENERS.fullmatch(bus_listeners()))
     except (Py4JError, PySparkException):
         return False
 
@@ -124,12 +127,12 @@ def _has_extensions(spark: SparkSession) -> bool:
     return any(_SPARK_JAR.search(file.toString()) is None for file in files)
 
 
-def _listeners(spark: SparkSession) -> tuple[Callable[[], int], Callable[[], str]]:
-    """Return functions that count a session's query listeners, and list its context's listeners."""
+def _listeners(spark: SparkSession) -> tuple[Callable[[], Any], Callable[[], str]]:
+    """Return functions that list a session's query listeners, and its context's as text."""
     session = spark._jsparkSession
     manager = session.listenerManager()
     bus = session.sparkContext().listenerBus()
-    return lambda: len(manager.listListeners()), lambda: str(bus.listeners().toString())
+    return manager.listListeners, lambda: str(bus.listeners().toString())
 
 
 def delta_table_location(spark: SparkSession, schema: str, table: str) -> str:

@@ -17,7 +17,7 @@ from clwl_spark.filesystem.locations import base_name, is_store
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.creation import LOG
 from clwl_spark.store.spark_tables import load_if_exists
-from clwl_spark.tables import MESSAGES, OUTCOMES, SNAPSHOTS, TABLES, Table
+from clwl_spark.tables import LOADS, MESSAGES, OUTCOMES, SNAPSHOTS, TABLES, Table
 
 if TYPE_CHECKING:
     from clwl_spark.store.lake import Lake
@@ -51,7 +51,7 @@ def require_own(lake: "Lake", tables: Iterable[Table]) -> None:
             accepted.add(name)
 
 
-def require_own_place(lake: "Lake", written: Iterable[str]) -> None:
+def require_own_place(lake: "Lake", written: Collection[str]) -> None:
     """Raise before a command writes anything, if it would meet a table that is not the lake's.
 
     Until a lake has snapshots, every name is checked, so that no lake is begun among a user's
@@ -63,11 +63,13 @@ def require_own_place(lake: "Lake", written: Iterable[str]) -> None:
     if _check_table(lake, SNAPSHOTS):
         tables = [TABLES[name] for name in written]
     else:
-        # A producer may create `messages` for clwl to read, so it is checked when it is written.
         tables = [table for table in _possibly_present(lake) if table is not MESSAGES]
         if lake.uses_delta_rs:
             for table in tables:
                 _require_no_other_files(lake, table)
+    # A producer may create `messages` for clwl to read. A load may write it, but does not list it.
+    if LOADS.name in written:
+        tables.append(MESSAGES)
     run_parallel(lake.spark, lambda table: require_own(lake, [table]), tables)
 
 

@@ -55,6 +55,20 @@ def test_the_users_table_of_puts_is_not_taken_for_messages(tmp_path, puts, comma
     assert files_in(tmp_path / "mq") == before
 
 
+@pytest.mark.usefixtures("spark")
+def test_a_refused_job_does_not_adopt_the_users_table_of_puts(tmp_path, puts, capsys):
+    folder = tmp_path / "mq"
+    write_deltalake(folder / "messages", OWN_PUTS)
+    before = files_in(folder)
+    dump = tmp_path / "QM1.mqsc"
+    dump.write_text("Starting MQSC for queue manager QM1.\nDEFINE QLOCAL(ORDERS)\n")
+    job = ["daily", f"--topology={dump}", f"--lake={folder}"]
+    for records in (puts, folder / "messages"):
+        assert main([*job, f"--records={records}"]) == 2
+        assert "'messages'" in capsys.readouterr().err
+    assert files_in(folder) == before
+
+
 def test_a_producers_messages_belong_to_the_lake_that_routes_them(spark, tmp_path):
     write_deltalake(tmp_path / "messages", OWN_PUTS)
     lake = Lake(spark, str(tmp_path))

@@ -35,6 +35,7 @@ def assert_no_secret(found):
         f"QM1,ORDERS,{AT},{CARD},hush,hush\n",
         f'QM1,"ORDERS,{AT},{CARD},hush\n',
         f'QM1,"ORDERS,{AT},{CARD},hush",{AT},,\n',
+        f'QM1,"ORDERS,{CARD},hush",{AT},4111-0000-0000-0003,new order\n',
         f"QM1,ORDERS,{AT},{CARD}",
     ],
 )

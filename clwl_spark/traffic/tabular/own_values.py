@@ -18,6 +18,8 @@ from clwl_spark.traffic.tabular.values import cells_as_text
 QUOTED_VALUE: Final = re.compile(r"""(?<!\w)(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")""")
 """Matches a value that a reject's reason or a warning quotes from a file."""
 WITHHELD: Final = "'...'"
+_SEVERAL_CELLS: Final = re.compile(r"[,;|]|\\[nrt]")
+"""A stray quote can join a value with the cells that follow it."""
 _SAMPLE_ROWS: Final = 1_000
 _LAYOUT_CHARACTERS: Final = 40
 
@@ -42,7 +44,11 @@ class OwnValues:
                 for layouts, usual in zip(layouts_by_field, self._usual_layouts, strict=True)
             )
             quoted = {_layout(value[1:-1]) for value in QUOTED_VALUE.findall(message)}
-            is_ours = is_aligned and all(map(quoted.isdisjoint, self._usual_layouts))
+            is_ours = (
+                is_aligned
+                and all(map(quoted.isdisjoint, self._usual_layouts))
+                and not any(map(_SEVERAL_CELLS.search, QUOTED_VALUE.findall(message)))
+            )
             safe[row] = message if is_ours else QUOTED_VALUE.sub(WITHHELD, message)
         return safe
 
