@@ -99,7 +99,7 @@ MAKERS: Final[Mapping[str, Sequence[str]]] = {
         ("outcomes", "rejected_messages", "route_plans", "route_candidates", "runs"), ("route",)
     ),
     **dict.fromkeys(("gate_results", "gate_failures"), ("validate",)),
-    **dict.fromkeys(("hops", "hop_batches"), ("route --hops N",)),
+    "hops": ("route --hops N",),
     "reallocations": ("reallocate",),
 }
 """The commands that make a table, for those that other commands need."""
@@ -182,6 +182,10 @@ class IngestError(InputError):
 
 class LakeStateError(InputError):
     """The lake does not match its routing state (checkpoint, algorithm or history)."""
+
+
+class LakeFormatError(LakeStateError):
+    """The lake has an older format and needs `clwl upgrade`, or has a newer one."""
 
 
 class LakeBusyError(LakeStateError):

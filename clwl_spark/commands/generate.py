@@ -205,9 +205,11 @@ class GenerateOptions(Options):
     def table_access(self) -> TableAccess:
         """Return a hint for tuning Spark: whether `clwl generate` will write many rows."""
         from clwl_spark.store.sessions import FEW_ROWS
+        from clwl_spark.tables import SNAPSHOTS
 
         statuses, queues = self.qmgrs**2 * self.channels, self.queues * self.instances
-        return TableAccess(is_much=self.messages + self.snapshots * (statuses + queues) > FEW_ROWS)
+        is_much = self.messages + self.snapshots * (statuses + queues) > FEW_ROWS
+        return TableAccess(writes=(SNAPSHOTS.name,), is_much=is_much)
 
 
 @dataclass(frozen=True, slots=True)

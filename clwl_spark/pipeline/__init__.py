@@ -22,5 +22,6 @@ The steps share:
 - `ledger`: what has been routed, what is pending, and the routing state.
 - `counts`: the routed messages by path and time.
 
-`views` has the SQL that analysts query, and `maintenance` the work that no daily job needs.
+`views` has the SQL that analysts query, `maintenance` the work that no daily job needs, and
+`migrations` all that knows an older format of the lake.
 """

@@ -19,6 +19,7 @@ PATH: Final = "path"
 LINE: Final = "line"
 HASH: Final = "hash"
 FILE_TIME: Final = "file_time"
+TEXT: Final = "text"
 ROWS: Final = "rows"
 LOAD_ID: Final = LOAD.name
 TRANSACTION_ID: Final = "transaction_id"
@@ -69,6 +70,7 @@ class LoadProblem(StrEnum):
     GAP = "GAP"
     SKIPPED = "SKIPPED"
     AMBIGUOUS = "AMBIGUOUS"
+    INHERITED = "INHERITED"
 
 
 _RECORD_TIMES: Final = (
@@ -132,7 +134,8 @@ LOAD_PROBLEMS: Final = Table(
             "local time that occurs twice. For a Delta table: CHANGED "
             "= loaded puts have other values now; MOVED = new puts may be corrected ones; GAP = "
             "rows may have been deleted before they were loaded; SKIPPED = rows that were taken "
-            "for loaded puts may be new",
+            "for loaded puts may be new. INHERITED = `clwl upgrade` found a fault that it could "
+            "not repair",
         ),
         text(FILE, "File name, as given"),
         text(CONTENT, "As in loads"),
@@ -270,6 +273,8 @@ LOAD_REJECTS: Final = Table(
             "Time by which it expires: that of its file's last valid record, or else of the load",
             optional=True,
         ),
+        # Delta cannot drop a column from a table that has it.
+        Column(TEXT, "string", "Always null", optional=True, on_request=True),
     ),
 )
 OBSERVED_ROUTES: Final = Table(

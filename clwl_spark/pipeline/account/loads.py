@@ -45,9 +45,10 @@ _NOT_REJECTIONS: Final = (
     LoadProblem.REPEATED,
     LoadProblem.DROPPED,
     LoadProblem.AMBIGUOUS,
+    LoadProblem.INHERITED,
     *_SOURCE_TABLE_PROBLEMS,
 )
-"""The problems in which no record was rejected. Other functions here report them."""
+"""The problems in which no record was rejected. Other finders report them."""
 _DATAFRAME: Final = "DataFrame"
 
 

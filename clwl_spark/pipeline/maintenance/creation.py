@@ -1,9 +1,9 @@
 """Create a lake's empty tables, upgrade older ones, or print the SQL that creates them."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Any
 
+from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.creation import create_statement
 from clwl_spark.store.lake import Creation, Lake, SchemaGap
 from clwl_spark.store.spark_tables import name_in_catalog, name_of_folder
@@ -15,39 +15,21 @@ def create_tables(lake: Lake) -> list[Creation]:
     return lake.create(TABLES.values())
 
 
-def upgrade_tables(lakes: Sequence[Lake], *, dry_run: bool) -> list[SchemaGap]:
-    """Give the existing tables of a lake and its hops the current columns and CHECKs.
+def upgrade_tables(lake: Lake, *, dry_run: bool) -> list[SchemaGap]:
+    """Give a lake's existing tables the current columns and CHECKs; return what each lacked.
 
-    Return what each table lacked. Added columns are null in existing rows, and optional for
-    writers. No row changes, no table is created, and a user's own columns stay.
-
-    `lakes` has the lake itself, followed by a view of the tables that an earlier release kept for
-    each later hop.
+    Added columns are null in existing rows, and optional for writers. No row changes, no table is
+    created, and a user's own columns stay.
     """
-    upgrades: list[SchemaGap] = []
-    for lake in lakes:
-        # The lake of a hop has only some tables of its own, and shares the rest with the first.
-        tables = [
-            table
-            for name, table in TABLES.items()
-            if lake is lakes[0] or lake.name_of(name) != name
-        ]
-        upgrades += _upgrade(lake, tables, dry_run=dry_run)
-    return upgrades
 
+    def gap_of(table: Table) -> SchemaGap | None:
+        return lake.behind(table) if lake.owns(table) else None
 
-def _upgrade(lake: Lake, tables: Sequence[Table], *, dry_run: bool) -> list[SchemaGap]:
-    """Upgrade those of some tables that exist, and return what each lacked."""
-    gaps = []
-    for table in tables:
-        gap = lake.behind(table)
-        if gap is not None:  # The table exists.
-            gaps.append((table, gap))
-
+    gaps = [gap for gap in run_parallel(lake.spark, gap_of, TABLES.values()) if gap]
     if not dry_run:
         # For a table that exists, `create` adds what it lacks.
-        lake.create([table for table, gap in gaps if gap.columns or gap.checks])
-    return [replace(gap, table=lake.name_of(table.name)) for table, gap in gaps]
+        lake.create([TABLES[gap.table] for gap in gaps if gap.columns or gap.checks])
+    return gaps
 
 
 def create_statements(root: str, *, in_catalog: bool) -> dict[str, str]:

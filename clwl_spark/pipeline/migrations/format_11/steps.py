@@ -1,0 +1,49 @@
+"""The steps of the migration to format 11, in order."""
+
+from typing import Final
+
+from clwl_spark.pipeline.derived import Derived, Inputs, refresh
+from clwl_spark.pipeline.migrations.format_11 import (
+    checkpoint_state,
+    faults,
+    hop_progress,
+    hop_rows,
+    hop_states,
+    old_tables,
+    rejects,
+    runs,
+    snapshots,
+)
+from clwl_spark.pipeline.migrations.upgrade import Upgrade
+from clwl_spark.pipeline.views.frames import update_stored_views
+
+
+def refresh_derived(upgrade: Upgrade) -> None:
+    """Bring the counts, the waits and a catalog's views up to date."""
+    refresh(Inputs.of(upgrade.context), Derived.ENDINGS)
+    update_stored_views(upgrade.lake)
+
+
+STEPS: Final = (
+    old_tables.add_columns,
+    # Routing must be able to continue, so that a killed batch can be finished before rows change.
+    checkpoint_state.copy_into_tables,
+    runs.record_first_batch,
+    runs.record_old_defaults,
+    runs.add_put_times,
+    runs.finish_killed_batch,
+    # What earlier formats did not store.
+    hop_states.merge_states,
+    hop_progress.record_gaps,
+    hop_rows.complete_hops,
+    hop_rows.complete_held_messages,
+    runs.add_hop_limits,
+    rejects.remove_texts,
+    # The faults of earlier releases, which must not reach new results.
+    snapshots.store_faulty_ones_again,
+    snapshots.check_timelines_again,
+    faults.record_lost_hosts,
+    faults.record_forwarded_puts,
+    refresh_derived,
+    old_tables.record_replaced_tables,
+)

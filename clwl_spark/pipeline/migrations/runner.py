@@ -1,0 +1,88 @@
+"""Check a lake's format before a command, and run the migrations that it needs."""
+
+from collections.abc import Callable, Sequence
+from importlib import import_module
+from typing import Final
+
+import structlog
+
+from clwl_spark.errors import LakeFormatError
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
+from clwl_spark.pipeline.migrations.upgrade import Upgrade
+from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.properties import (
+    FORMAT,
+    FORMAT_PROPERTY,
+    has_history,
+    read_property,
+    write_property,
+)
+from clwl_spark.tables import RUNS
+
+MIGRATIONS: Final = {11: "clwl_spark.pipeline.migrations.format_11.steps"}
+"""The module with the `STEPS` that lead to each format. Most commands never have to import one."""
+UNNUMBERED: Final = 10
+"""Stands for the formats 1 to 10, which stored no number."""
+
+
+def lake_format(lake: Lake) -> int:
+    """Return a lake's format. One that is new, or still empty, has the current format.
+
+    Raises:
+        LakeFormatError: a later release has written the lake.
+    """
+    lake.known_properties.clear()  # Another process may have upgraded the lake since.
+    stored = read_property(lake, FORMAT_PROPERTY)
+    if stored is None:
+        if not has_history(lake):
+            return FORMAT
+        # A new lake's first writer stores the format before any row, perhaps only just now.
+        lake.look_again()
+        stored = read_property(lake, FORMAT_PROPERTY) or str(UNNUMBERED)
+    if not stored.isdecimal() or int(stored) > FORMAT:
+        raise LakeFormatError(
+            f"lake {lake.root} has format {stored}, but this release of clwl only knows formats "
+            f"up to {FORMAT}. Install the release that last wrote to the lake, or a later one"
+        )
+    return int(stored)
+
+
+def require_current_format(context: Context) -> None:
+    """Raise `LakeFormatError` unless the lake can be read as it is."""
+    if lake_format(context.lake) < FORMAT:
+        raise LakeFormatError(
+            f"lake {context.lake.root} was written by an earlier release of clwl. Run "
+            f"`{context.command_line('upgrade')}`, or `lake.upgrade()` in Python, as a user who "
+            "may write to it. The next job that writes to the lake also upgrades it"
+        )
+
+
+def upgrade_lake(context: Context) -> Upgrade:
+    """Bring a lake to the current format, unless it has that. Return what was done.
+
+    Raises:
+        LakeFormatError: a later release has written the lake.
+        LakeBusyError: another process is routing or upgrading it.
+    """
+    upgrade = Upgrade(context.for_all_time())
+    lake = upgrade.lake
+    if lake_format(lake) == FORMAT:
+        return upgrade
+
+    # The lock is that of `runs`, which a lake lacks if it was never routed.
+    if not lake.exists(RUNS.name):
+        lake.create([RUNS])
+    with exclusively(lake, PATIENCE):
+        # The process that had the lock may have done the work.
+        for number in range(lake_format(lake) + 1, FORMAT + 1):
+            structlog.get_logger().info("upgrading", lake=lake.root, to_format=number)
+            steps: Sequence[Callable[[Upgrade], None]] = import_module(MIGRATIONS[number]).STEPS
+            for step in steps:
+                with queries_released(lake.spark), releasing():
+                    step(upgrade)
+            # This comes last, so that nobody uses a lake whose migration was killed.
+            write_property(lake, FORMAT_PROPERTY, str(number))
+    return upgrade
