@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
@@ -40,8 +40,11 @@ class MaintainOptions(Options):
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl maintain` scans: only `messages`, with --expire-before."""
+        from clwl_spark.tables import LAKE_PROPERTIES
+
         expires = self.expire_before is not None
-        return replace(super().table_access(), reads=(), scans_messages=expires)
+        writes = () if self.dry_run else (LAKE_PROPERTIES.name,)
+        return replace(super().table_access(), reads=(), writes=writes, scans_messages=expires)
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +57,7 @@ class MaintainResult:
     upkeep: Upkeep
     expired_before: datetime | None = None
     expired: Mapping[str, int] = field(default_factory=dict)
+    removed_tables: Sequence[str] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Return the files and rows compacted or deleted, for `clwl maintain --json`."""
@@ -65,7 +69,7 @@ class MaintainResult:
                 "before": format_timestamp(self.expired_before),
                 "rows": {**self.expired},
             }
-        return {**head, **self.upkeep.to_json()}
+        return {**head, **self.upkeep.to_json(), "removed_tables": list(self.removed_tables)}
 
 
 def run(context: Context, options: MaintainOptions) -> MaintainResult:
@@ -76,6 +80,7 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
     from clwl_spark.pipeline.maintenance import compaction
     from clwl_spark.pipeline.maintenance.compaction import parse_keep
     from clwl_spark.pipeline.maintenance.expiry import expire, parse_expiry
+    from clwl_spark.pipeline.migrations.replaced import remove_replaced
     from clwl_spark.pipeline.time_zone import CallZones
     from clwl_spark.store.ownership import require_own
     from clwl_spark.tables import TABLES
@@ -90,13 +95,14 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
     expired = {} if before is None else expire(lake, before, dry_run=dry_run)
     if not dry_run:
         refresh(Inputs.of(context), Derived.ENDINGS)
+    removed = remove_replaced(lake, dry_run=dry_run)
     done = compaction.maintain(
         lake, parse_keep(keep), dry_run=dry_run, on_progress=context.progress
     )
     structlog.get_logger().info(
         "maintained", lake=lake.root, keep=keep, dry_run=dry_run, bytes_freed=done.bytes_freed
     )
-    return MaintainResult(lake.root, keep, dry_run, done, before, expired)
+    return MaintainResult(lake.root, keep, dry_run, done, before, expired, removed)
 
 
 def show(_context: Context, _options: MaintainOptions, result: MaintainResult) -> TextParts:
@@ -107,6 +113,9 @@ def show(_context: Context, _options: MaintainOptions, result: MaintainResult) -
         counts = ", ".join(f"{count:,} from {table}" for table, count in result.expired.items())
         verb = "would be deleted" if result.dry_run else "deleted"
         yield f"Rows before {result.expired_before:%Y-%m-%d} {verb}: {counts or 'none'}"
+    if result.removed_tables:
+        verb = "would be removed" if result.dry_run else "removed"
+        yield f"Tables that an upgrade replaced, {verb}: {', '.join(result.removed_tables)}"
     yield maintenance_table(result.upkeep, dry_run=result.dry_run)
     yield from maintenance_notes(result.upkeep)
 
@@ -116,7 +125,8 @@ def main(common: Common, options: MaintainOptions) -> int:
 
     Deletes data files that only versions older than --keep use, files left by killed writers, old
     Delta log entries and old routing checkpoints. Time travel still works as far back as --keep.
-    No rows change unless you use --expire-before.
+    It also removes the tables that `clwl upgrade` has replaced. No rows change unless you use
+    --expire-before.
 
     You can run this while routing. It skips messages that are not routed yet, and the tables of a
     run in progress.

@@ -41,6 +41,8 @@ class RestateOptions(Options):
         from clwl_spark.pipeline.route.run import WRITTEN_BY_ROW
         from clwl_spark.tables import DATA_CHANGES, MESSAGES
 
+        if self.dry_run:
+            return TableAccess(scans_messages=True, needs=MESSAGES.name)
         writes = (*WRITTEN_BY_ROW, *(x.name for x in HOP_TABLES), DATA_CHANGES.name)
         return TableAccess(writes=writes, routes=True, needs=MESSAGES.name)
 

@@ -18,6 +18,7 @@ from clwl_spark.commands.base.options import TableAccess
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.filesystem import access, locations
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.migrations.runner import require_current_format, upgrade_lake
 from clwl_spark.pipeline.route.engines.choose import RoutingWork, estimate_workload
 from clwl_spark.render.lineage import reporting_lineage
 from clwl_spark.settings import Settings
@@ -174,10 +175,12 @@ def in_session_copy(context: Context) -> Iterator[Context]:
 def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[None]:
     """Wrap a command: check the catalog schema, send OpenLineage events, then free cached rows.
 
-    If the command creates its own tables, a missing schema is created.
+    If the command creates its own tables, a missing schema is created. If it writes to a lake of an
+    older format, that is upgraded first.
 
     Raises:
         MissingSchemaError: the catalog's schema does not exist and was not created.
+        LakeFormatError: the lake's format is newer, or is older and the command only reads.
         ForeignTableError: the command writes, and a user's table has the name of one of the lake's.
     """
     lake, settings = context.lake, context.settings
@@ -193,6 +196,10 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
 
             CallZones.of(context).remember(lake)
         with reporting_lineage(name, lake, reads) if settings.lineage else nullcontext():
+            # `upgrade` reports what it does, and its dry run reads an older lake.
+            if name != "upgrade":
+                is_writer = tables.writes or tables.routes
+                (upgrade_lake if is_writer else require_current_format)(context)
             yield
 
 

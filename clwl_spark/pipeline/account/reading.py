@@ -16,6 +16,7 @@ from clwl_spark.pipeline.account import (
     captures,
     first_capture,
     handles,
+    inherited,
     loads,
     missing_puts,
     records,
@@ -64,6 +65,7 @@ LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.QUARANTINED: unfinished.quarantined_snapshots,
     DoubtKind.CAPTURE_GAP: captures.capture_gaps,
     DoubtKind.CAPTURES_STOPPED: captures.stopped_captures,
+    DoubtKind.INHERITED_FAULT: inherited.inherited_faults,
     DoubtKind.STALE: stale.stale_results,
     DoubtKind.NOT_ROUTED: unfinished.unrouted_messages,
 }
