@@ -345,7 +345,7 @@ def _build_trace(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:
     findings = examine_hops(paths.network.snapshot, hops, subscriptions, ends)
     excluded = excluded_subscriptions(paths, flow)
     notes = [
-        *binding_notes(paths, [flow]),
+        *binding_notes([flow]),
         *findings.notes,
         *(subscription.text for subscription in excluded),
     ]

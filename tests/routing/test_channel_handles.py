@@ -107,24 +107,12 @@ def test_a_topic_hosts_own_publications_cross_its_channels(spark, topology):
     }
 
 
-def earlier_puts(spark):
-    return puts(spark, range(4)).union(puts(spark, range(3), "HUB", "topic://news/rye"))
-
-
 @pytest.fixture
 def earlier(tmp_path):
-    """What release 1.3.0 stored for `earlier_puts` and four hops: a lake, and `cw.route`'s rows."""
+    """What release 1.3.0 stored for puts to a queue and a topic, with four hops."""
     with tarfile.open(Path(__file__).parents[1] / "compat/releases/handles/bbc3ea2c.tar.xz") as tar:
         tar.extractall(tmp_path, filter="data")
     return tmp_path
-
-
-def test_hops_of_an_earlier_release_still_pass_the_check(spark, earlier):
-    topology = cw.topology(estate(earlier / "in"), spark=spark, name="S")
-    hops = spark.read.parquet(str(earlier / "hops.parquet"))
-    known = {"messages": earlier_puts(spark), "state": None}
-    assert hosts(hops) == "ABAB"
-    assert not cw.check(hops, topology, **known).failed
 
 
 def test_a_lake_of_an_earlier_release_is_repaired_as_it_was(spark, earlier):

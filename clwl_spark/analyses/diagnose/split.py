@@ -68,7 +68,7 @@ def predict_split(paths: Paths, flow: Flow, algorithm: Algorithm) -> PutSplit:
         SplitDestination(*place, 0.0, why) for place, why in left_out.items() if place not in shares
     ]
     destinations.sort(key=lambda destination: (-destination.share, destination))
-    notes = binding_notes(paths, [flow])
+    notes = binding_notes([flow])
     return PutSplit(flow.put, destinations, flow.is_publication, binding_notes=notes)
 
 
@@ -149,7 +149,7 @@ def _hop_findings(
             *_excluded_instance_findings(network, flow, planned, reached, reported),
         ]
         # At these hops, the handle that binds is a receiving channel's, and not an application's.
-        if hop in bound_hops(usage.paths, flow):
+        if hop in bound_hops(flow):
             findings.append(bound_channel_finding(network, hop))
         else:
             findings += _bind_on_open_findings(network, hop, planned)
@@ -228,7 +228,7 @@ def _fix_simulator(paths: Paths, put: Put) -> Callable[[tuple[str, ...]], str]:
     Its result is "" if they do not, or are invalid.
     """
     before = paths.flow(put)
-    known_notes = binding_notes(paths, [before])
+    known_notes = binding_notes([before])
 
     @cache
     def effect(fix: tuple[str, ...]) -> str:
@@ -241,7 +241,7 @@ def _fix_simulator(paths: Paths, put: Put) -> Callable[[tuple[str, ...]], str]:
         if not improvement:
             return ""
         # The split already has the notes that apply without the fix.
-        new_notes = [note for note in binding_notes(fixed, [after]) if note not in known_notes]
+        new_notes = [note for note in binding_notes([after]) if note not in known_notes]
         return " ".join([f"{improvement}.", *new_notes])
 
     return effect

@@ -132,8 +132,8 @@ class NewFaults:
         effect = self.effect
         seen = set()
         for change in self.flows:
-            old = {hop.place: hop.onward for hop in bound_hops(effect.before, change.before)}
-            for hop in bound_hops(effect.after, change.after):
+            old = {hop.place: hop.onward for hop in bound_hops(change.before)}
+            for hop in bound_hops(change.after):
                 if hop.place not in seen and old.get(hop.place) != hop.onward:
                     seen.add(hop.place)
                     finding = bound_channel_finding(effect.changed, hop)
