@@ -17,8 +17,7 @@ import structlog
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, SparkSession
 
-_STATE_SCHEMA_FILE: Final = "state/*/0/_metadata/schema"
-"""A pattern, because Spark logs a stack trace if a plain path does not exist."""
+_STATE_SCHEMA_FILE: Final = "state/0/0/_metadata/schema"
 _FIRST_HOP_STATE: Final = b'{"name":"version","type":"integer"'
 """How `STATE_SCHEMA` begins in that file."""
 _STARTS: Final = ("start", "toTable")
@@ -84,9 +83,11 @@ class _Writer:
 
 def _has_first_hops(spark: SparkSession, checkpoint: str) -> bool:
     """Return whether a checkpoint exists, and has the state of a stream of first hops."""
+    # Given a single path that does not exist, Spark logs a stack trace.
+    paths = [f"{checkpoint}/{_STATE_SCHEMA_FILE}"] * 2
     try:
         # The session reads the file, because the driver may have no access to that storage.
-        files = spark.read.format("binaryFile").load(f"{checkpoint}/{_STATE_SCHEMA_FILE}")
+        files = spark.read.format("binaryFile").load(paths)
         return any(_FIRST_HOP_STATE in file.content for file in files.collect())
     except PySparkException:
         return False

@@ -51,6 +51,15 @@ def test_only_messages_that_are_followed_to_their_queue_are_ok(topology, name, o
     assert (result.verdict, result.failed) == (verdict, False), str(result)
 
 
+def test_a_doubt_about_a_path_leaves_the_verdict_unknown(spark, tmp_path):
+    channel_exit = "ALTER CHANNEL(TO.ONE) CHLTYPE(CLUSRCVR) MSGEXIT('filter(run)')"
+    topology = cw.topology(write_scripts(tmp_path / "in", ONE=channel_exit), spark=spark)
+    hops = cw.route(puts(spark, 2), topology)
+    assert endings(hops) == [(1, "delivered"), (2, "delivered")]
+    result = cw.check(hops, topology)
+    assert (result.verdict, list(result.findings["gate"])) == ("unknown", ["batch.followed"])
+
+
 def test_a_lost_row_leaves_the_verdict_unknown(spark, topology):
     messages = puts(spark, 4)
     rows = cw.route(messages, topology).where("put_seq < 4")
