@@ -1,7 +1,8 @@
 """Check a sender's brief runs against the backlog in the next capture (SEMANTICS S5).
 
-A channel that starts counts as sending its whole backlog, even if it stops again within seconds.
-That is in doubt only if the next capture shows more messages than the lake has waiting then.
+A channel that stops again within seconds keeps the messages that the next capture's XQMSGSA shows,
+and counts as sending the rest. That is in doubt only if the capture still shows more messages than
+the lake has waiting then, as a CURDEPTH can.
 """
 
 from collections import Counter

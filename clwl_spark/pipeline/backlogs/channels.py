@@ -45,6 +45,8 @@ Crossings = Mapping[tuple[str, str], Sequence[int]]
 
 DOWN: Final = tuple(status for status, tier in STATUS_TIERS.items() if tier >= TIER_OF_WAITING)
 DEFAULT_BATCHSZ: Final = 50
+BRIEF_RUN: Final = 60 * SECOND
+"""A sender that recovers, but fails again within this time, may not have sent its backlog."""
 _SENDING: Final = ("CLUSSDR", "SDR", "SVR")
 _RUNNING: Final = "RUNNING"
 _STOPPED: Final = "STOPPED"
@@ -127,6 +129,14 @@ class CapturedDepth(NamedTuple):
     def covers(self, link: Link) -> bool:
         """Return whether a link's messages wait on this queue."""
         return (link.qmgr, link.xmitq) == (self.qmgr, self.xmitq)
+
+
+class ShownBacklog(NamedTuple):
+    """A link's XQMSGSA in the capture at position `capture`, which follows a brief run."""
+
+    link: Link
+    capture: int
+    messages: int
 
 
 def is_capture(snapshot: SnapshotHead) -> bool:
@@ -491,6 +501,37 @@ class ChannelHistory:
                 return later if state.wait and state.is_down and state.backlog else None
             if state.wait:
                 break
+        return None
+
+    def backlog_after_brief_run(self, link: Link, position: int) -> ShownBacklog | None:
+        """Return the backlog in the next capture, if a link has only brief runs until then (P61).
+
+        The link sends at `position`. The result is None unless that is in such a run.
+        """
+        started_at = self._start_of_run(link, position)
+        if started_at is None:
+            return None
+        for later in self.later(link, position):
+            state = self.state(link, later)
+            if self._is_capture(later):
+                # Without a stop before the capture, nothing shows how long the last run was.
+                is_shown = started_at is None and state.wait and state.is_down and state.backlog
+                return ShownBacklog(link, later, state.backlog) if is_shown else None
+            if started_at is None:
+                started_at = None if state.wait else self.times[later]
+            elif self.times[later] - started_at >= BRIEF_RUN:
+                break
+            elif state.wait:
+                started_at = None
+        return None
+
+    def _start_of_run(self, link: Link, position: int) -> int | None:
+        """Return when an event ended a link's outage, if that was at a position or just before."""
+        start = position
+        while not self._is_capture(start) and self.times[position] - self.times[start] < BRIEF_RUN:
+            if self.state(link, start - 1).wait:
+                return self.times[start]
+            start -= 1
         return None
 
     def capacity(self, qmgr: str, xmitq: str, position: int) -> Capacity:

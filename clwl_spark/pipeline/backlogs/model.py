@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from clwl_spark.paths.channels import Link
-from clwl_spark.pipeline.backlogs.channels import Capacity, CapturedDepth
+from clwl_spark.pipeline.backlogs.channels import Capacity, CapturedDepth, ShownBacklog
 from clwl_spark.rows import Row
 
 
@@ -169,6 +169,7 @@ class ReleasePlan:
         unsent: the captured backlogs, by link and position.
         lasted_until: that of an `Outage`, by link and position, where its queue can fill.
         depths: by position, the captured depths that can limit a backlog, with when each was taken.
+        brief_runs: by link and position, the backlog that a capture shows after a brief run.
         restart_at: the first of the `earlier` puts for which a depth may have no room. The plan is
             then of no use, because they have to be followed too.
     """
@@ -183,4 +184,5 @@ class ReleasePlan:
     earlier: Sequence[Backlog]
     lasted_until: Mapping[tuple[Link, int], int]
     depths: Mapping[int, Mapping[CapturedDepth, int]] = field(default_factory=dict)
+    brief_runs: Mapping[tuple[Link, int], ShownBacklog] = field(default_factory=dict)
     restart_at: int | None = None

@@ -29,8 +29,8 @@ from numpy.typing import NDArray
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.balancing import turns
-from clwl_spark.pipeline.backlogs.channels import CapturedDepth
-from clwl_spark.pipeline.backlogs.model import Choice, ReleasePlan, Step, Unsent, Wait
+from clwl_spark.pipeline.backlogs.channels import CapturedDepth, ShownBacklog
+from clwl_spark.pipeline.backlogs.model import Choice, ReleasePlan, Step, Wait
 from clwl_spark.pipeline.backlogs.rows import AT_PUT, Action, Event
 from clwl_spark.pipeline.backlogs.waiting import Entries, WaitingLine
 from clwl_spark.routing.choice.recorded import parse_record, recorded_hosts
@@ -40,6 +40,8 @@ from clwl_spark.tables.hops import AT_QMGR, DISPOSITION
 from clwl_spark.tables.timestamps import FIRST
 
 _SAMPLED_TURNS: Final = 1000
+_CAPPED_XQMSGSA: Final = 999
+"""MQ may display this value for any greater backlog."""
 _PASSES, _JOINS, _OVERFLOWS, _STAYS, _BLOCKS, _IS_SENT, _IS_MOVED = map(int, Action)
 
 
@@ -90,6 +92,8 @@ class Simulation:
     Attributes:
         nodes: for each message, the node of its history so far.
         causes: the endings that `Event.cause` refers to.
+        still_shown: by captured backlog, the messages that a brief run has sent although that
+            backlog must include them.
     """
 
     def __init__(
@@ -99,6 +103,7 @@ class Simulation:
         groups: NDArray[np.int64],
         first_unsent: Mapping[tuple[Link, int], int],
         records: pa.ChunkedArray,
+        kept: Mapping[ShownBacklog, set[int]] | None = None,
     ) -> None:
         """Start with the backlogs of earlier puts.
 
@@ -107,9 +112,13 @@ class Simulation:
             groups: by message, a hash of its group ID.
             first_unsent: by link and capture, the first message of the captured backlog.
             records: by message, its `recorded_route`.
+            kept: the messages that brief runs do not send: `still_shown` of a first simulation.
         """
         self.nodes = array("i", [0]) * len(groups)
         self.causes: list[Row] = []
+        self.still_shown: dict[ShownBacklog, set[int]] = {}
+        self._kept = kept or {}
+        self._sent_in_brief_runs = {shown: array("i") for shown in plan.brief_runs.values()}
         self._plan = plan
         self._steps = plan.steps
         self._groups = groups.data  # A memoryview yields Python's integers, which are faster.
@@ -164,6 +173,8 @@ class Simulation:
                 # (`departs`).
                 for position in (*step.wait.sends, *step.wait.moves, *step.wait.departs):
                     self._links_due_at[position].add(step.link)
+        for shown in self._sent_in_brief_runs:
+            self._links_due_at[shown.capture].add(shown.link)
         for link in sorted(self._backlogs):
             self._links_of_queue[link.qmgr, link.xmitq].append(link)
 
@@ -272,7 +283,7 @@ class Simulation:
             cause = self._cause_number(step.down)
         elif backlog.block:
             cause = backlog.block.cause
-        elif step.unsent and not last_wait and self._is_unsent(message, link, step.unsent):
+        elif step.unsent and not last_wait and self._is_unsent(message, link, step):
             # It is in the next capture's backlog, which takes no message that has waited before.
             cause = self._cause_number(step.unsent.ending)
         else:
@@ -292,10 +303,30 @@ class Simulation:
         if new_block:
             backlog.block = new_block._replace(entry=entry)
 
-    def _is_unsent(self, message: int, link: Link, unsent: Unsent) -> bool:
+    def _is_unsent(self, message: int, link: Link, step: Step) -> bool:
         """Return whether a message is in the backlog that the next capture shows on its link."""
+        shown = self._plan.brief_runs.get((link, step.position))
+        if shown:
+            return self._outlasts_brief_run(message, shown)
         # That backlog consists of the last messages that were put for the link.
-        return message >= self._first_unsent[link, unsent.capture]
+        return message >= self._first_unsent[link, step.unsent.capture]  # type: ignore[union-attr]
+
+    def _outlasts_brief_run(self, message: int, shown: ShownBacklog) -> bool:
+        """Return whether a message stays during a brief run. If not, note that it is sent."""
+        if message in self._kept.get(shown, ()):
+            return True
+        self._sent_in_brief_runs[shown].append(message)
+        return False
+
+    def _compare_with_capture(self, shown: ShownBacklog) -> None:
+        """Find the last messages of some brief runs that a captured backlog needs (P61)."""
+        sent = self._sent_in_brief_runs[shown]
+        backlog = self._backlogs[shown.link]
+        missing = shown.messages - backlog.earlier - len(backlog.entries)
+        if shown.messages == _CAPPED_XQMSGSA:
+            missing = len(sent)
+        if sent and missing > 0:
+            self.still_shown[shown] = set(sent[-missing:])
 
     def _put_each(self, message: int, choices: Sequence[Choice], last_wait: int) -> None:
         """Let a message take one step of each choice. A publication has one for each copy."""
@@ -493,6 +524,9 @@ class Simulation:
         # Each release starts with new round robins, and without bound handles (P63).
         self._turns = {}
         self._bound_routes = {}
+        for shown in self._sent_in_brief_runs:
+            if shown.capture == position:
+                self._compare_with_capture(shown)
         # Send first, then reallocate what is left, and only then compare it with the captured
         # depths (P61, P62, P68). `_drain` removes each link from the set, so that it is sent only
         # once.
@@ -557,6 +591,7 @@ class Simulation:
             return
         self._links_to_drain.remove(link)
         backlog = self._backlogs[link]
+        shown = self._plan.brief_runs.get((link, self._position))
         kept = array("i")
         for _ in range(len(backlog.entries)):
             entry = backlog.entries.take_first()
@@ -564,7 +599,11 @@ class Simulation:
             # message that blocks the channel is itself tried again (P64).
             sending_step = self._wait_of(entry).sends.get(self._position)
             is_behind_block = backlog.block and backlog.block.entry != entry
-            if sending_step is None or is_behind_block:
+            if (
+                sending_step is None
+                or is_behind_block
+                or (shown and self._outlasts_brief_run(self._entries.message(entry), shown))
+            ):
                 kept.append(entry)
                 continue
             block = self._send(entry, sending_step)

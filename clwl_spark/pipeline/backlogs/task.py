@@ -9,6 +9,7 @@ as it does after a wait.
 import json
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from typing import Final
 
 import numpy as np
@@ -73,7 +74,8 @@ def follow_histories(
     """
     # PUT is a hash of the put, and GROUP_ID one of the group. RECORDED_ROUTE is where MQ recorded
     # the message.
-    simulation = Simulation(
+    new_simulation = partial(
+        Simulation,
         plan,
         messages[PUT].to_numpy(),
         messages[c.GROUP_ID].fill_null(0).to_numpy(),
@@ -81,7 +83,14 @@ def follow_histories(
         messages[c.RECORDED_ROUTE],
     )
     starts = _first_steps(plan, messages)
-    simulation.run(messages[c.PUT_TIME].cast(pa.int64()).to_numpy(), starts)
+    times = messages[c.PUT_TIME].cast(pa.int64()).to_numpy()
+    simulation = new_simulation()
+    simulation.run(times, starts)
+    # What a brief run has left behind depends on how many messages join the queue after it, which
+    # only a first simulation shows.
+    if simulation.still_shown:
+        simulation = new_simulation(kept=simulation.still_shown)
+        simulation.run(times, starts)
 
     # Messages with the same last node have the same history, so one example describes them all.
     last_nodes = np.asarray(simulation.nodes)

@@ -17,6 +17,7 @@ from typing import Final
 from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, TIER_OF_WAITING
 from clwl_spark.paths.network import Network
+from clwl_spark.pipeline.backlogs.channels import BRIEF_RUN
 from clwl_spark.pipeline.events.changes import UNREPORTED, Estate, StatusKey, is_status_event
 from clwl_spark.pipeline.events.gaps import Gap, GapKind
 from clwl_spark.rows import Row
@@ -30,8 +31,7 @@ CAPTURE: Final = "CAPTURE"
 _RUNNING: Final = "RUNNING"
 _RETRYING: Final = "RETRYING"
 _INSTANT: Final = timedelta(microseconds=1)
-_BRIEF_RUN: Final = timedelta(minutes=1)
-"""A sender that fails again within this time may not have sent its backlog."""
+_BRIEF_RUN: Final = timedelta(microseconds=BRIEF_RUN)
 
 
 def is_down(status: str) -> bool:

@@ -156,29 +156,41 @@ def test_a_late_message_meets_the_gaps_of_the_time_of_its_hop(lake, day, release
 
 
 @pytest.mark.parametrize(
-    ("changes", "shown", "is_in_doubt"),
+    ("changes", "shown", "waiting"),
     [
-        pytest.param({30.1: "RETRYING"}, "XQMSGSA(3)", True, marks=pytest.mark.core),
-        ({30.1: "RETRYING"}, "XQMSGSA(0)", False),
-        ({35: "RETRYING"}, "XQMSGSA(3)", False),
-        ({30.1: "RETRYING", 50: "RUNNING", 60: "RETRYING"}, "XQMSGSA(3)", False),
-        ({30.1: "RETRYING", 50: "RUNNING"}, "XQMSGSA(3)", False),
+        pytest.param({30.1: "RETRYING"}, "XQMSGSA(3)", 3, marks=pytest.mark.core),
+        ({30.1: "RETRYING"}, "XQMSGSA(0)", 0),
+        ({35: "RETRYING"}, "XQMSGSA(3)", 0),
+        ({30.1: "RETRYING", 50: "RUNNING", 60: "RETRYING"}, "XQMSGSA(3)", 0),
+        ({30.1: "RETRYING", 50: "RUNNING"}, "XQMSGSA(3)", 0),
     ],
 )
-def test_a_captured_backlog_puts_a_brief_run_in_doubt(lake, day, changes, shown, is_in_doubt):
+def test_a_backlog_that_is_captured_after_a_brief_run_still_waits(
+    lake, day, changes, shown, waiting
+):
     events = [(30, "SHOP.GATE", "RUNNING")]
     events += [(minute, "SHOP.GATE", status) for minute, status in changes.items()]
     day(Capture(0, SHOP_DOWN), puts=SHOP_PUTS[:3], events=events)
     day(Capture(1440, SHOP_DOWN, shown={"SHOP.GATE": shown}))
-    assert doubts(lake) == [("UNPROVEN_OUTAGE", "SHOP.GATE", 3)] * is_in_doubt
+    assert progress(lake) == Counter(waiting=waiting, arrived_late=3 - waiting)
+    assert doubts(lake) == []
 
 
-@pytest.mark.parametrize(("backlog", "is_in_doubt"), [(1, False), (2, True)])
-def test_later_puts_explain_a_backlog_after_a_brief_run(lake, day, backlog, is_in_doubt):
+def test_a_backlog_from_an_earlier_day_still_waits_after_an_inferred_run(lake, day):
+    day(Capture(0, SHOP_DOWN), puts=SHOP_PUTS)
+    day(Capture(1440, SHOP_DOWN), events=[(1500, "SHOP.GATE", "RETRYING")])
+    day(Capture(2880, SHOP_DOWN, shown={"SHOP.GATE": "XQMSGSA(4)"}))
+    assert progress(lake) == {"waiting": 4}
+    assert not read_account(Inquiry(Context(lake.tables, read_settings()))).doubts
+
+
+@pytest.mark.parametrize("backlog", [1, 2])
+def test_later_puts_are_part_of_a_backlog_after_a_brief_run(lake, day, backlog):
     events = [(30, "SHOP.GATE", "RUNNING"), (30.1, "SHOP.GATE", "RETRYING")]
     later = Capture(1440, SHOP_DOWN, shown={"SHOP.GATE": f"XQMSGSA({backlog})"})
     day(Capture(0, SHOP_DOWN), later, puts=SHOP_PUTS, events=events)
-    assert bool(doubts(lake)) == is_in_doubt
+    assert progress(lake) == {"waiting": backlog, "arrived_late": 4 - backlog}
+    assert doubts(lake) == []
 
 
 @pytest.mark.parametrize(("depth", "is_in_doubt"), [(4, False), (6, True)])

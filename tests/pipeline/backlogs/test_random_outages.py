@@ -71,6 +71,26 @@ def assert_equal_to_reference(api, lake, captures, events):
     assert miscounted_messages(read_counts(lake, DAY)).collect() == []
 
 
+def test_brief_runs_match_the_reference_day_by_day(spark, tmp_path):
+    """One channel has reported runs, and the next an inferred one. Both recover on a later day."""
+    chance = Random(SEED)
+    down = dict.fromkeys(("SHOP.GATE", "BANK.EAST"), "RETRYING")
+    shown = {channel: f"XQMSGSA({chance.randint(4, 16)})" for channel in down}
+    captures = [Capture(0, down), Capture(1440, down, shown=shown), Capture(2880)]
+    runs = {300: "RUNNING", 300.5: "RETRYING", 600: "RUNNING", 600.5: "RETRYING"}
+    events = [Event(minute, "SHOP.GATE", status) for minute, status in runs.items()]
+    events.append(Event(700, "BANK.EAST", "RETRYING"))
+    puts = [put(minute, "SHOP", "ORDERS") for minute in range(50, 750, 50)]
+    puts += [put(minute, "GATE", "LOANS", "EAST") for minute in range(55, 850, 50)]
+    with cw.lake(tmp_path / "lake", spark=spark) as api:
+        for day, capture in enumerate(captures, start=1):
+            capture.ingest(api, tmp_path)
+            if day == 1:
+                load(api, tmp_path, puts, events)
+            api.route(hops=8)
+            assert_equal_to_reference(api, api.tables, captures[:day], events)
+
+
 def test_random_outages_match_the_reference_however_runs_are_split_or_killed(spark, tmp_path):
     chance = Random(SEED)
     captures, events, puts = draw(chance)

@@ -4,6 +4,7 @@ It shares no code with the package. It starts from the routes as of each put, an
 history in one pass, one message at a time.
 """
 
+import re
 from collections import defaultdict
 from dataclasses import dataclass
 from datetime import timedelta
@@ -58,6 +59,7 @@ class Backlogs(Reference):
         """`tables` has the rows of the captures' snapshots."""
         super().__init__({}, edition=2)
         self.states, self.queues, self.blocked = [], defaultdict(list), {}
+        self.kept, self.sent_briefly, self.short = set(), defaultdict(list), []
         for state in states_of(captures, events):
             self.states.append(state)
             rows = {
@@ -74,7 +76,52 @@ class Backlogs(Reference):
             self.add_tables(rows)
 
     def follow(self, paths):
-        """Return (disposition, queue manager, reason, seconds of delay) for each list of hops."""
+        """Return (disposition, queue manager, reason, seconds of delay) for each list of hops.
+
+        While a capture shows more messages than wait after brief runs, the last one that those runs
+        have sent is kept back, and the history is replayed.
+        """
+        while True:
+            self.queues, self.blocked = defaultdict(list), {}
+            self.sent_briefly, self.short = defaultdict(list), []
+            ends = self._replay(paths)
+            if not self.short:
+                return ends
+            self.kept.add(self.short[0])
+
+    def _capture_after_brief_runs(self, channel):
+        """The next capture, if the channel runs now, and only briefly from an outage until then."""
+        at = self.states.index(self.state)
+        first = max(i for i, x in enumerate(self.states[: at + 1]) if x.is_capture)
+        last = next((i for i, x in enumerate(self.states) if x.is_capture and i > at), None)
+        if last is None or not self.states[last].capture.shown:
+            return None
+        runs = [x.statuses[channel] == "RUNNING" for x in self.states]
+        for i in filter(runs.__getitem__, range(at, last + 1)):
+            start = next((j + 1 for j in range(i, first - 1, -1) if not runs[j]), None)
+            stop = next((j for j in range(i, last) if not runs[j]), None)
+            if start is None or stop is None:
+                return None
+            if self.states[stop].time - self.states[start].time >= timedelta(minutes=1):
+                return None
+        return self.states[last]
+
+    def _is_kept(self, channel, message):
+        capture = self._capture_after_brief_runs(channel)
+        if capture is None:
+            return False
+        key = (capture.name, channel, id(message.put))
+        if key not in self.kept:
+            self.sent_briefly[capture.name, channel].append(key)
+        return key in self.kept
+
+    def _compare_with_capture(self, state):
+        for channel, text in (state.capture.shown or {}).items():
+            shown = re.search(r"XQMSGSA\((\d+)\)", text)
+            if shown and (len(self.queues[channel]) < int(shown[1]) or shown[1] == "999"):
+                self.short += self.sent_briefly[state.name, channel][-1:]
+
+    def _replay(self, paths):
         messages = [Message(x[0], [*x]) for x in paths]
         steps = [(x.time, 0, x) for x in self.states] + [
             (x.put["put_time"], 1, x) for x in messages
@@ -95,6 +142,7 @@ class Backlogs(Reference):
         ]
 
     def _release(self, state):
+        self._compare_with_capture(state)
         before = self.states[max(self.states.index(state) - 1, 0)].statuses
         self.state, self.turns, self.handles = state, defaultdict(Memory), {}
         self.due = sorted((x for x in CHANNELS if state.statuses[x] == "RUNNING"), key=CHANNELS.get)
@@ -112,7 +160,7 @@ class Backlogs(Reference):
         self.due.remove(channel)
         queue, is_running = self.queues[channel], channel in self.state.reported
         self.blocked.pop(channel, None)
-        while queue and channel not in self.blocked:
+        while queue and channel not in self.blocked and not self._is_kept(channel, queue[0]):
             message = queue.pop(0)
             message.released, message.planned = self.now, []
             self._cross(channel, message, can_block=not is_running)
@@ -161,7 +209,8 @@ class Backlogs(Reference):
             message.end = ("delivered", qmgr, 0)
         else:
             self._send_backlog(channel)
-            if self.state.statuses[channel] == "RUNNING" and channel not in self.blocked:
+            can_send = self.state.statuses[channel] == "RUNNING" and channel not in self.blocked
+            if can_send and not self._is_kept(channel, message):
                 self._cross(channel, message)
             else:
                 self.queues[channel].append(message)
