@@ -65,7 +65,7 @@ class Common:
     engine: str | None = flag(
         "--engine auto|embedded|spark",
         "What does the computing. embedded runs inside this process and needs no Java. spark uses "
-        "Apache Spark (arrow is an alias of it). The default, auto, picks one by the location and "
+        "Apache Spark. The default, auto, picks one by the location and "
         "size of the data.",
         panel=_LAKE_PANEL,
     )
