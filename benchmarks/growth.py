@@ -122,9 +122,7 @@ def _follow_on_request(lake_folder: Path, hops: int, pipe: Connection) -> None:
     structlog.configure(logger_factory=structlog.ReturnLoggerFactory())
     settings = read_settings().model_copy(update={"poll": timedelta(milliseconds=1)})
     with embedded_session() as spark:
-        runs = follow_lake(
-            Context(Lake(spark, str(lake_folder)), settings), lambda: False, hops or None
-        )
+        runs = follow_lake(Context(Lake(spark, str(lake_folder)), settings), lambda: False, hops)
         while pipe.recv():
             started = time.process_time()
             next(runs)
@@ -209,7 +207,7 @@ def long_history(work: Path, options: argparse.Namespace) -> Iterator[Figures]:
         if not routed.exists():
             shape = ("--qmgrs", 4, "--clusters", 1, "--queues", 1, "--instances", 3, "--senders", 2)
             clwl(routed, "generate", *shape, "--snapshots", count, "--messages", 10 * count)
-            clwl(routed, "route")
+            clwl(routed, "route", "--hops=0")
         for commits in logs:
             lake = fresh_copy(routed, work / "history")
             add_runs(lake, count)
@@ -278,7 +276,7 @@ def small_batches(lake: Path, snapshots: int) -> Figures:
     return {
         "follow_cpu_seconds": medians(same[2:])["cpu_seconds"],
         "with_new_snapshot_cpu_seconds": medians(new)["cpu_seconds"],
-        "command_cpu_seconds": clwl(lake, "route")["cpu_seconds"],
+        "command_cpu_seconds": clwl(lake, "route", "--hops=0")["cpu_seconds"],
     }
 
 
@@ -293,7 +291,7 @@ def routed_lake(work: Path, messages: int) -> Path:
     """Return a routed lake of 50 queue managers."""
     lake = generated(work / f"plain-{messages}", "--messages", messages)
     if not (lake / tables.RUNS.name).exists():
-        clwl(lake, "route")
+        clwl(lake, "route", "--hops=0")
     return lake
 
 
@@ -301,7 +299,7 @@ def plain(work: Path, options: argparse.Namespace) -> Iterator[Figures]:
     """Route generated messages with the default shape, to compare the next two parts with."""
     for count in options.messages:
         new = generated(work / f"unrouted-{count}", "--messages", count)
-        figures = clwl(fresh_copy(new, work / "route"), "route", *LIMITS)
+        figures = clwl(fresh_copy(new, work / "route"), "route", "--hops=0", *LIMITS)
         yield {"messages": count, **without_output(figures)}
 
 
@@ -310,7 +308,7 @@ def bindings(work: Path, options: argparse.Namespace) -> Iterator[Figures]:
     binding = ("--senders", 1, "--on-open", 0.5, "--on-group", 0.5, "--messages-per-open", 1)
     for count in options.messages:
         new = generated(work / f"new-{count}", "--messages", count, *binding)
-        figures = clwl(fresh_copy(new, work / "bindings"), "route", *LIMITS)
+        figures = clwl(fresh_copy(new, work / "bindings"), "route", "--hops=0", *LIMITS)
         yield {"messages": count, **without_output(figures)}
 
 
@@ -320,7 +318,7 @@ def duplicates(work: Path, options: argparse.Namespace) -> Iterator[Figures]:
         lake = fresh_copy(routed_lake(work, count), work / "duplicates")
         again = DeltaTable(lake / tables.MESSAGES.name).to_pyarrow_dataset().scanner().to_reader()
         write_deltalake(lake / tables.MESSAGES.name, again, mode="append")
-        figures = clwl(lake, "route", "--duplicates", "reject", *LIMITS)
+        figures = clwl(lake, "route", "--hops=0", "--duplicates", "reject", *LIMITS)
         if figures["output"]["rejected"] != count:
             sys.exit(f"{figures['output']['rejected']} of {count} duplicates were rejected")
         yield {"messages": count, **without_output(figures)}
@@ -349,13 +347,13 @@ def restatement(work: Path, options: argparse.Namespace) -> Iterator[Figures]:
     first = read(lake, tables.MESSAGES)
     for day in range(1, DAYS):
         if day == DAYS - 1:
-            clwl(lake, "route")
+            clwl(lake, "route", "--hops=0")
         shifts = {"put_seq": day * count, "put_time": timedelta(days=day)}
         columns = {
             x: pc.add(first[x], shifts[x]) if x in shifts else first[x] for x in first.column_names
         }
         write_deltalake(lake / tables.MESSAGES.name, pa.table(columns), mode="append")
-    routed = clwl(lake, "route")
+    routed = clwl(lake, "route", "--hops=0")
     since = pc.min(columns["put_time"]).as_py().isoformat()
     for files in ("as routed", "compacted"):
         if files == "compacted":

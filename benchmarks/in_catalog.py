@@ -18,7 +18,7 @@ def main(folder: Path) -> None:
             spark.sql(f"CREATE TABLE {SCHEMA}.{table.name} USING delta LOCATION '{table}'")
         settings = {"checkpoints": str(folder / "_checkpoints")}
         with cw.lake(catalog=SCHEMA, spark=spark, settings=settings) as lake:
-            print(json.dumps({"outcomes": lake.route().outcomes}))
+            print(json.dumps({"outcomes": lake.route(hops=0).outcomes}))
 
 
 if __name__ == "__main__":

@@ -97,7 +97,8 @@ def routing(name: str, work: Path, messages: int) -> Program:
     if name == IN_CATALOG:
         program = str(Path(__file__).with_name("in_catalog.py"))
         return Program(name, [program], lake, messages, lakes.create_routing_tables)
-    options = ("--engine", "embedded", "--hops", "2") if name == WITH_HOPS else ("--engine", name)
+    engine, hops = ("embedded", "2") if name == WITH_HOPS else (name, "0")
+    options = ("--engine", engine, "--hops", hops)
     return Program(name, (*lakes.CLWL, "route", *options, "--json", "--lake"), lake, messages)
 
 

@@ -76,7 +76,6 @@ class IngestOptions(Options):
         "The time zone of the queue managers, such as Europe/Paris. It applies to the time of a "
         "dump, and to ALTDATE and ALTTIME. Default: the setting time_zone, or else the lake's.",
     )
-    keep_missing: bool = switch("--keep-missing", "This has no effect.")
     accept: Sequence[str] = flag(
         "--accept QM",
         "Take this queue manager's files as they are, although its dump seems missing, cut short "

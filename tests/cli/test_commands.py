@@ -50,7 +50,7 @@ def test_a_cluster_that_was_ingested_is_not_generated_over(capsys, spark, tmp_pa
 
 
 def test_route_prints_one_document_and_logs_to_standard_error(capsys, lake):
-    assert main(["route", "--lake", str(lake), "--json"]) == 0
+    assert main(["route", "--hops=0", "--lake", str(lake), "--json"]) == 0
     shown = capsys.readouterr()
     summary = json.loads(shown.out)
     assert summary["messages"] == summary["outcomes"] == 300
@@ -98,9 +98,11 @@ def test_following_ends_after_the_batch_in_hand(capsys, lake, monkeypatch):
 
     monkeypatch.setattr(routing, "follow", follow)
     before = signal.getsignal(signal.SIGINT), signal.getsignal(signal.SIGTERM)
-    totals = document(capsys, ["route", "--lake", str(lake), "--follow", "--poll", "500ms"])
+    totals = document(
+        capsys, ["route", "--lake", str(lake), "--follow", "--poll=500ms", "--hops=0"]
+    )
     counts = {"runs": 2, "messages": 7, "outcomes": 7, "rejected": 0, "out_of_order": 0}
-    assert "clwl report" in totals.pop("verdict_text")
+    assert totals.pop("verdict_text") == totals["run"]["verdict_text"]
     assert totals.pop("run")["verdict"] == "unknown"
     assert totals == counts | {"engine": "embedded", "verdict": "unknown", "assumption": ""}
     assert (signal.getsignal(signal.SIGINT), signal.getsignal(signal.SIGTERM)) == before

@@ -89,7 +89,7 @@ def test_guides_templates_and_messages_use_the_daily_hop_limit():
         for path in files
         for limit in re.findall(rb"(?:--hops |\bhops=)(\d+)", path.read_bytes())
     }
-    assert [*limits] == [DAILY_HOPS], limits
+    assert limits.keys() <= {0, DAILY_HOPS}, limits
 
 
 def test_each_public_table_and_view_lists_all_its_columns(made, generator):
@@ -135,7 +135,7 @@ def test_everything_that_a_section_calls_shared_is_described(made, page, title):
 
 
 def test_options_and_rules_are_there_with_their_meanings(made):
-    assert r"`--duplicates keep\|reject`" in made["reference/commands.md"]
+    assert r"`--duplicates by_id\|keep\|reject`" in made["reference/commands.md"]
     assert named(made["reference/rules.md"], [x.title for x in RULE_DESCRIPTIONS], "{0}") == []
 
 

@@ -69,11 +69,11 @@ def test_both_views_show_the_same_failures_by_day(spark, tmp_path):
     lake.ingest(tmp_path / "estate.mqsc", "S", valid_from="2026-09-01T00:00Z")
     load_day(lake, 14)
 
-    lake.route()
+    lake.route(hops=0)
     assert failures(lake, folder) == {(14, "APP"): 1, (14, "GATE"): 3}
 
     lake.route(hops=8)
     load_day(lake, 15)
-    lake.route()
+    lake.route(hops=0)
     expected = {(14, "APP"): 3, (14, "GATE"): 3, (15, "APP"): 1, (15, "GATE"): 3}
     assert failures(lake, folder) == expected

@@ -1,5 +1,5 @@
 # A dbt project (DuckDB) over a lake. Run `python write_models.py` once, and then `dbt build` after
-# each `clwl route --hops 8`.
+# each `clwl route`.
 name: clwl
 version: "1.0"
 profile: clwl

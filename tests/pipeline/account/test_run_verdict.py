@@ -53,7 +53,7 @@ def test_a_late_file_has_its_own_verdict(lake, put, capsys):
 
 def test_a_run_has_a_verdict_without_hops_and_when_they_are_added(lake, put, capsys):
     put("TYPO", 3)
-    assert repr(lake.route()).startswith("HARM: 1 of 1 ")
+    assert repr(lake.route(hops=0)).startswith("HARM: 1 of 1 ")
     put("Q", 4, 5)
     capsys.readouterr()
     assert main(["route", "--lake", lake.tables.root]) == 0

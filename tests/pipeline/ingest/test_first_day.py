@@ -106,7 +106,7 @@ def put(lake, day, count, name="IN", **values):
 @pytest.mark.full
 @pytest.mark.slow
 def test_the_printed_commands_repair_a_snapshot_that_starts_too_late(lake, clwl):
-    clwl("ingest FILES --snapshot monday")
+    clwl("ingest FILES --snapshot monday --valid-from 2026-12-31T00:00:00Z")
     put(lake, 4, 10)
     routed = clwl("route --hops 8")
     assert (routed["verdict"], routed["rejections"]) == ("unknown", {"NO_SNAPSHOT": 10})
@@ -121,7 +121,7 @@ def test_the_printed_commands_repair_a_snapshot_that_starts_too_late(lake, clwl)
 
 @pytest.mark.full
 def test_one_rejected_put_is_not_ok_and_does_not_hide_harm(lake, clwl):
-    clwl("ingest FILES --snapshot monday --valid-from captured")
+    clwl("ingest FILES --snapshot monday --valid-from 2024-03-04T06:00:00Z")
     put(lake, 1, 1)
     put(lake, 4, 10)
     assert [clwl("route --hops 8")["verdict"] for _ in range(2)] == ["unknown"] * 2

@@ -31,7 +31,7 @@ def lake(monday, spark, tmp_path, monkeypatch):
 
 
 def ingest(lake, name, **options):
-    return lake.ingest("exports", name, valid_from="captured", keep_missing=True, **options)
+    return lake.ingest("exports", name, **options)
 
 
 def states(ingested):
@@ -151,6 +151,6 @@ def test_frames_keep_a_queue_manager_that_a_status_names(lake):
         "channel_status": pd.DataFrame([status]),
     }
     for is_first in (True, False):
-        stored = lake.ingest_frames(tables, "frames", valid_from=at(1, 6), keep_missing=True)
+        stored = lake.ingest_frames(tables, "frames", valid_from=at(1, 6))
         assert (states(stored), stored.changed) == ({"WEST": "MISSING"}, is_first)
     assert hosts(lake, "frames") == {"WEST"}

@@ -23,7 +23,7 @@ def run_day(lake, folder, day, weight=25):
     lake.ingest(folder, f"day{day}", valid_from=f"2026-03-0{day}T06:00:00Z")
     put = {"qmgr": "APP", "put_time": f"2026-03-0{day}T09:00:00Z", "object_name": "Q"}
     lake.load_frame(pd.DataFrame({**put, "put_seq": range(60 * day, 60 * day + 60)}))
-    lake.route()
+    lake.route(hops=0)
 
 
 def split(lake, day):

@@ -58,7 +58,7 @@ def mixed(spark, tmp_path_factory):
     with opened(spark, folder) as lake:
         lake.route(hops=3)
         load_day(lake, folder, 16)
-        lake.route()
+        lake.route(hops=0)
         yield lake
 
 

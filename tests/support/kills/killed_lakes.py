@@ -154,8 +154,7 @@ def _here(*words: str) -> subprocess.CompletedProcess[str]:
 def route(world: World, **how: object) -> subprocess.CompletedProcess[str]:
     """Route a lake, with a summary for programs."""
     words = ("route", "--lake", world.lake.root, "--engine", "embedded", "--json", "--quiet")
-    hops = [f"--hops={world.hops}"] if world.hops else []
-    return clwl(*words, *hops, **how)  # type: ignore[arg-type]
+    return clwl(*words, f"--hops={world.hops}", **how)  # type: ignore[arg-type]
 
 
 def complains(done: subprocess.CompletedProcess[str], exit_code: int, *words: str) -> None:

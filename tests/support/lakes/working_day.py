@@ -39,7 +39,7 @@ OF_THE_NIGHT = {
 MORNING = (
     f"ingest '{SAMPLES}/topology' --snapshot demo --valid-from 2026-09-14T06:00:00Z",
     f"load '{SAMPLES}/records'",
-    "route",
+    "route --hops 0",
     f"explain {PUT}",
 )
 """From texts to outcomes: tables made, replaced, merged, appended to, and a stream."""
