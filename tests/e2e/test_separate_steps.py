@@ -20,6 +20,12 @@ OF_THE_VERDICT = {"job_journal", "gate_marks"}
 """These record which results were reported and checked. The job checks only its own puts."""
 BOOKKEEPING = {"runs", "router_memory", "saved_states", "gate_failures"}
 DIFFERS_BY_RUN = {"run_id", "load_id", "validation_id", "reused_from", "seconds", "report"}
+DIFFERS_IN = {
+    "loads": {"transaction_id"},
+    # These follow the period that was checked, which for the job begins with its own puts.
+    "gate_results": {"checked", "failing"},
+    "stored_doubts": {"since"},
+}
 
 
 @pytest.fixture
@@ -36,11 +42,8 @@ def contents(lake):
         if rows is None or not rows.num_rows:
             continue
         is_bookkeeping = name in BOOKKEEPING or name.endswith("_marks")
-        columns = [
-            column
-            for column in rows.column_names
-            if column not in DIFFERS_BY_RUN and not column.endswith("_at")
-        ]
+        ignored = DIFFERS_BY_RUN | DIFFERS_IN.get(name, set())
+        columns = [x for x in rows.column_names if x not in ignored and not x.endswith("_at")]
         compared = sorted(map(repr, rows.select(columns).to_pylist()))
         tables[name] = None if is_bookkeeping else compared
     return tables
