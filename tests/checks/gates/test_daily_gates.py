@@ -4,7 +4,6 @@ import json
 import shutil
 
 import pytest
-import structlog
 from deltalake import DeltaTable
 
 import clwl_spark as cw
@@ -83,18 +82,24 @@ def test_a_changed_snapshot_or_a_broken_gate_leaves_it_unchecked(lake, tmp_path)
     assert unchecked_snapshots(lake.tables) == ["monday"]
 
 
-def test_routing_rejects_an_unchecked_snapshot_or_warns(lake, spark, tmp_path):
+@pytest.mark.core
+def test_routing_validates_an_unchecked_snapshot_and_skips_a_broken_one(lake, tmp_path):
+    ingest(lake, tmp_path, "tuesday", "LAA")
+    load(lake, tmp_path, "tuesday")
+    run = lake.route()
+    assert {row.snapshot_id for row in lake.outcomes().collect()} == {"monday"}
+    assert "QUARANTINED" in {doubt.kind for doubt in run.run.doubts}
+    assert unchecked_snapshots(lake.tables) == []
+
+
+def test_routing_can_wait_for_the_users_own_validation(lake, spark, tmp_path):
     settings = {"unchecked_snapshots": "reject"}
     with cw.lake(tmp_path / "lake", spark=spark, settings=settings) as strict:
         for step in (strict.route, strict.restate):
             with pytest.raises(LakeStateError, match="monday"):
                 step()
         assert lake.outcomes().isEmpty()
-        with structlog.testing.capture_logs() as logs:
-            lake.route()
-        assert "unchecked snapshots" in {x["event"] for x in logs}
         lake.validate()
-        load(lake, tmp_path, "tuesday")
         assert strict.route().to_json()["messages"] == 12
 
 

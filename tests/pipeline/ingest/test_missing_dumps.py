@@ -134,7 +134,7 @@ def test_gates_compare_a_plain_ingest_with_the_previous_snapshot(lake):
     Path("exports/SHOP.txt").unlink()
     dump = Path("exports/SHOP.mqsc")
     dump.write_text(dump.read_text().partition("DEFINE CHANNEL")[0])
-    lake.ingest("exports", "plain", valid_from="captured")
+    lake.ingest("exports", "plain", retire="WEST", accept="SHOP")
     sql = "SELECT qmgr, queue FROM queues_before EXCEPT SELECT qmgr, queue FROM queues"
     rules = [{"id": on, "title": "Ours.", "sql": sql, "runs_on": on} for on in ("any", "spark")]
     Path("ours.yml").write_text(json.dumps({"suite": "ours", "rules": rules}))

@@ -32,6 +32,8 @@ def test_a_repeated_key_fails_the_run_and_is_named(spark, tmp_path, capsys):
     lake.create([MESSAGES])
     at = datetime(2026, 9, 14, 7, tzinfo=UTC)
     append(lake, MESSAGES, [{"qmgr": "QM1", "put_seq": 1, "put_time": at, "object_name": "APP.Q"}])
+    # The gates would quarantine the snapshot, so the key is added after they have run.
+    assert main(["validate", *place]) == 0
     (row,) = lake.rows(QUEUES.name)
     append(lake, QUEUES, [{**row, "clwlrank": 9}])
     capsys.readouterr()
