@@ -6,7 +6,7 @@ few required columns. That table belongs to the lake if clwl created it, or has 
 """
 
 from collections.abc import Collection, Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 from weakref import WeakKeyDictionary
 
 from pyspark.sql import SparkSession
@@ -15,21 +15,37 @@ from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.files import list_files, list_folders
 from clwl_spark.filesystem.locations import base_name, is_store
 from clwl_spark.spark.parallel import run_parallel
+from clwl_spark.store.backends import SparkBackend
 from clwl_spark.store.creation import LOG
-from clwl_spark.store.spark_tables import load_if_exists
+from clwl_spark.store.spark_tables import TableNames, load_if_exists
 from clwl_spark.tables import LOADS, MESSAGES, OUTCOMES, SNAPSHOTS, TABLES, Table
-
-if TYPE_CHECKING:
-    from clwl_spark.store.lake import Lake
 
 _ACCEPTED: Final[WeakKeyDictionary[SparkSession, set[str]]] = WeakKeyDictionary()
 """The tables that only Spark reaches and that passed, so that each write need not load them."""
 
 
+class _Lake(TableNames, Protocol):
+    """The part of a `Lake` that these checks need; see there for each member."""
+
+    @property
+    def backend(self) -> SparkBackend: ...
+
+    @property
+    def uses_delta_rs(self) -> bool: ...
+
+    @property
+    def is_embedded(self) -> bool: ...
+
+    @property
+    def option(self) -> str: ...
+
+    def exists(self, table: str) -> bool: ...
+
+
 class ForeignTableError(UsageError):
     """The lake's folder or schema has something of the user's under a name that clwl needs."""
 
-    def __init__(self, lake: "Lake", name: str, why: str) -> None:
+    def __init__(self, lake: _Lake, name: str, why: str) -> None:
         place = "schema" if lake.in_catalog else "folder"
         super().__init__(
             f"'{name}' in {lake.root} does not belong to a clwl lake ({why}), so clwl does not "
@@ -37,7 +53,7 @@ class ForeignTableError(UsageError):
         )
 
 
-def require_own(lake: "Lake", tables: Iterable[Table]) -> None:
+def require_own(lake: _Lake, tables: Iterable[Table]) -> None:
     """Raise `ForeignTableError` if one of these tables exists, and is not the lake's."""
     if not lake.is_stored:
         return
@@ -51,7 +67,7 @@ def require_own(lake: "Lake", tables: Iterable[Table]) -> None:
             accepted.add(name)
 
 
-def require_own_place(lake: "Lake", written: Collection[str]) -> None:
+def require_own_place(lake: _Lake, written: Collection[str]) -> None:
     """Raise before a command writes anything, if it would meet a table that is not the lake's.
 
     Until a lake has snapshots, every name is checked, so that no lake is begun among a user's
@@ -73,7 +89,7 @@ def require_own_place(lake: "Lake", written: Collection[str]) -> None:
     run_parallel(lake.spark, lambda table: require_own(lake, [table]), tables)
 
 
-def require_creatable(lake: "Lake", tables: Collection[Table]) -> None:
+def require_creatable(lake: _Lake, tables: Collection[Table]) -> None:
     """Raise unless each of these tables is the lake's, or can be created without covering files."""
     require_own(lake, tables)
     # Locally and on Spark, the creation itself fails in a folder that has other files.
@@ -83,7 +99,7 @@ def require_creatable(lake: "Lake", tables: Collection[Table]) -> None:
                 _require_no_other_files(lake, table)
 
 
-def _require_no_other_files(lake: "Lake", table: Table) -> None:
+def _require_no_other_files(lake: _Lake, table: Table) -> None:
     """Raise if a table's folder has files but no Delta log. A later vacuum would delete them."""
     folder = lake.path(table.name)
     subfolders = [base_name(subfolder) for subfolder in list_folders(folder)]
@@ -91,7 +107,7 @@ def _require_no_other_files(lake: "Lake", table: Table) -> None:
         raise ForeignTableError(lake, lake.name_of(table.name), "it has files, but no Delta log")
 
 
-def _possibly_present(lake: "Lake") -> list[Table]:
+def _possibly_present(lake: _Lake) -> list[Table]:
     """Return the declared tables, without those that one listing shows to be absent."""
     if lake.in_catalog:
         schema = lake.sql_name(SNAPSHOTS.name).rpartition(".")[0]
@@ -104,7 +120,7 @@ def _possibly_present(lake: "Lake") -> list[Table]:
     return [table for table in TABLES.values() if table.name in names]
 
 
-def _check_table(lake: "Lake", table: Table) -> bool:
+def _check_table(lake: _Lake, table: Table) -> bool:
     """Raise unless a table is the lake's; return whether it exists."""
     comments = _column_comments(lake, table.name)
     if comments is None:
@@ -120,7 +136,7 @@ def _check_table(lake: "Lake", table: Table) -> bool:
     return True
 
 
-def _column_comments(lake: "Lake", table: str) -> dict[str, str | None] | None:
+def _column_comments(lake: _Lake, table: str) -> dict[str, str | None] | None:
     """Return a stored table's comments by lower-case column name; None if it cannot be opened."""
     delta = lake.backend.open_log(table)
     if delta is not None:
