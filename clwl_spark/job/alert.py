@@ -1,7 +1,5 @@
 """The user's --on-failure command, and the small document that it gets on standard input."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex
@@ -9,7 +7,7 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import structlog
 
@@ -18,9 +16,6 @@ from clwl_spark.errors import ClwlError, UsageError
 from clwl_spark.filesystem.locations import without_secrets
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.rows import Row
-
-if TYPE_CHECKING:
-    from clwl_spark.job.result import DailyResult
 
 # Chat and paging services limit a message's size. The full lists are in --json and in the lake.
 _MAX_ITEMS: Final = 10
@@ -47,23 +42,28 @@ class Alert:
     report: str | None = None
 
 
-def alert_of_job(command: str, lake: str, result: DailyResult) -> None:
-    """Run the command for a daily job that has failed."""
-    account = result.puts.to_json()
-    failures = [failure.to_json() for failure in result.failures[:_MAX_ITEMS]]
+def alert_of_job(
+    command: str,
+    lake: str,
+    document: Row,
+    validations: Sequence[ValidationReport],
+    load_error: Exception | None,
+) -> None:
+    """Run the command for a daily job that has failed. `document` is the job's whole JSON."""
+    failures = document["failures"][:_MAX_ITEMS]
     alert = Alert(
-        account["verdict"],
-        account["verdict_text"][:_MAX_TEXT],
-        period=account["period"],
-        progress=account["progress"],
+        document["verdict"],
+        document["verdict_text"][:_MAX_TEXT],
+        period=document["period"],
+        progress=document["progress"],
         failures=[{**failure, "names": failure["names"][:_MAX_ITEMS]} for failure in failures],
-        doubts=account["doubts"][:_MAX_ITEMS],
-        failed_gates=_failed_gates(result.validations),
-        error=_error_text(result.load_error) if result.load_error else None,
-        report=str(result.report) if result.report else None,
+        doubts=document["doubts"][:_MAX_ITEMS],
+        failed_gates=_failed_gates(validations),
+        error=_error_text(load_error) if load_error else None,
+        report=document["report"],
     )
-    validation_id = result.validations[-1].validation_id
-    _send(command, alert, _variables(lake, "verdict", account["verdict"], validation_id))
+    variables = _variables(lake, "verdict", document["verdict"], validations[-1].validation_id)
+    _send(command, alert, variables)
 
 
 def alert_of_error(command: str, lake: str, error: Exception) -> None:

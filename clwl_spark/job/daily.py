@@ -39,14 +39,16 @@ def run_daily_job(context: Context, settings: JobSettings) -> DailyResult:
 
     Call `mark_reported` once the user has the verdict.
     """
+    lake = context.source.root
     try:
         result = _run_steps(context, settings)
     except Exception as error:
         if settings.on_failure:
-            alert_of_error(settings.on_failure, context.source.root, error)
+            alert_of_error(settings.on_failure, lake, error)
         raise
     if settings.on_failure and result.failed:
-        alert_of_job(settings.on_failure, context.source.root, result)
+        document = result.to_json()
+        alert_of_job(settings.on_failure, lake, document, result.validations, result.load_error)
     return result
 
 
