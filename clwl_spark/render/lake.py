@@ -109,7 +109,7 @@ def state_table(states: Sequence[QmgrStateSummary]) -> Listing:
                 state.qmgr,
                 f"{state.choices:,}",
                 f"{state.channels:,}",
-                "unknown" if state.bindings is None else f"{state.bindings:,}",
+                f"{state.bindings:,}",
                 document["oldest"] or "",
                 document["newest"] or "",
                 "" if state.highest_put_seq is None else f"{state.highest_put_seq}",

@@ -22,11 +22,8 @@ from clwl_spark.tables.counts import COUNT_MARKS, GATE_MARKS, PATH_COUNTS, PATHS
 from clwl_spark.tables.declare import Column, Table
 from clwl_spark.tables.gates import GATE_FAILURES, GATE_RESULTS
 from clwl_spark.tables.hops import (
-    HOP_BATCHES,
     HOP_ENDINGS,
     HOP_RESULTS,
-    HOP_SAVED_STATES,
-    HOP_STATES,
     HOPS,
     XMITQ_LINKS,
 )
@@ -124,11 +121,8 @@ __all__ = [
     "GATE_RESULTS",
     "HELD_TABLES",
     "HOPS",
-    "HOP_BATCHES",
     "HOP_ENDINGS",
     "HOP_RESULTS",
-    "HOP_SAVED_STATES",
-    "HOP_STATES",
     "INGESTED_FILES",
     "INGEST_REJECTS",
     "JOB_JOURNAL",
@@ -254,9 +248,6 @@ TABLES: Final[dict[str, Table]] = {
         SWITCHES,
         SWITCHED_MESSAGES,
         HOPS,
-        HOP_BATCHES,
-        HOP_STATES,
-        HOP_SAVED_STATES,
         HOP_ENDINGS,
         PATHS,
         PATH_COUNTS,

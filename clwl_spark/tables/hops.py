@@ -11,7 +11,6 @@ from clwl_spark.mq.vocabulary import Disposition, End
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, boolean, key, text, word
 from clwl_spark.tables.routing import ROUTE_SOURCE
-from clwl_spark.tables.runs import OLDEST_PUT_TIME, SAVED_STATES, STALE_FROM
 
 HOP: Final = "hop"
 AT_QMGR: Final = "at_qmgr"
@@ -19,15 +18,7 @@ AT_SEQ: Final = "at_seq"
 CAME_BACK: Final = "came_back"
 ENDS: Final = "ends"
 BATCH_ID: Final = "batch_id"
-QUERY_ID: Final = "query_id"
 HOP_LIMIT: Final = "hop_limit"
-OUTCOMES_ID: Final = "outcomes_id"
-OUTCOMES_FROM: Final = "outcomes_from"
-OUTCOMES_VERSION: Final = "outcomes_version"
-RUNS_AFTER: Final = "runs_after"
-RUNS_UPTO: Final = "runs_upto"
-REPLACES: Final = "replaces"
-IS_CUT_OFF: Final = "is_cut_off"
 FIRST_PLAN_ID: Final = "first_plan_id"
 ENDING_ID: Final = "ending_id"
 DECIDING_RULE: Final = "deciding_rule"
@@ -168,68 +159,6 @@ HOPS: Final = replace(
     skipped_by=(c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.SNAPSHOT_ID),
 )
 
-_FORMAT_4: Final = "null since lake format 5"
-HOP_BATCHES: Final = Table(
-    "hop_batches",
-    "One row per hop and batch of outcomes that was followed to the next hop",
-    (
-        key(HOP, "Hop that the outcomes belong to", "int"),
-        key(BATCH_ID, "Batch number, from 0", "bigint"),
-        text(QUERY_ID, "ID of the sequence that the batch belongs to"),
-        text(OUTCOMES_ID, f"Delta table ID of the outcomes; {_FORMAT_4}", optional=True),
-        Column(OUTCOMES_FROM, "bigint", f"Their version before; {_FORMAT_4}", optional=True),
-        Column(OUTCOMES_VERSION, "bigint", f"Their version after; {_FORMAT_4}", optional=True),
-        Column(HOP_LIMIT, "int", "Value of --hops; null = unknown", optional=True),
-        Column(
-            RUNS_AFTER,
-            "bigint",
-            "Last batch_id in runs whose outcomes were followed before; null = none",
-            optional=True,
-        ),
-        Column(
-            RUNS_UPTO,
-            "bigint",
-            "Last batch_id in runs whose outcomes it followed; null = an earlier release",
-            optional=True,
-        ),
-        Column(
-            OLDEST_PUT_TIME,
-            "timestamp",
-            "None of its puts is earlier; null = unknown",
-            optional=True,
-        ),
-        boolean(
-            REPLACES,
-            "True if it replaced the hops of all puts from oldest_put_time on",
-            optional=True,
-        ),
-        boolean(IS_CUT_OFF, "True if some paths were cut off after this hop", optional=True),
-        Column(
-            STALE_FROM,
-            "timestamp",
-            "Earliest put_time that reached this hop after a newer one; null = none",
-            optional=True,
-        ),
-    ),
-)
-HOP_STATES: Final = Table(
-    "hop_states",
-    "One row per later hop and queue manager: its routing state after the last batch of hops. "
-    "The only row of hop 1 has no state, and names the last finished batch",
-    (
-        key(HOP, "Hop number", "int"),
-        key(c.QMGR, "Queue manager that owns the state; blank for hop 1"),
-        Column(BATCH_ID, "bigint", "Batch that produced this state (hop_batches)"),
-        Column("payload", "binary", "The state, as in router_memory"),
-    ),
-    skipped_by=(HOP,),
-)
-HOP_SAVED_STATES: Final = Table(
-    "hop_saved_states",
-    "One row per later hop, queue manager and UTC day: its routing state after that day's puts",
-    (Column(HOP, "int", "Hop number"), *SAVED_STATES.columns),
-    skipped_by=SAVED_STATES.skipped_by,
-)
 XMITQ_LINKS: Final = Table(
     "xmitq_links",
     "One row per point-to-point transmission queue that is not named after the queue "

@@ -1,6 +1,5 @@
 """Lakes with a routing state for each hop continue with each gateway's history."""
 
-import struct
 import subprocess
 import sys
 import tarfile
@@ -10,16 +9,11 @@ import pytest
 from compat import release_hops, release_lake
 from compat.release_hops import clwl
 from deltalake import DeltaTable
-from pyspark.sql import functions as F
 from support.kills.killed_lakes import environment
-from support.kills.writes import killed_after
 
 import clwl_spark as cw
-from clwl_spark.pipeline.ledger.state import current_state_rows, state_chains, states_in
-from clwl_spark.pipeline.route.hops.migration import migrate_hops, unpack_ticket
-from clwl_spark.routing.options import RouteOptions
+from clwl_spark.pipeline.ledger.state import current_state_rows, states_in
 from clwl_spark.routing.state import parse_state
-from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
 
 LAKES = Path(__file__).with_name("releases") / "hops" / "lakes.tar.xz"
@@ -55,9 +49,7 @@ def expected(tmp_path_factory):
 def test_gates_check_the_choices_that_a_release_stored(name, host, gate, spark, tmp_path):
     folder = unpacked(name, tmp_path)
     with cw.lake(folder, spark=spark) as lake:
-        assert not lake.validate(outcomes=True).failed
         lake.upgrade()
-        DeltaTable(folder / "gate_marks").delete()
         healthy = lake.validate(outcomes=True)
         assert (healthy.failed, healthy.value.notes) == (False, ())
         route = {"dest_qmgr": host, "channel": f"ROAD.{host}"}
@@ -77,12 +69,16 @@ def test_gates_check_the_choices_that_a_release_stored(name, host, gate, spark, 
 )
 def test_the_next_day_equals_a_new_lake(name, expected, tmp_path):
     lake = unpacked(name, tmp_path)
-    stored = {*DeltaTable(lake / "hops").file_uris()}
     release_hops.load(lake, tmp_path, 3)
     clwl(lake, "route", "--hops", 4)
     assert paths(lake) == expected
     if name.endswith("complete"):  # nothing that was stored is routed again
-        assert stored < {*DeltaTable(lake / "hops").file_uris()}
+        assert not any(release_lake.rows(lake / "runs")["restates"].to_pylist())
+    with cw.lake(lake) as opened:
+        verified = opened.verify_state().value.to_json()
+    assert (verified["differences"], verified["untold"]) == ([], {})
+    clwl(lake, "restate", "--from", "2026-09-02")
+    assert paths(lake) == expected
     clwl(lake, "state", "verify")
 
 
@@ -125,36 +121,3 @@ def test_a_gateway_keeps_its_choices_and_bindings_through_a_restatement(spark, t
         release_hops.load_busy(fresh, tmp_path, day)
     clwl(fresh, "route", "--hops", 4)
     assert paths(folder) == paths(fresh)
-
-
-@pytest.mark.parametrize(
-    "table", ["hop_saved_states", "saved_states", "balance_history", "router_memory", "hop_batches"]
-)
-def test_a_killed_migration_is_completed_after_a_plain_run(table, spark, tmp_path):
-    folder = unpacked("1704febb-busy", tmp_path)
-    lake = Lake(spark, str(folder))
-    with killed_after(table) as kill:
-        migrate_hops(lake, RouteOptions())
-    assert kill.happened
-    release_hops.load_own(folder, tmp_path, 3)
-    clwl(folder, "route")
-    migrate_hops(lake, RouteOptions())
-    saved = sorted(
-        parse_state(x["payload"]).counter for x in lake.rows("saved_states", "qmgr", ["PORT"])
-    )
-    assert [*saved, gateway(lake).counter] == [2 + 13, 3 + 26, 4 + 26]
-    assert [x.put_seq for x in state_chains(lake)["PORT"][1:]] == [113, 213, 313]
-    assert max(x["dest_seq_number"] for x in lake.rows("balance_history", "qmgr", ["PORT"])) == 30
-
-
-@pytest.mark.parametrize("hop", [2, 64])
-def test_a_message_that_was_rejected_at_a_later_hop_names_its_first_put(spark, hop):
-    trail, text = b"\xff\x00place." * (hop - 1), "QM\x1f-7\x1fCTO.Ä".encode()
-    puts = [("QM", -1, None), ("QM", 0, b""), ("QM", 2**62, b"\xfe")]
-    tickets = [
-        (struct.pack(">qHH?", x, len(trail), len(text), y is not None) + trail + text + (y or b""),)
-        for _, x, y in puts
-    ]
-    rows = frame_from_rows(spark, tickets, "packed binary")
-    found = rows.withColumns(unpack_ticket(F.col("packed"), hop)).orderBy("put_seq").collect()
-    assert [x[1:] for x in found] == puts

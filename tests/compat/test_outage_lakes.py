@@ -58,24 +58,24 @@ def test_waits_that_an_upgrade_counted_twice_are_corrected_without_a_new_choice(
     folder = unpacked(OUTAGES / "bbc3ea2c-071c1c8c.tar.xz", tmp_path)
     right = {"arrived": DAY + TRACED, "arrived_late": DAY, "waiting": DAY}
 
-    def choices():
+    def held_choices():
         # The held tables get new columns, so their rows are compared and not their versions.
         names = ["qmgr", "put_seq", "held_path_id"]
         held = DeltaTable(folder / "held_messages").to_pyarrow_dataset().to_table(names).to_pylist()
         paths = DeltaTable(folder / "held_paths").to_pyarrow_dataset().to_table()
         steps = paths.select(["held_path_id", "step", "dest_qmgr", "ending_id"]).to_pylist()
-        versions = [DeltaTable(folder / table).version() for table in ("outcomes", "hops")]
-        return sorted(held, key=str), sorted(steps, key=str), versions
+        return sorted(held, key=str), sorted(steps, key=str), choices(folder)
 
-    before = choices()
+    before = held_choices()
     with pytest.raises(duckdb.Error, match="held_counts"):
         stored_progress(folder)
     with cw.lake(folder, spark=spark) as lake:
+        lake.upgrade()
         assert progress_of(lake) == right
         assert not release_backlogs(lake.tables)
         assert lake.view("waits").where("no_other_route IS NOT NULL").count()
     assert stored_progress(folder) == right
-    assert choices() == before
+    assert held_choices() == before
 
 
 @pytest.mark.core

@@ -8,7 +8,6 @@ import pytest
 from deltalake import write_deltalake
 
 from clwl_spark.cli import main
-from clwl_spark.pipeline.route.hops.migration import hop_lake_at
 from clwl_spark.render import lineage
 from clwl_spark.render.lineage import reporting_lineage
 from clwl_spark.store.lake import Lake
@@ -46,9 +45,9 @@ def test_outputs_are_what_the_command_wrote_of_hops_too_and_not_what_others_did(
     lake = Lake(spark, str(tmp_path))
     with reporting_lineage("route", lake, ()):
         write_deltalake(lake.path("snapshots"), pa.table({"snapshot_id": ["S"]}))
-        hop_lake_at(lake, 2).create([MESSAGES])
+        lake.create([MESSAGES])
     outputs = names(events()[1]["outputs"])
-    assert outputs == {"messages_hop2"} | (set() if lake.is_embedded else {"snapshots"})
+    assert outputs == {"messages"} | (set() if lake.is_embedded else {"snapshots"})
 
 
 def test_a_command_that_is_interrupted_has_not_failed(events, spark, tmp_path):

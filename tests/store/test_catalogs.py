@@ -8,7 +8,7 @@ import pytest
 from pyspark.errors import PySparkException
 
 from clwl_spark.errors import LakeStateError, MissingSchemaError, UsageError
-from clwl_spark.pipeline.route.hops.migration import hop_lake_at
+from clwl_spark.pipeline.migrations.format_11.old_tables import hop_lake_at
 from clwl_spark.spark.conf import private_session
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.spark_tables import require_permanent_catalog

@@ -6,6 +6,7 @@ from typing import Final
 
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.properties import read_migrated, write_property
+from clwl_spark.tables import TABLES
 
 _TABLES: Final = "replaced_tables"
 _CHECKPOINTS: Final = "replaced_checkpoints"
@@ -22,7 +23,7 @@ def record_replaced(lake: Lake, tables: Iterable[str], checkpoints: Iterable[str
 
 def remove_replaced(lake: Lake, *, dry_run: bool) -> list[str]:
     """Delete the replaced tables and checkpoints, and return the names of the tables."""
-    tables = _read_names(lake, _TABLES)
+    tables = [name for name in _read_names(lake, _TABLES) if name not in TABLES]
     checkpoints = _read_names(lake, _CHECKPOINTS)
     if dry_run:
         return tables

@@ -281,7 +281,7 @@ def followed_as_by_the_plain_router(spark, tmp_path, worlds, edition, null_open_
     assert max(row["hop"] for row in rows) == 3
     return rows, {
         end
-        for row in count_hops(lake, sum_dispositions(read_counts(lake), RuleSet()))
+        for row in count_hops(sum_dispositions(read_counts(lake), RuleSet()))
         for end in row["ends"]
     }
 

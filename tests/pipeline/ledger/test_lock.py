@@ -15,7 +15,6 @@ from clwl_spark.pipeline.ledger.lock import (
     is_another_alive,
     one_runner,
 )
-from clwl_spark.pipeline.route.hops.migration import hop_lake_at
 from clwl_spark.spark.files import hadoop_path
 from clwl_spark.store.lake import Lake
 
@@ -109,5 +108,5 @@ def test_a_file_system_without_locks_gets_a_heartbeat(spark, tmp_path, monkeypat
 def test_catalog_lakes_that_share_checkpoints_do_not_block_each_other(spark, tmp_path):
     one, other = (Lake(spark, f"main.{x}", True, str(tmp_path)) for x in ("one", "other"))
     assert_one_at_a_time(one, one)
-    with one_runner(one), one_runner(other), one_runner(hop_lake_at(one, 2)):
-        assert len([*tmp_path.iterdir()]) == 3
+    with one_runner(one), one_runner(other):
+        assert len([*tmp_path.iterdir()]) == 2

@@ -9,10 +9,11 @@ import pytest
 from deltalake import DeltaTable
 
 from clwl_spark.cli import main
+from clwl_spark.pipeline.maintenance.creation import upgrade_tables
 from clwl_spark.store.creation import outdated_checks
+from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_writes import append_rows, merge_rows, needs_spark_writer
 from clwl_spark.tables import TABLES
-from clwl_spark.traffic.samples import samples_folder
 
 pytestmark = pytest.mark.full
 
@@ -36,7 +37,8 @@ def tables_of(lake):
     return {x.name: DeltaTable(x) for x in lake.iterdir() if x.name in TABLES}
 
 
-def test_upgrading_an_earlier_lake_adds_what_it_lacks_and_changes_no_row(lake, capsys):
+@pytest.mark.usefixtures("spark")
+def test_an_upgrade_first_adds_the_missing_columns_and_changes_no_row(lake, capsys):
     before = tables_of(lake)
     rows = {name: table.to_pyarrow_dataset().to_table() for name, table in before.items()}
     words = ["upgrade", "--lake", str(lake)]
@@ -47,10 +49,11 @@ def test_upgrading_an_earlier_lake_adds_what_it_lacks_and_changes_no_row(lake, c
     }
     lacked = {x["table"]: x for x in told["tables"]}
     assert "memory_version" in lacked["runs"]["columns"]
-    assert document(capsys, words)["tables"] == told["tables"]
+    assert main([*words, "--engine", "embedded"]) != 0  # The state is in Spark's checkpoint.
+    assert "--engine spark" in capsys.readouterr().err
     after = tables_of(lake)
-    assert after.keys() == before.keys()
-    for name, table in after.items():
+    for name in before:
+        table = after[name]
         contract = TABLES[name]
         there = [x.name for x in table.schema().fields]
         assert {x.name for x in contract.as_stored().columns if x.optional} <= set(there), name
@@ -59,24 +62,13 @@ def test_upgrading_an_earlier_lake_adds_what_it_lacks_and_changes_no_row(lake, c
         assert found.select(rows[name].column_names).equals(rows[name]), name
         for column in lacked.get(name, {"columns": []})["columns"]:
             assert found[column].null_count == found.num_rows
-    assert document(capsys, words)["tables"] == []
-    assert main(words) == 0
-    assert f"0 of {len(after)} tables changed" in capsys.readouterr().out
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("lake", ["state-1"], indirect=True)
-def test_an_earlier_lake_ingests_a_snapshot_without_java(lake, capsys):
-    words = ["ingest", str(samples_folder() / "topology"), "--snapshot", "new"]
-    assert document(capsys, [*words, "--lake", str(lake)])["engine"] == "embedded"
-    asked = ["explain", "--from", "SHOP1", "--object", "PARCEL.IN", "--snapshot", "new"]
-    assert document(capsys, [*asked, "--lake", str(lake)])["routes"]
+    assert document(capsys, [*words, "--dry-run"])["tables"] == []
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lake", ["state-2"], indirect=True)
-def test_rows_are_written_by_column_name_if_columns_were_added_later(lake, capsys):
-    document(capsys, ["upgrade", "--lake", str(lake)])
+def test_rows_are_written_by_column_name_if_columns_were_added_later(spark, lake):
+    upgrade_tables(Lake(spark, str(lake)), dry_run=False)
     table, folder = TABLES["runs"], str(lake / "runs")
     assert [x.name for x in DeltaTable(folder).schema().fields] != [*table.names]
     schema = table.arrow(table.names)

@@ -10,7 +10,9 @@ from pyspark.sql import SparkSession
 from support.random_cases.worlds import World, comparable, random_cases
 
 from clwl_spark.errors import EngineError
+from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.maintenance.verify import verify
+from clwl_spark.pipeline.migrations.runner import upgrade_lake
 from clwl_spark.pipeline.route.engines.choose import estimate_workload
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
@@ -41,7 +43,7 @@ def of_the_others(rows: Iterable[tuple[object, ...]]) -> Counter[tuple[object, .
 @pytest.mark.fault(15)
 @pytest.mark.spark
 @pytest.mark.parametrize("version", [1, 2])
-def test_state_in_an_old_checkpoint_is_migrated_by_the_next_run(
+def test_state_in_an_old_checkpoint_is_migrated(
     spark: SparkSession, tmp_path: Path, version: int
 ) -> None:
     world = world_of(spark, tmp_path, version)
@@ -51,6 +53,7 @@ def test_state_in_an_old_checkpoint_is_migrated_by_the_next_run(
     first = of_the_others(comparable(row)[:-2] for row in world.expected(0))
     assert of_the_others(x[:-2] for x in stored.elements()) == first
     expected = stored + Counter(map(comparable, world.expected(1)))
+    upgrade_lake(Context(world.lake, read_settings()))
     world.route(engine="spark")
     assert of_the_others(world.outcomes()) == of_the_others(expected)
     memories = {row["qmgr"] for row in world.lake.read("router_memory").collect()}
@@ -76,4 +79,4 @@ def test_the_embedded_engine_rejects_a_lake_whose_state_is_only_in_a_checkpoint(
     settings = read_settings(options={"lake": world.lake.root})
     assert "only in the Spark checkpoint" in estimate_workload(settings).only_spark
     with pytest.raises(EngineError, match="--engine spark"):
-        world.route()
+        upgrade_lake(Context(world.lake, settings))

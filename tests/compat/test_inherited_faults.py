@@ -1,0 +1,190 @@
+"""A fault that an earlier release stored is repaired by the migration, or else is a doubt."""
+
+import shutil
+from itertools import count
+
+import pandas as pd
+import pytest
+from deltalake import DeltaTable
+from support.estates.small_estates import member, write
+from support.kills.writes import killed_after
+
+import clwl_spark as cw
+from clwl_spark.pipeline.account.doubt import DoubtKind
+from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.account.reading import find_doubts
+from clwl_spark.pipeline.context import Context
+
+pytestmark = [pytest.mark.full, pytest.mark.slow]
+
+NAMES = ["WEB", "MILL1", "MILL2"]
+TABLES = {
+    "queue_managers": {"qmgr": NAMES},
+    "cluster_channels": {"qmgr": NAMES, "channel": [f"K.{x}" for x in NAMES], "cluster": "K"},
+    "queues": {
+        "qmgr": NAMES[1:],
+        "queue": "FLOUR",
+        "qtype": "QLOCAL",
+        "cluster": "K",
+        "defbind": "NOTFIXED",
+    },
+    "channel_status": {
+        "qmgr": "WEB",
+        "channel": ["K.MILL1", "K.MILL2"],
+        "chltype": "CLUSSDR",
+        "remote_qmgr": NAMES[1:],
+        "status": "RETRYING",
+    },
+}
+
+
+def load_day(lake, folder, day):
+    file = folder / f"day{day}.csv"
+    rows = (f"WEB,2026-09-0{day}T09:00:0{second}Z,FLOUR\n" for second in range(4))
+    file.write_text("qmgr,put_time,object_name\n" + "".join(rows))
+    lake.load(file)
+
+
+def as_release(folder, version):
+    """Make a lake look as if a release that stored no format had written it."""
+    shutil.rmtree(folder / "_clwl_properties")
+    DeltaTable(folder / "runs").update({"versions": f"map(['clwl-spark'], ['{version}'])"})
+
+
+def doubts(lake, *kinds):
+    context = Context(lake.tables, lake.settings)
+    return find_doubts(Inquiry(context), kinds or (DoubtKind.INHERITED_FAULT, DoubtKind.STALE))
+
+
+def progress(lake):
+    rows = lake.sql("SELECT day(put_date), progress, sum(messages) FROM traffic GROUP BY 1, 2")
+    return sorted(map(tuple, rows.collect()))
+
+
+def routed_lake(spark, tmp_path, change=None):
+    """Route a day. `change` is a table and the SQL for new values, as 1.6 stored them unchecked."""
+    folder = tmp_path / "lake"
+    lake = cw.lake(folder, create=True, spark=spark)
+    frames = {name: spark.createDataFrame(pd.DataFrame(rows)) for name, rows in TABLES.items()}
+    lake.ingest_frames(frames, "s", valid_from="2026-09-01T00:00:00Z")
+    lake.validate()
+    if change:
+        DeltaTable(folder / change[0]).update(change[1])
+    load_day(lake, tmp_path, 1)
+    lake.route(hops=4)
+    return lake
+
+
+PADDED = ("channel_status", {"channel": "concat(channel, '   ')"})
+
+
+@pytest.mark.core
+def test_a_padded_status_no_longer_hides_an_outage(spark, tmp_path):
+    lake = routed_lake(spark, tmp_path, PADDED)
+    assert progress(lake) == [(1, "arrived", 4)]
+    as_release(tmp_path / "lake", "1.6.0")
+
+    load_day(lake, tmp_path, 2)
+    lake.route()
+    assert progress(lake) == [(1, "arrived", 4), (2, "waiting", 4)]
+    assert [doubt.kind for doubt in doubts(lake)] == [DoubtKind.STALE]
+    lake.restate()
+    assert progress(lake) == [(1, "waiting", 4), (2, "waiting", 4)]
+    assert doubts(lake) == []
+    assert lake.table("channel_status").where("channel LIKE '% '").count() == 2
+
+
+@pytest.mark.soak
+def test_the_repair_of_a_snapshot_survives_a_kill_at_each_write(spark, tmp_path):
+    routed_lake(spark, tmp_path, PADDED)
+    as_release(tmp_path / "lake", "1.6.0")
+    for number in count(1):
+        lake = cw.lake(shutil.copytree(tmp_path / "lake", tmp_path / str(number)), spark=spark)
+        with killed_after(number) as kill:
+            lake.upgrade()
+        lake.restate()
+        assert progress(lake) == [(1, "waiting", 4)]
+        assert lake.table("snapshots").count() == 2
+        if not kill.happened:
+            break
+
+
+def test_a_healthy_lake_gets_no_snapshot_and_no_doubt(spark, tmp_path):
+    lake = routed_lake(spark, tmp_path)
+    as_release(tmp_path / "lake", "1.6.0")
+    assert lake.upgrade().value.notes == []
+    assert lake.table("snapshots").count() == 1
+    assert doubts(lake) == []
+
+
+def test_a_snapshot_that_cannot_be_cleaned_is_in_doubt_until_it_is_replaced(spark, tmp_path):
+    # Without their padding, the two rows have the same key.
+    same_key = {"channel": "replace(channel, '2', '1 ')", "remote_qmgr": "'MILL1'"}
+    lake = routed_lake(spark, tmp_path, ("channel_status", same_key))
+    as_release(tmp_path / "lake", "1.6.0")
+    lake.upgrade()
+    (doubt,) = doubts(lake)
+    assert (doubt.kind, doubt.until) == (DoubtKind.INHERITED_FAULT, None)
+
+    frames = {name: spark.createDataFrame(pd.DataFrame(rows)) for name, rows in TABLES.items()}
+    lake.ingest_frames(frames, "later", valid_from="2026-09-02T00:00:00Z")
+    assert [doubt.until.day for doubt in doubts(lake)] == [2]
+    lake.ingest_frames(frames, "corrected", valid_from="2026-09-01T00:00:00Z")
+    assert doubts(lake, DoubtKind.INHERITED_FAULT) == []
+
+
+def test_a_plan_that_would_now_differ_is_not_used_again(spark, tmp_path):
+    lake = routed_lake(spark, tmp_path)
+    DeltaTable(tmp_path / "lake/route_candidates").delete("dest_qmgr = 'MILL2'")
+    as_release(tmp_path / "lake", "1.3.0")
+    load_day(lake, tmp_path, 2)
+    lake.route()
+    hosts = lake.table("outcomes").where("day(put_time) = 2").select("dest_qmgr").distinct()
+    assert hosts.count() == 2
+
+
+@pytest.mark.parametrize("remedy", ["dump", "dismiss"])
+def test_a_host_that_was_retired_without_proof_is_in_doubt(spark, tmp_path, remedy):
+    queue = "DEFINE QLOCAL(FLOUR) CLUSTER(K) DEFBIND(NOTFIXED)"
+    scripts = [member("WEB", "ALTER QMGR REPOS(K)"), member("MILL1", queue), member("MILL2", queue)]
+    folder = tmp_path / "lake"
+    lake = cw.lake(folder, create=True, spark=spark)
+
+    def capture(day, texts, **options):
+        start = f"2026-09-0{day}T00:00:00Z"
+        lake.ingest(write(tmp_path / str(day), *texts), f"day{day}", valid_from=start, **options)
+
+    capture(1, scripts)
+    capture(2, scripts[:2], retire=["MILL2"])
+    as_release(folder, "1.7.0")
+    lake.upgrade()
+    assert doubts(lake) == []
+
+    DeltaTable(folder / "capture_log").update({"is_accepted": "NULL"})
+    as_release(folder, "1.6.0")
+    lake.upgrade()
+    (doubt,) = doubts(lake)
+    assert (doubt.qmgr, doubt.since.day, doubt.until) == ("MILL2", 2, None)
+    if remedy == "dump":
+        capture(3, scripts)
+        assert [doubt.until.day for doubt in doubts(lake)] == [3]
+    else:
+        lake.unload(lake.table("load_problems").first().problem_id)
+        assert doubts(lake) == []
+
+
+def test_a_channels_puts_that_count_as_messages_are_in_doubt_until_unloaded(spark, tmp_path):
+    lake = routed_lake(spark, tmp_path)
+    head = "qmgr,put_time,object_name,message_id\n"
+    (tmp_path / "sender.csv").write_text(f"{head}WEB,2026-09-02T09:00:00Z,FLOUR,AB01\n")
+    (tmp_path / "host.csv").write_text(f"{head}MILL1,2026-09-02T09:00:05Z,FLOUR,AB01\n")
+    lake.load(tmp_path / "sender.csv")
+    lake.load(tmp_path / "host.csv")
+    lake.route()
+    DeltaTable(tmp_path / "lake/runs").update({"channel_handles": "NULL"})
+    as_release(tmp_path / "lake", "1.3.0")
+    lake.upgrade()
+    (doubt,) = doubts(lake)
+    assert "host.csv" in doubt.detail
+    lake.unload(tmp_path / "host.csv")
+    assert doubts(lake, DoubtKind.INHERITED_FAULT) == []

@@ -1,0 +1,220 @@
+"""A lake's format is checked by every command, and a migration loses nothing, even if killed."""
+
+import shutil
+from collections import Counter
+from hashlib import sha256
+from itertools import count
+
+import pyarrow as pa
+import pytest
+from compat import release_hops, release_lake
+from compat.test_hop_migration import unpacked as unpacked_hops
+from compat.test_releases import RELEASES, unpacked
+from deltalake import write_deltalake
+from support.kills.writes import killed_after
+from support.lakes.counted_progress import stored_progress
+
+import clwl_spark as cw
+from clwl_spark.cli import main
+from clwl_spark.errors import LakeBusyError, LakeFormatError, LakeStateError
+from clwl_spark.pipeline.ledger.lock import one_runner
+from clwl_spark.pipeline.migrations import runner
+from clwl_spark.pipeline.migrations.format_11 import hop_rows
+from clwl_spark.routing.state import parse_state
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.properties import FORMAT, read_property, write_property
+
+pytestmark = [pytest.mark.full, pytest.mark.usefixtures("spark")]
+
+KEPT = (
+    "snapshots", "queues", "messages", "loads", "outcomes", "hops", "route_plans", "runs",
+    "held_messages",
+)  # fmt: skip
+
+
+def stored_format(spark, folder):
+    return read_property(Lake(spark, str(folder)), "format")
+
+
+def files_of(folder):
+    return sorted(folder.rglob("*"))
+
+
+def kept_rows(folder):
+    return {name: release_lake.rows(folder / name) for name in KEPT if (folder / name).exists()}
+
+
+def assert_nothing_lost(before, folder):
+    """Every stored value is still there. A column that was null throughout may have been filled."""
+    for name, rows in before.items():
+        names = [column for column in rows.column_names if rows[column].null_count < len(rows)]
+        now = release_lake.rows(folder / name).select(names)
+        lost = Counter(map(str, rows.select(names).to_pylist())) - Counter(
+            map(str, now.to_pylist())
+        )
+        assert not lost, name
+
+
+@pytest.mark.core
+def test_a_reader_names_the_upgrade_and_the_first_writer_runs_it(spark, tmp_path, capsys):
+    folder = unpacked(RELEASES / "071c1c8c.tar.xz", tmp_path)
+    files = files_of(folder)
+    for reader in (["snapshots"], ["ask", "arrivals"], ["restate", "--dry-run"]):
+        assert main([*reader, "--lake", str(folder)]) == 2
+        assert "clwl upgrade" in capsys.readouterr().err
+    with cw.lake(folder, spark=spark) as lake:
+        for read in (lambda: lake.view("puts"), lambda: lake.sql("SELECT 1"), lake.topology):
+            with pytest.raises(LakeFormatError):
+                read()
+        assert not lake.upgrade(dry_run=True).value.was_current
+        assert files_of(folder) == files
+
+        lake.route()
+        assert stored_format(spark, folder) == str(FORMAT)
+        assert lake.view("puts").count()
+        assert lake.upgrade().value.was_current
+
+
+@pytest.mark.core
+def test_a_lake_of_a_later_release_is_neither_read_nor_written(spark, tmp_path):
+    with cw.lake(tmp_path, create=True, spark=spark) as lake:
+        assert stored_format(spark, tmp_path) == str(FORMAT)
+        write_property(Lake(spark, str(tmp_path)), "format", str(FORMAT + 1))
+        files = files_of(tmp_path)
+        for command in (lake.snapshots, lake.init, lake.upgrade, lake.maintain):
+            with pytest.raises(LakeFormatError, match="later one"):
+                command()
+        assert files_of(tmp_path) == files
+
+
+def test_a_users_own_tables_are_not_taken_for_an_old_lake(spark, tmp_path):
+    for name in ("runs", "loads", "snapshots"):
+        write_deltalake(tmp_path / name, pa.table({"distance": [5]}))
+    files = files_of(tmp_path)
+    assert runner.lake_format(Lake(spark, str(tmp_path))) == FORMAT
+    assert main(["upgrade", "--lake", str(tmp_path)]) == 2
+    assert files_of(tmp_path) == files
+
+
+def test_a_migration_waits_for_the_lakes_lock(spark, tmp_path, monkeypatch):
+    folder = unpacked(RELEASES / "071c1c8c.tar.xz", tmp_path)
+    monkeypatch.setattr(runner, "PATIENCE", 0)
+    files = files_of(folder)
+    with cw.lake(folder, spark=spark) as lake, one_runner(lake.tables):
+        with pytest.raises(LakeBusyError):
+            lake.upgrade()
+        assert files_of(folder) == files
+
+
+@pytest.mark.slow
+def test_a_step_that_would_lose_rows_stops_before_its_commit(spark, tmp_path, monkeypatch):
+    folder = unpacked_hops("1704febb-complete", tmp_path)
+    before = kept_rows(folder)
+    complete = hop_rows._completed_hops
+    monkeypatch.setattr(hop_rows, "_completed_hops", lambda *args: complete(*args).limit(3))
+    with cw.lake(folder, spark=spark) as lake, pytest.raises(LakeStateError, match="3 rows"):
+        lake.upgrade()
+    assert stored_format(spark, folder) is None
+    assert_nothing_lost(before, folder)
+
+
+@pytest.mark.slow
+def test_replaced_tables_stay_until_maintenance(spark, tmp_path):
+    folder = unpacked_hops("a1068769-complete", tmp_path)
+    before = kept_rows(folder)
+    old = {"hop_batches", "outcomes_hop2", "router_memory_hop2"}
+    with cw.lake(folder, spark=spark) as lake:
+        lake.upgrade()
+        assert old <= set(lake.maintain(dry_run=True).value.removed_tables)
+        assert old <= {path.name for path in folder.iterdir()}
+        lake.maintain()
+        assert not [*folder.glob("*_hop[0-9]"), *folder.glob("_checkpoints/hops-*")]
+        assert lake.maintain().value.removed_tables == []
+    assert_nothing_lost(before, folder)
+
+
+def test_a_rejected_record_keeps_only_its_hash(tmp_path):
+    folder = unpacked(RELEASES / "outages" / "7f4aa6f0.tar.xz", tmp_path)
+    reject = {"file": "a.csv", "line": 2, "reason": "put_time 'Ann' is invalid", "text": "QM,Ann"}
+    schema = release_lake.rows(folder / "load_rejects").schema
+    write_deltalake(folder / "load_rejects", pa.Table.from_pylist([reject], schema), mode="append")
+    puts = tmp_path / "b.csv"
+    puts.write_text("qmgr,put_time,object_name\nSHIP,2026-09-04T09:00:00Z,CARGO\nSHIP,Bob,CARGO\n")
+    main(["load", str(puts), "--lake", str(folder), "--engine", "embedded"])
+
+    old, new = release_lake.rows(folder / "load_rejects").sort_by("file").to_pylist()
+    assert old["hash"] == sha256(b"QM,Ann").hexdigest()
+    assert old["file_time"]
+    assert "Ann" not in str(old)
+    assert (old["text"], new["text"]) == (None, None)
+
+
+def test_an_old_default_is_not_passed_on_to_new_runs(tmp_path):
+    folder = unpacked(RELEASES / "071c1c8c.tar.xz", tmp_path)
+    release_lake.route_the_same_puts_again(folder)
+    release_hops.clwl(folder, "restate", "--from", "2026-01-01")
+    old, *new = release_lake.rows(folder / "runs").sort_by("batch_id")["binding_ttl"].to_pylist()
+    assert old == "1d"
+    assert old not in new
+
+
+def result_of(folder):
+    """Return what a migration must leave, whether or not it was interrupted."""
+    states = {
+        table: {
+            (row["qmgr"], str(parse_state(row["payload"])))
+            for row in release_lake.rows(folder / table).to_pylist()
+        }
+        for table in ("router_memory", "saved_states")
+    }
+    rows = {
+        table: Counter(map(str, release_lake.rows(folder / table).to_pylist()))
+        for table in ("hops", "outcomes", "runs", "balance_history", "_clwl_properties")
+    }
+    return states, rows, stored_progress(folder)
+
+
+def assert_survives_kills(spark, original, writes):
+    """Kill the migration of a copy after each of some writes, and run it again."""
+    before = kept_rows(original)
+    whole = shutil.copytree(original, original.with_name("whole"))
+    with cw.lake(whole, spark=spark) as lake:
+        lake.upgrade()
+    expected = result_of(whole)
+    for write in writes:
+        folder = shutil.copytree(original, original.with_name(f"killed-{write}"))
+        with cw.lake(folder, spark=spark) as lake:
+            with killed_after(write) as kill:
+                lake.upgrade()
+            if not kill.happened:
+                assert isinstance(write, int)
+                assert write > 1
+                return
+            assert_nothing_lost(before, folder)
+            lake.upgrade()
+            assert not lake.verify_state().failed
+        assert result_of(folder) == expected, write
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("table", ["saved_states", "hops"])
+def test_a_killed_migration_is_completed_by_the_next(spark, tmp_path, table):
+    writes = count(1)
+
+    def is_due(name):
+        # The first write to `saved_states` is its copy, and the second replaces the states.
+        return name == table and (table != "saved_states" or next(writes) == 2)
+
+    assert_survives_kills(spark, unpacked_hops("1704febb-busy", tmp_path), [is_due])
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", ["1704febb-busy", "a1068769-killed", "4e7bed54-unfollowed"])
+def test_a_migration_of_hops_survives_a_kill_at_each_write(spark, tmp_path, name):
+    assert_survives_kills(spark, unpacked_hops(name, tmp_path), count(1))
+
+
+@pytest.mark.soak
+def test_a_migration_of_waits_survives_a_kill_at_each_write(spark, tmp_path):
+    folder = unpacked(RELEASES / "outages" / "bbc3ea2c-071c1c8c.tar.xz", tmp_path)
+    assert_survives_kills(spark, folder, count(1))
