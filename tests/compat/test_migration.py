@@ -20,7 +20,6 @@ from clwl_spark.errors import LakeBusyError, LakeFormatError, LakeStateError
 from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.migrations import runner
 from clwl_spark.pipeline.migrations.format_11 import hop_rows
-from clwl_spark.routing.state import parse_state
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.properties import FORMAT, read_property, write_property
 
@@ -142,7 +141,7 @@ def test_a_rejected_record_keeps_only_its_hash(tmp_path):
     puts.write_text("qmgr,put_time,object_name\nSHIP,2026-09-04T09:00:00Z,CARGO\nSHIP,Bob,CARGO\n")
     main(["load", str(puts), "--lake", str(folder), "--engine", "embedded"])
 
-    old, new = release_lake.rows(folder / "load_rejects").sort_by("file").to_pylist()
+    new, old = release_lake.rows(folder / "load_rejects").sort_by("file").to_pylist()
     assert old["hash"] == sha256(b"QM,Ann").hexdigest()
     assert old["file_time"]
     assert "Ann" not in str(old)
@@ -162,8 +161,7 @@ def result_of(folder):
     """Return what a migration must leave, whether or not it was interrupted."""
     states = {
         table: {
-            (row["qmgr"], str(parse_state(row["payload"])))
-            for row in release_lake.rows(folder / table).to_pylist()
+            (row["qmgr"], row["payload"]) for row in release_lake.rows(folder / table).to_pylist()
         }
         for table in ("router_memory", "saved_states")
     }
