@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Final
 from clwl_spark.version import __version__ as __version__
 
 if TYPE_CHECKING:
+    from clwl_spark.api import BatchResult as BatchResult
     from clwl_spark.api import CheckResult as CheckResult
     from clwl_spark.api import ExplainResult as ExplainResult
     from clwl_spark.api import HostChart as HostChart
@@ -87,6 +88,7 @@ __all__ = [
 ]
 
 _RESULTS: Final = (
+    "BatchResult",
     "CheckResult",
     "ExplainResult",
     "HostChart",

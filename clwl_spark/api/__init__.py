@@ -32,9 +32,10 @@ if TYPE_CHECKING:
         WhatIfResult,
     )
     from clwl_spark.api.transformation import Topology, check, route, topology
-    from clwl_spark.api.validation import ValidationResult
+    from clwl_spark.api.validation import BatchResult, ValidationResult
 
 __all__ = [
+    "BatchResult",
     "CheckResult",
     "ExplainResult",
     "HostChart",
@@ -97,7 +98,7 @@ _EXPORTS: Final = {
         "WhatIfResult",
     ),
     "transformation": ("Topology", "check", "route", "topology"),
-    "validation": ("ValidationResult",),
+    "validation": ("BatchResult", "ValidationResult"),
 }
 """The exports of each module. Using one of them imports only its module."""
 

@@ -88,41 +88,35 @@ def test_a_validation_with_the_users_severities_lets_routing_use_the_topology(sp
     assert cw.route(puts(spark, 1), topology).count()
 
 
-@pytest.fixture(scope="module")
-def by_id(spark, tmp_path_factory):
-    scripts = write_scripts(tmp_path_factory.mktemp("by_id") / "in")
-    return cw.topology(scripts, spark=spark, settings={"duplicates": "by_id"})
-
-
 def with_ids(messages):
     return messages.withColumn("message_id", F.expr("IF(put_seq = 2, NULL, X'01')"))
 
 
 @pytest.mark.core
-def test_a_repeated_put_with_a_message_id_is_rejected(spark, by_id):
+def test_a_repeated_put_with_a_message_id_is_rejected(spark, topology):
     again = puts(spark, 2).withColumn("put_time", F.expr("put_time + INTERVAL 1 SECOND"))
     messages = with_ids(puts(spark, 2).union(again).union(puts(spark, 1, "FAR")))
-    hops = cw.route(messages, by_id)
+    hops = cw.route(messages, topology)
     expected = [(1, "DUPLICATE"), *[(1, "delivered")] * 2, *[(2, "delivered")] * 2]
     assert endings(hops) == expected
-    result = cw.check(hops, by_id, messages=messages, state=None)
+    result = cw.check(hops, topology, messages=messages, state=None)
     assert (result.verdict, result.failed) == ("ok", False), str(result)
 
 
 @pytest.mark.slow
-def test_a_put_of_an_earlier_batch_is_rejected_if_its_results_are_given(spark, by_id):
-    first, state = cw.route(with_ids(puts(spark, 1, "FAR")), by_id, return_state=True)
+def test_a_put_of_an_earlier_batch_is_rejected_if_its_results_are_given(spark, topology):
+    first, state = cw.route(with_ids(puts(spark, 1, "FAR")), topology, return_state=True)
     messages = with_ids(puts(spark, 1, "FAR").union(puts(spark, 1, first=3)))
-    hops = cw.route(messages, by_id, state=state, earlier=first)
+    hops = cw.route(messages, topology, state=state, earlier=first)
     assert endings(hops) == [(1, "DUPLICATE"), (3, "delivered")]
-    assert not cw.check(hops, by_id, messages=messages, state=state).failed
+    assert not cw.check(hops, topology, messages=messages, state=state).failed
 
     # The gateway forwarded the first put to WORK, but the application never put it there.
-    other_queue = cw.route(with_ids(puts(spark, 1)), by_id, state=state, earlier=first)
+    other_queue = cw.route(with_ids(puts(spark, 1)), topology, state=state, earlier=first)
     assert endings(other_queue) == [(1, "delivered")]
 
 
-def test_the_check_by_id_needs_neither_put_seq_nor_earlier_results(spark, by_id):
+def test_the_check_by_id_needs_neither_put_seq_nor_earlier_results(spark, topology):
     messages = with_ids(puts(spark, 1)).drop("put_seq")
-    _, state = cw.route(messages, by_id, return_state=True)
-    assert endings(cw.route(messages, by_id, state=state)) == [(2, "delivered")]
+    _, state = cw.route(messages, topology, return_state=True)
+    assert endings(cw.route(messages, topology, state=state)) == [(2, "delivered")]
