@@ -107,16 +107,17 @@ def test_without_a_message_id_qmgr_and_put_seq_identify_a_duplicate(
     assert _rejected(lake) == [(1, "DUPLICATE")] * 4
 
 
-@pytest.mark.parametrize(
-    "engine",
-    [
-        pytest.param("embedded", marks=pytest.mark.core),
-        pytest.param("spark", marks=pytest.mark.spark),
-    ],
-)
-def test_by_id_rejects_only_a_put_with_an_id_that_repeats_to_the_same_object(
-    spark: SparkSession, tmp_path: Path, engine: str
-) -> None:
+@pytest.mark.core
+def test_by_id_rejects_only_a_put_with_an_id_that_repeats_to_the_same_object(spark, tmp_path):
+    _check_by_id(spark, tmp_path, "embedded")
+
+
+@pytest.mark.spark
+def test_by_id_rejects_the_same_puts_on_spark(spark, tmp_path):
+    _check_by_id(spark, tmp_path, "spark")
+
+
+def _check_by_id(spark: SparkSession, tmp_path: Path, engine: str) -> None:
     lake = _lake(spark, tmp_path)
     healthy = [
         _message(1),
