@@ -13,6 +13,7 @@ import psutil
 import pytest
 from support.estates.small_worlds import messages, queue, rcvr, tables
 from support.kills.killed_lakes import clwl, complains, environment
+from support.lakes.checked import mark_checked
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import put_rows
 
@@ -38,6 +39,7 @@ def lake(spark, tmp_path) -> Path:
     made = lake_with(spark, tmp_path, [*rows])
     for table, own in rows.items():
         put_rows(made, table, own)
+    mark_checked(made)
     return tmp_path
 
 

@@ -19,6 +19,7 @@ from support.estates.small_worlds import (
     tables,
     topic,
 )
+from support.lakes.checked import mark_checked
 from support.random_cases.clusters import SNAPSHOTS, START, Case
 from support.random_cases.seed import SEED
 from support.random_cases.worlds import World, frame
@@ -131,6 +132,7 @@ def test_requests_and_replies_through_gateways_take_the_reference_paths(spark):
 
 
 def test_an_embedded_lake_has_the_reference_paths_and_histories(spark, world):
+    mark_checked(world.lake)
     lake = cw.lake(world.lake.root, spark=spark, settings={"engine": "embedded"})
     for batch in map(world.batch, world.batches()):
         world.append("messages", batch, files=2)
@@ -142,6 +144,7 @@ def test_an_embedded_lake_has_the_reference_paths_and_histories(spark, world):
 def test_transform_with_state_gives_the_reference_paths_and_histories(spark, world, monkeypatch):
     """The second batch takes over the embedded engine's state, and the third reads its own."""
     monkeypatch.setattr("clwl_spark.routing.plans.classes.FEW_NAMES", 0)
+    mark_checked(world.lake)
     for number, engine in enumerate(["embedded", "spark", "spark"]):
         world.append("messages", world.batch(number), files=2)
         settings = {"engine": engine, "stateful_operator": TRANSFORM, "state_partitions": 2}

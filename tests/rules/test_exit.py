@@ -10,6 +10,7 @@ from pyspark.sql import functions as F
 from support.estates.builders import candidates, dest
 from support.estates.scenario_files import START
 from support.estates.small_worlds import qmgr, queue, rcvr, remote, sender, tables
+from support.lakes.checked import mark_checked
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
@@ -96,7 +97,8 @@ def test_the_exit_sees_what_mq_hands_to_one(capsys, lake, own_exit):
 @pytest.mark.slow
 def test_routing_and_reallocation_ask_the_exit(capsys, lake, own_exit):
     own_exit.by_name = lambda rows: rows.where("object_name = 'Q' AND qmid = 'QM2_ID'")
-    assert main(["route", "--lake", lake.root, "--exit", f"{EXAMPLES}:prefer_qmgr:QM2"]) == 0
+    route = ["route", "--hops=0", "--lake", mark_checked(lake).root]
+    assert main([*route, "--exit", f"{EXAMPLES}:prefer_qmgr:QM2"]) == 0
     assert [x["dest_qmgr"] for x in lake.rows("outcomes")] == ["QM2"] * 30
     capsys.readouterr()
     event = ["--qmgr", "QM1", "--channel", "TO.QM2", "--status", "STOPPED", "--backlog", "5"]

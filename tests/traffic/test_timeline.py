@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from support.kills.pipeline_lakes import Pipeline, day
+from support.lakes.checked import mark_checked
 from support.random_cases.seed import SEED
 from support.random_cases.worlds import put_rows
 
@@ -126,7 +127,8 @@ def judged(lake):
 
 
 def route(lake, *options):
-    assert main(["route", "--lake", lake.root, "--engine", "embedded", "--quiet", *options]) == 0
+    words = ["route", "--hops=0", "--lake", mark_checked(lake).root, "--engine", "embedded"]
+    assert main([*words, "--quiet", *options]) == 0
 
 
 def same_routing(lake, copy):

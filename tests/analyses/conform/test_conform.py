@@ -20,6 +20,7 @@ from support.estates.small_worlds import (
     tables,
     topic,
 )
+from support.lakes.checked import mark_checked
 from support.lakes.templates import lake_with
 from support.lakes.waiting_worlds import SECOND, routed_lake
 from support.random_cases.worlds import put_rows
@@ -191,7 +192,9 @@ def test_what_an_exit_takes_away_is_looked_into(spark, tmp_path, without_srv3):
     for name, rows in {**world(), "messages": puts}.items():
         put_rows(lake, name, rows)
     put_rows(lake, "observed_routes", ways(world(), puts))
-    assert main(["route", "--lake", lake.root, "--exit", without_srv3]) == 0
+    assert (
+        main(["route", "--hops=0", "--lake", mark_checked(lake).root, "--exit", without_srv3]) == 0
+    )
     one = only(conform(lake, RecordFilter()))
     assert (one.cause, one.fits, one.of) == ("EXIT", 40, 60)
 
@@ -272,8 +275,8 @@ def test_bindings_are_forgotten_after_the_binding_ttl_of_the_settings(spark, tmp
     lake = lake_with(spark, tmp_path)
     for name, rows in {**world(), "messages": puts, "observed_routes": records}.items():
         put_rows(lake, name, rows)
-    words = ["--lake", lake.root, "--set", "binding_ttl=500ms", "--json"]
-    assert main(["route", *words, "--set", "state_partitions=1"]) == 0
+    words = ["--lake", mark_checked(lake).root, "--set", "binding_ttl=500ms", "--json"]
+    assert main(["route", "--hops=0", *words, "--set", "state_partitions=1"]) == 0
     capsys.readouterr()
     assert main(["conform", *words]) == 0
     (one,) = json.loads(capsys.readouterr().out)["shares"]

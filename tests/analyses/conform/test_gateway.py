@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 from analyses.trace.reference_journeys import ReferenceJourneys
 from support.estates.small_worlds import NOON, alias, message, qmgr, queue, rcvr, tables
+from support.lakes.checked import mark_checked
 from support.lakes.waiting_worlds import SECOND, routed_lake
 from support.random_cases.worlds import put_rows
 
@@ -39,7 +40,7 @@ def traced_lake(spark, tmp_path, known, actual):
     put_rows(
         stored, "observed_routes", [x | {"qmgr": x["at_qmgr"], "put_seq": None} for x in traced]
     )
-    return cw.lake(stored.root, spark=spark)
+    return cw.lake(mark_checked(stored).root, spark=spark)
 
 
 def test_a_gateway_that_binds_on_open_gives_no_false_all_clear(spark, tmp_path):

@@ -6,6 +6,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from support.lakes.checked import mark_checked
 from support.lakes.damaged_lakes import lose_newest_commit, restore, tables
 from support.lakes.routed import Routed
 
@@ -67,7 +68,7 @@ def test_repair_fails_with_other_options_than_the_batch_had(lake: Lake) -> None:
 def test_the_command_lists_the_repaired_batches(capsys: Any, lake: Lake) -> None:
     lose_newest_commit(lake, "outcomes")
     words = ["state", "repair", "--lake", lake.root]
-    assert main(["route", "--lake", lake.root]) == 2
+    assert main(["route", "--lake", mark_checked(lake).root]) == 2
     assert "clwl state repair" in capsys.readouterr().err
     assert main([*words, "--json"]) == 0
     (one,) = json.loads(capsys.readouterr().out)["repaired"]

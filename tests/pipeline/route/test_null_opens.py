@@ -8,6 +8,7 @@ import pytest
 from pyspark.sql import SparkSession
 from support.estates.small_worlds import at, message, qmgr, queue, rcvr, snapshot
 from support.estates.small_worlds import tables as tables_of
+from support.lakes.checked import mark_checked
 from support.lakes.damaged_lakes import lose_newest_commit, tables
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import put_rows
@@ -87,7 +88,8 @@ def test_runs_record_shared_opens_and_another_setting_is_rejected(
     lake: Lake, capsys: pytest.CaptureFixture[str]
 ) -> None:
     put_rows(lake, MESSAGES.name, [message("GATE", "Q", x, bind="AS_Q_DEF") for x in range(4)])
-    assert main(["route", "--lake", lake.root, "--null-open-id", "shared", "--json"]) == 0
+    route = ["route", "--hops=0", "--lake", mark_checked(lake).root]
+    assert main([*route, "--null-open-id", "shared", "--json"]) == 0
     assert json.loads(capsys.readouterr().out)["own_opens"] == 0
     assert [x["null_open_id"] for x in lake.rows("runs")] == ["shared"]
     assert begin_run(lake).semantics.shares_null_opens

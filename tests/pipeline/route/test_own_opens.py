@@ -2,6 +2,7 @@
 
 import pytest
 from support.estates.small_worlds import at, message, qmgr, queue, rcvr, snapshot, tables
+from support.lakes.checked import mark_checked
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import put_rows
 
@@ -40,6 +41,6 @@ def test_messages_without_an_open_id_are_counted_and_reported(spark, tmp_path, c
     assert route(lake, RouteOptions(state_partitions=2)).own_opens == 0
     put(41, bind="ON_OPEN")
     capsys.readouterr()
-    assert main(["route", "--lake", lake.root]) == 0
+    assert main(["route", "--lake", mark_checked(lake).root]) == 0
     shown = " ".join(capsys.readouterr().out.split())
     assert "ON_OPEN messages without an open_id: 4. Each was treated as a separate open" in shown

@@ -20,6 +20,7 @@ from clwl_spark.cli import main
 from clwl_spark.pipeline.backlogs.release import release_backlogs
 from clwl_spark.store.lake import Lake
 from support.estates.shop_estate import shop_case
+from support.lakes.checked import mark_checked
 from support.lakes.damaged_lakes import ROUTED
 from support.lakes.templates import DAILY_HOPS, share_plans
 from support.random_cases.worlds import World
@@ -56,6 +57,7 @@ class Killed:
     def __init__(self, spark, folder, cases=(), hops=DAILY_HOPS):
         self.spark, self.hops = spark, hops
         self.world = World.daily(spark, folder / "whole", cases or [shop_case()], hops)
+        mark_checked(self.world.lake)
         self.world.append("messages", self.world.batch(0), files=2)
         self.world.route()
         self.world.append("messages", self.world.batch(1), files=2)
