@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime, tzinfo
+from datetime import UTC, datetime, tzinfo
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
@@ -39,7 +39,7 @@ class ReallocateOptions(Options):
     exit: str | None = flags.exit_function()
 
     def __post_init__(self) -> None:
-        _single_event(self)
+        _single_event(self, UTC)
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl reallocate` reads (routed messages) and writes."""
