@@ -101,7 +101,10 @@ def _view_json(view: View) -> dict[str, Any]:
 
 def _jsonable(value: object) -> object:
     """Return a datetime as ISO 8601 text, and any other value unchanged."""
-    return format_timestamp(value) if isinstance(value, datetime) else value
+    if not isinstance(value, datetime):
+        return value
+    # A day's local midnight keeps its offset, because it can have another date in UTC.
+    return value.isoformat() if value.utcoffset() else format_timestamp(value)
 
 
 _STYLE: Final = """

@@ -52,7 +52,7 @@ function card(cause, isOpen, rank) {
   const details = disclosure(key, isOpen || isSelected,
     [h("strong", {}, rank && [undefined, "broken"].includes(cause.status) && `${rank}. `, name), h("span.facts", {}, tag(tone, label), size.filter(Boolean).join(" · ")), h("span.preview", {}, cause.status === "unproven" ? cause.status_text : summary)],
     h("p", {}, summary),
-    cause.first_put && labelled("Puts", `${time(cause.first_put).slice(0, -4)} to ${time(cause.last_put)}`),
+    cause.first_put && labelled("Puts", `${time(cause.first_put).slice(0, 19)} to ${time(cause.last_put)}`),
     labelled("Applications", cause.applications.join(", ")),
     labelled("Now", cause.status_text),
     cause.status !== "repaired" && labelled("Fix", cause.fix),
