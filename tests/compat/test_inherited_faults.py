@@ -13,6 +13,7 @@ import clwl_spark as cw
 from clwl_spark.pipeline.account.doubt import DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.reading import find_doubts
+from clwl_spark.pipeline.account.tolerance import read_tolerance
 from clwl_spark.pipeline.context import Context
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
@@ -188,3 +189,14 @@ def test_a_channels_puts_that_count_as_messages_are_in_doubt_until_unloaded(spar
     assert "host.csv" in doubt.detail
     lake.unload(tmp_path / "host.csv")
     assert doubts(lake, DoubtKind.INHERITED_FAULT) == []
+
+
+def test_the_acceptances_of_format_9_continue(spark, tmp_path):
+    lake = routed_lake(spark, tmp_path)
+    rows = [("ACCEPT", "FL*", None, None), ("FIRST_CAUSE", "a-key", "WEB", "FLOUR")]
+    lake.tables.append("tolerances", lake.tables.arrow_rows("tolerances", rows))
+    as_release(tmp_path / "lake", "1.6.0")
+    lake.upgrade()
+    tolerance = read_tolerance(lake.tables)
+    assert ("FL*", "a-key") in {cause[:2] for cause in tolerance.first_causes}
+    assert tolerance.unmatched == []

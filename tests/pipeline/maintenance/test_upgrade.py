@@ -8,7 +8,9 @@ import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
 
+import clwl_spark as cw
 from clwl_spark.cli import main
+from clwl_spark.errors import EngineError
 from clwl_spark.pipeline.maintenance.creation import upgrade_tables
 from clwl_spark.store.creation import outdated_checks
 from clwl_spark.store.lake import Lake
@@ -37,8 +39,7 @@ def tables_of(lake):
     return {x.name: DeltaTable(x) for x in lake.iterdir() if x.name in TABLES}
 
 
-@pytest.mark.usefixtures("spark")
-def test_an_upgrade_first_adds_the_missing_columns_and_changes_no_row(lake, capsys):
+def test_an_upgrade_first_adds_the_missing_columns_and_changes_no_row(spark, lake, capsys):
     before = tables_of(lake)
     rows = {name: table.to_pyarrow_dataset().to_table() for name, table in before.items()}
     words = ["upgrade", "--lake", str(lake)]
@@ -49,8 +50,10 @@ def test_an_upgrade_first_adds_the_missing_columns_and_changes_no_row(lake, caps
     }
     lacked = {x["table"]: x for x in told["tables"]}
     assert "memory_version" in lacked["runs"]["columns"]
-    assert main([*words, "--engine", "embedded"]) != 0  # The state is in Spark's checkpoint.
-    assert "--engine spark" in capsys.readouterr().err
+    # The embedded engine cannot go further, because the routing state is in Spark's checkpoint.
+    with cw.lake(lake, spark=spark) as opened, pytest.raises(EngineError, match="--engine spark"):
+        opened.upgrade()
+    capsys.readouterr()
     after = tables_of(lake)
     for name in before:
         table = after[name]

@@ -24,6 +24,7 @@ from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import HELD_TABLES, HOP_ENDINGS, HOPS, OUTCOMES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS, HELD_MESSAGES, RECORDED_RESULTS
@@ -112,7 +113,9 @@ def complete_held_messages(upgrade: Upgrade) -> None:
 
     # Counts without a run cannot be subtracted from `path_counts`, so their messages count twice.
     for times in list(_periods(lake.read(HELD_COUNTS.name).where(F.isnull(c.RUN_ID)))):
-        counts = count_held(lake.read_times(HELD_MESSAGES.name, times)).select(*HELD_COUNTS.names)
+        counts = count_held(lake.read_times(HELD_MESSAGES.name, times), lake_zone(lake)).select(
+            *HELD_COUNTS.names
+        )
         with _keeping_waits(lake, HELD_COUNTS):
             lake.replace_times(HELD_COUNTS.name, counts, times)
 

@@ -40,7 +40,6 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     CAPTURE_LOG,
     CAPTURE_TIMES,
-    EVENT_MARKS,
     INGEST_REJECTS,
     QUEUE_MANAGERS,
     QUEUES,
@@ -51,7 +50,6 @@ from clwl_spark.tables import (
     SNAPSHOTS,
     TABLE_CAPTURES,
     TABLES,
-    TIMELINE_GAPS,
     TOPICS,
     Table,
 )
@@ -278,12 +276,3 @@ def _store_again(lake: Lake, head: SnapshotHead, cleaned: Mapping[str, pa.Table]
     for table, rows in content.items():
         require_row_count(lake, TABLES[table], written[table], rows.num_rows)
     return name
-
-
-def check_timelines_again(upgrade: Upgrade) -> None:
-    """Outdate the timelines whose changes release 1.5 applied without checking for harm."""
-    lake = upgrade.lake
-    gaps = lake.in_memory(TIMELINE_GAPS.name, c.KIND, ["ORDER_OF_CHANGES"])
-    unchecked = gaps[c.SNAPSHOT_ID].unique().to_pylist()
-    if unchecked and lake.in_memory(EVENT_MARKS.name, c.SNAPSHOT_ID, unchecked).num_rows:
-        lake.delete(EVENT_MARKS.name, c.SNAPSHOT_ID, *unchecked)

@@ -4,6 +4,7 @@ from typing import Final
 
 from clwl_spark.pipeline.derived import Derived, Inputs, refresh
 from clwl_spark.pipeline.migrations.format_11 import (
+    acceptances,
     checkpoint_state,
     faults,
     hop_progress,
@@ -13,6 +14,7 @@ from clwl_spark.pipeline.migrations.format_11 import (
     rejects,
     runs,
     snapshots,
+    timelines,
 )
 from clwl_spark.pipeline.migrations.upgrade import Upgrade
 from clwl_spark.pipeline.views.frames import update_stored_views
@@ -38,10 +40,13 @@ STEPS: Final = (
     hop_rows.complete_hops,
     hop_rows.complete_held_messages,
     runs.add_hop_limits,
+    timelines.add_zones,
+    acceptances.name_causes,
     rejects.remove_texts,
     # The faults of earlier releases, which must not reach new results.
     snapshots.store_faulty_ones_again,
-    snapshots.check_timelines_again,
+    timelines.outdate_unchecked_changes,
+    timelines.outdate_ignored_events,
     faults.record_lost_hosts,
     faults.record_forwarded_puts,
     refresh_derived,
