@@ -165,7 +165,7 @@ ROUTE_PLANS: Final = Table(
         Column("choices", "int", "Choices per message: one per copy of a publication, otherwise 1"),
         boolean(
             c.FIRST_OPEN,
-            "True if it relies on a first-open repository lookup; null = edition 1",
+            "True if it relies on a first-open repository lookup; null = unknown",
             optional=True,
         ),
         word(c.SCOPE, v.Reach, "Scope of a publication; null = ALL", optional=True),
@@ -173,7 +173,7 @@ ROUTE_PLANS: Final = Table(
             c.CLROUTE,
             v.ClusterRoute,
             "How a publication is routed: one copy to a topic host (TOPICHOST), or one to "
-            "each subscribing queue manager (DIRECT); null = kind is not TOPIC, or edition 1",
+            "each subscribing queue manager (DIRECT); null = kind is not TOPIC, or unknown",
             optional=True,
         ),
         text(

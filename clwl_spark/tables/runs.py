@@ -76,7 +76,7 @@ RUNS: Final = Table(
         Column(
             "edition",
             "int",
-            "Edition of the semantics, 1 or 2; fixed by the first run; null = 1",
+            "Edition of the semantics that the run followed",
             optional=True,
         ),
         text("router_id", "Identifies the checkpoint that belongs to this lake"),
@@ -191,21 +191,19 @@ RUNS: Final = Table(
         Column(
             DYNAMIC_PREFIXES,
             "array<string>",
-            "Prefixes of the queues that were assumed to be dynamic; null = an earlier release",
+            "Prefixes of the queues that were assumed to be dynamic; null = unknown",
             optional=True,
         ),
-        Column(
-            HOP_LIMIT, "int", "Value of --hops; null = none, or an earlier release", optional=True
-        ),
+        Column(HOP_LIMIT, "int", "Value of --hops; null = none", optional=True),
         Column(CUT_OFF_PATHS, "bigint", "Paths that continue beyond hop_limit", optional=True),
         text(
             "channel_handles",
-            "The run's channel_handles setting; null = an earlier release",
+            "How long receiving channels kept their handles; null = unknown",
             optional=True,
         ),
         text(
             "binding_source",
-            "The run's binding_source setting; null = an earlier release",
+            "The run's binding_source setting; null = unknown",
             optional=True,
         ),
     ),

@@ -7,7 +7,6 @@ import clwl_spark as cw
 from clwl_spark.analyses import where
 from clwl_spark.analyses.own_values import own_message_id, stored_message_id
 from clwl_spark.analyses.reallocate.explain import UnknownMessageError
-from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.store.lake import Lake
 
 
@@ -18,7 +17,7 @@ def lake(spark):
 
 def find(lake, text, qmgr=None):
     query = where.make_message_query(text, qmgr, None, None, None)
-    return where.locate_messages(lake, query, Edition.SECOND)
+    return where.locate_messages(lake, query)
 
 
 @pytest.mark.parametrize(

@@ -137,9 +137,9 @@ def test_what_cannot_be_written_or_read_leaves_no_folder(tmp_path, capsys):
 
 
 def test_a_lake_of_a_newer_version_is_told():
-    row = {"algorithm": "v9", "edition": 2, "null_open_id": None}
-    assert run_semantics(row).edition == 2
-    for newer in ({"edition": 3}, {"algorithm": "v10"}):
+    row = {"algorithm": "v9", "null_open_id": None}
+    assert run_semantics(row).algorithm == "v9"
+    for newer in ({"null_open_id": "guessed"}, {"algorithm": "v10"}):
         with pytest.raises(LakeStateError, match="Use that version"):
             run_semantics(row | newer)
 

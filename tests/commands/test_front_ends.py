@@ -173,7 +173,7 @@ CASES = [
     Case("topics --size 100", lambda x: x.topics(size=100)),
     Case("load ../puts.csv --map object_name=target"),
     Case(f"unload {samples_folder()}/records"),
-    Case(f"explain {PUT_OPTIONS} --at {AT_NINE} --edition 1"),
+    Case(f"explain {PUT_OPTIONS} --at {AT_NINE}"),
     Case(f"trace {PUT_OPTIONS}"),
     Case(f"incident --object PARCEL.IN --since {AT_NINE} --until 2026-09-14T20:00:00Z"),
     Case("conform --from SHOP1"),

@@ -8,7 +8,6 @@ from pyspark.sql import DataFrame, SparkSession
 from support.estates.small_worlds import Definition
 
 from clwl_spark.mq.algorithm.resolution import REQUEST_TYPES, Request
-from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.snapshots.views import (
     FILLED_DEFAULTS,
     VIEWER,
@@ -41,12 +40,12 @@ class Planning:
         return frame_from_rows(self.spark, rows, columns)
 
     def known(self, *names: str, snapshots: tuple[str, ...] = ("S1",)) -> DataFrame:
-        """These queue managers as senders, as the second edition knows them."""
+        """These queue managers as senders."""
         rows = [(snapshot, name) for snapshot in snapshots for name in names]
         seen = describe_viewers(
             self.frame(rows, f"snapshot_id string, {VIEWER} string"), self.topology
         )
-        return drop_unused_first_opens(inline(with_first_opens(seen, self.topology, Edition(2))))
+        return drop_unused_first_opens(inline(with_first_opens(seen, self.topology)))
 
     def asked(self, requests: list[Request]) -> DataFrame:
         """Requests, each with its place in the list as plan_id."""

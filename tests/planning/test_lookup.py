@@ -4,7 +4,7 @@ import pytest
 from support.estates.small_worlds import alias, queue, rcvr, remote, seen_by, sender, topic
 
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import Edition, ObjectType
+from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.planning.lookup import LOOKUPS, LookupContext
 from clwl_spark.spark.materialize import inline
 
@@ -60,7 +60,6 @@ class Found:
         looking = LookupContext(
             known,
             world.topology,
-            Edition(2),
             is_onward=False,
             materialize=inline,
             dynamic_prefixes=(),

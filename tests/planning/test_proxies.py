@@ -3,7 +3,6 @@
 import pytest
 from support.estates.small_worlds import at, proxy, rcvr, topic
 
-from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.topic_tree import receiving_subscriptions, subscribed_qmgrs, with_scopes
 from clwl_spark.spark.materialize import inline
 
@@ -42,10 +41,10 @@ BY_PROXIES = {("L", "news/sport"): "ABD", ("L", "news"): "A"}
 REACHED = "plan_id long, snapshot_id string, viewer string, object_name string, qmgr string"
 
 
-def wanting(world, edition):
+def wanting(world):
     """The queue managers that want each put, as one text."""
     rows = [(plan, "S1", *put, name) for plan, put in enumerate(PUTS) for name in "ABCDE"]
-    found = subscribed_qmgrs(world.frame(rows, REACHED), world.topology, Edition(edition), inline)
+    found = subscribed_qmgrs(world.frame(rows, REACHED), world.topology, inline)
     names = {}
     for plan, name in sorted(found.collect()):
         names[PUTS[plan]] = names.get(PUTS[plan], "") + name
@@ -57,16 +56,12 @@ def world(planning):
     return planning(*PROXIES, *USERS, *TOPICS)
 
 
-def test_in_the_first_edition_only_matching_proxies_count_each_queue_manager_once(world):
-    assert wanting(world, 1) == BY_PROXIES
-
-
 def test_users_of_scope_all_stand_in_only_for_a_sender_without_any_proxy(world):
-    assert wanting(world, 2) == {**BY_PROXIES, ("M", "news/sport"): "ADE"}
+    assert wanting(world) == {**BY_PROXIES, ("M", "news/sport"): "ADE"}
 
 
 def test_without_any_proxy_or_scope_of_a_topic_users_stand_in_for_every_sender(planning):
-    assert wanting(planning(*USERS), 2) == {
+    assert wanting(planning(*USERS)) == {
         ("L", "news/sport"): "ACDE",
         ("L", "news"): "ACD",
         ("L", "weather"): "E",

@@ -4,7 +4,6 @@ import pytest
 from support.estates.small_worlds import proxy, rcvr, seen_by, topic
 
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.topics import (
     direct_publications,
     drop_local_publications,
@@ -87,11 +86,9 @@ class Steps:
         self.known = world.known(*"LHABP")
         self.asked = select_publications(world.asked(PUTS), is_onward=True)
         self.matched = inline(matching_topics(self.asked, self.known, topology))
-        going = inline(
-            drop_local_publications(self.asked, self.matched, self.known, topology, Edition(2))
-        )
+        going = inline(drop_local_publications(self.asked, self.matched, self.known, topology))
         channels = inline(channels_after_first_open(self.known, topology))
-        chosen = inline(topic_destinations(going, channels, topology, Edition(2), inline))
+        chosen = inline(topic_destinations(going, channels, topology, inline))
         self.met, self.chosen = self.matched.collect(), chosen.collect()
         self.resolved = resolve_publications(self.asked, self.matched, chosen).collect()
 
@@ -149,12 +146,6 @@ def test_what_has_arrived_goes_on_from_a_host_alone_and_never_back(steps, one):
     assert steps.end(one) == ARRIVED[one]
 
 
-def test_no_scope_keeps_a_publication_in_the_first_edition(steps):
-    topology = steps.world.topology
-    going = drop_local_publications(steps.asked, steps.matched, steps.known, topology, Edition(1))
-    assert going.count() == len(steps.met)
-
-
 @pytest.mark.parametrize(
     ("one", "ends"),
     [
@@ -184,5 +175,5 @@ def test_only_a_received_publication_on_its_way_came_from_somewhere(steps, is_on
 def test_routed_directly_is_what_meets_a_direct_topic_and_is_let_go(steps):
     puts = [put("L", x) for x in ("news", "all", "prices", "quiet", "newsletter")]
     asked = steps.world.asked([*puts, Request("S1", "L", "QUEUE", "news")])
-    found = direct_publications(asked, steps.world.topology, Edition(2), inline)
+    found = direct_publications(asked, steps.world.topology, inline)
     assert sorted(x.plan_id for x in found.collect()) == [0, 1]

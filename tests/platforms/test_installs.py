@@ -81,7 +81,7 @@ def assert_routed_as_by_the_reference(lake):
         return DeltaTable(lake / name).to_pyarrow_dataset().to_table().to_pylist()
 
     names = {"snapshots", *(x.name for x in TOPOLOGY)}
-    reference = Reference({x: rows(x) for x in names if (lake / x).is_dir()}, edition=2)
+    reference = Reference({x: rows(x) for x in names if (lake / x).is_dir()})
     expected = Counter(map(comparable, reference.route(rows("messages"))))
     assert expected.total() > 300
     assert Counter(map(comparable, rows("outcomes"))) == expected

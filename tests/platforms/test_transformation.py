@@ -77,7 +77,7 @@ def expected(messages):
         *(queue(x, "ORDERS", "K", defbind="NOTFIXED") for x in WEIGHTS),
         *(queue(x, "SESSIONS", "K", defbind="OPEN") for x in ("HOST1", "HOST2")),
     )
-    reference = Reference(cluster, edition=2)
+    reference = Reference(cluster)
     outcomes = reference.route(messages)
     assert {x["dest_qmgr"] for x in outcomes} == {*WEIGHTS}
     assert any(x["bound"] for x in outcomes)

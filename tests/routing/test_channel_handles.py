@@ -1,13 +1,9 @@
 """A receiving channel keeps its queue open, and a topic host forwards its own publications."""
 
-import tarfile
 from collections import Counter
 from datetime import timedelta
-from pathlib import Path
 
 import pytest
-from deltalake import DeltaTable
-from routing.test_classes import counted
 from support.estates.small_worlds import NOON
 
 import clwl_spark as cw
@@ -105,23 +101,3 @@ def test_a_topic_hosts_own_publications_cross_its_channels(spark, topology):
         (2, "TO.A", "delivered"): 3,
         (2, "TO.B", "delivered"): 3,
     }
-
-
-@pytest.fixture
-def earlier(tmp_path):
-    """What release 1.3.0 stored for puts to a queue and a topic, with four hops."""
-    with tarfile.open(Path(__file__).parents[1] / "compat/releases/handles/bbc3ea2c.tar.xz") as tar:
-        tar.extractall(tmp_path, filter="data")
-    return tmp_path
-
-
-def test_a_lake_of_an_earlier_release_is_repaired_as_it_was(spark, earlier):
-    def stored(table):
-        return DeltaTable(earlier / "lake" / table)
-
-    lake = cw.lake(earlier / "lake", spark=spark)
-    before = counted(lake.tables.read("balance_history"))
-    stored("router_memory").update({"payload": "X'00'"}, predicate="qmgr = 'HUB'")
-    lake.repair_state()
-    assert counted(lake.tables.read("balance_history")) == before
-    assert not lake.verify_state().failed

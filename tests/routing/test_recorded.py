@@ -13,7 +13,6 @@ from support.reference.router import Reference
 from clwl_spark.analyses.replay import replay_traffic
 from clwl_spark.analyses.where import locate_messages, make_message_query
 from clwl_spark.cli import main
-from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import open_network
 from clwl_spark.render.transmission import render_message_hops
@@ -90,7 +89,7 @@ def assert_bound_as_recorded(result):
         journeys.route(PUTS)
         expected = journeys.rows
     else:
-        expected = Reference(estate(), edition=2).route(PUTS)
+        expected = Reference(estate()).route(PUTS)
     names = ("qmgr", "put_seq", "hop", "dest_qmgr", "channel", "bound", "reason")
     ours, theirs = (Counter(tuple(map(y.get, names)) for y in x) for x in (rows, expected))
     assert ours == theirs
@@ -134,7 +133,7 @@ def test_a_replay_keeps_a_recorded_binding(stored):
 
 def test_where_shows_a_recorded_route_that_differs(stored):
     query = make_message_query("UNBOUND:1", None, None, None, None)
-    (found,) = locate_messages(stored, query, Edition.SECOND)
+    (found,) = locate_messages(stored, query)
     assert [x["dest_qmgr"] for x in found["recorded_route"]] == ["C"]
     assert found["hops"][0]["route_source"] == "simulated"
     assert found["differs_from_record"]

@@ -26,7 +26,7 @@ class Expected:
     """The reference router over several cases, whose names all differ."""
 
     def __init__(self, cases, **options):
-        self.reference = Reference(merged_tables(cases), **{"edition": 2, **options})
+        self.reference = Reference(merged_tables(cases), **options)
         self.outcomes = Counter()
 
     def route(self, *batches):
@@ -54,7 +54,7 @@ def _rows(result):
 
 
 def _world(spark, folder, cases):
-    return World.made(spark, folder, random_cases(SEED, cases, 2, paths=True), "v9", 2)
+    return World.made(spark, folder, random_cases(SEED, cases, wide=True, paths=True), "v9")
 
 
 def _open(world):
@@ -125,7 +125,7 @@ def _streamed(spark, folder, runs):
 
 
 def test_a_state_continues_under_other_topologies(spark):
-    cases = random_cases(SEED, CLUSTERS, 2, paths=True)
+    cases = random_cases(SEED, CLUSTERS, wide=True, paths=True)
     periods = _by_period(cases)
     expected = Expected(cases).route(*periods)
     assert expected.reference.resets
@@ -161,7 +161,7 @@ def test_duplicates_are_rejected_as_by_the_reference(spark, tmp_path):
 @pytest.mark.usefixtures("two_partitions")
 def test_a_stream_that_restarts_with_a_newer_topology_gives_the_reference_outcomes(spark, tmp_path):
     """The messages also have names that the topologies lack."""
-    cases = random_cases(SEED, CLUSTERS, 2, paths=True)
+    cases = random_cases(SEED, CLUSTERS, wide=True, paths=True)
     first, second, *_ = _by_period(cases)
     middle = len(first) // 2
     micro_batches = [first[:middle], first[middle:]]

@@ -92,7 +92,7 @@ def gateway_case(rng, size=150):
 
 @pytest.fixture
 def world(spark, tmp_path):
-    return World.made(spark, tmp_path, [gateway_case(random.Random(SEED))], "v9", 2)
+    return World.made(spark, tmp_path, [gateway_case(random.Random(SEED))], "v9")
 
 
 def rows_of(hops):

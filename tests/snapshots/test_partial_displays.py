@@ -47,7 +47,7 @@ def routed(tables, senders, names, count):
         for qmgr in senders
         for at, name in enumerate(names * count)
     ]
-    outcomes = Reference(rows, edition=2).route(messages)
+    outcomes = Reference(rows).route(messages)
     columns = ("dest_qmgr", "qmgr", "put_seq", "channel", "xmitq", "reason")
     assert len(outcomes) >= len(messages)
     return [tuple(x[name] for name in columns) for x in outcomes]

@@ -64,7 +64,7 @@ def test_a_disagreement_has_its_cause_and_the_counters_before_it(found):
     assert len(found.first_disagreements) == len(CAUSES)
     for x in found.first_disagreements:
         assert x.cause == (min(CAUSES[x.qmgr]) if len(CAUSES[x.qmgr]) == 1 else "UNKNOWN")
-        reference = Reference(world(), edition=2)
+        reference = Reference(world())
         reference.route(messages(x.put_seq - 1, "APP1", "ORDERS"))
         assert [y | {"qmgr": "APP1"} for y in x.history] == reference.balance_history()
 

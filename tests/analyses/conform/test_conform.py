@@ -117,7 +117,7 @@ def test_a_message_waits_on_the_transmission_queue_of_its_own_snapshot(lake_of):
         put["put_time"] += timedelta(hours=1)
     records = [
         {**x, "xmitq": y["xmitq"]}
-        for x, y in zip(ways(model, puts), Reference(model, edition=2).route(puts), strict=True)
+        for x, y in zip(ways(model, puts), Reference(model).route(puts), strict=True)
     ]
     assert len({x["xmitq"] for x in records}) == 1 + len(HOSTS)
     records[-1] |= {"channel": "ANOTHER"}

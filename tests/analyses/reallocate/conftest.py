@@ -3,7 +3,7 @@
 import pytest
 from pyspark.sql import SparkSession
 from support.estates.small_worlds import message, qmgr, queue, rcvr, tables
-from support.lakes.waiting_worlds import FIRST, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 
 from clwl_spark.store.lake import Lake
 
@@ -26,4 +26,4 @@ def lake(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Lake:
     puts = [message("GATE", "RANKED", number) for number in (1, 2)]
     puts += [message("GATE", "PLAIN", number) for number in range(3, 9)]
     puts += [message("GATE", "FIXED", 9, bind="ON_OPEN", open_id=1), message("GATE", "HERE", 10)]
-    return routed_lake(spark, tmp_path_factory.mktemp("waiting"), rows, puts, FIRST)
+    return routed_lake(spark, tmp_path_factory.mktemp("waiting"), rows, puts)

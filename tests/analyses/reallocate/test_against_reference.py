@@ -23,7 +23,7 @@ from support.reference.waiting import Stop
 from clwl_spark.analyses.reallocate.events import ChannelEvent
 from clwl_spark.analyses.reallocate.reallocate import reallocate
 from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.mq.vocabulary import Algorithm, Edition
+from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.tables.timestamps import to_epoch_micros
 
@@ -41,13 +41,11 @@ class Chain:
     """A world, its references, and the events that happened."""
 
     def __init__(self, spark: SparkSession, folder: Path, wanted: Semantics, cases: int) -> None:
-        algorithm, edition = wanted.algorithm.value, wanted.edition.value
-        worlds = [*random_cases(SEED, cases, edition, paths=True), closing_case(), moving_case()]
+        algorithm = wanted.algorithm.value
+        worlds = [*random_cases(SEED, cases, wide=True, paths=True), closing_case(), moving_case()]
         self.wanted = wanted
-        self.world = World.made(spark, folder, worlds, algorithm, edition)
-        self.references = [
-            Reallocating(x.tables, algorithm, edition=edition) for x in self.world.cases
-        ]
+        self.world = World.made(spark, folder, worlds, algorithm)
+        self.references = [Reallocating(x.tables, algorithm) for x in self.world.cases]
         self.world.references = list(self.references)
         self.rng = random.Random(SEED)
         self.last: dict[str, datetime] = {}
@@ -63,9 +61,7 @@ class Chain:
         stops: list[Stop] = []
         for reference in self.references:
             found = random_stops(self.rng, reference.waiting, most, self.last)
-            if self.wanted.edition is not Edition.FIRST:
-                found = with_who_waits(self.rng, found, reference.waiting)
-            stops += found
+            stops += with_who_waits(self.rng, found, reference.waiting)
         return stops
 
     def stop_in(self, prefix: str) -> Stop:
@@ -73,8 +69,7 @@ class Chain:
         sender = f"{prefix}A"
         at = max(START + timedelta(hours=20), self.last.get(sender, START))
         self.last[sender] = at
-        backlog = None if self.wanted.edition is Edition.FIRST else 1  # it knows of no backlog
-        return Stop(sender, f"TO.{prefix}B", "STOPPED", at, backlog=backlog)
+        return Stop(sender, f"TO.{prefix}B", "STOPPED", at, backlog=1)
 
     def run(self, stops: list[Stop]) -> Any:
         ordered = sorted(stops, key=in_order)
@@ -144,7 +139,7 @@ def _comparable(row: dict[str, Any]) -> tuple[Any, ...]:
 def test_chains_of_events_between_batches_are_those_of_the_reference(
     spark: SparkSession, tmp_path: Path
 ) -> None:
-    outcomes = _compare(spark, tmp_path, Semantics(Algorithm.V9, Edition.SECOND), CASES // 3)
+    outcomes = _compare(spark, tmp_path, Semantics(Algorithm.V9), CASES // 3)
     assert outcomes == {"MOVED", "STILL_FAVOURED", "FAILED", "NOT_ELIGIBLE"}
 
 

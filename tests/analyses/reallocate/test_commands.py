@@ -5,7 +5,6 @@ from datetime import timedelta
 
 import pytest
 from support.estates.small_worlds import NOON
-from support.lakes.waiting_worlds import FIRST
 
 from clwl_spark.analyses.reallocate import reallocate as run_module
 from clwl_spark.analyses.reallocate.events import ChannelEvent
@@ -42,16 +41,17 @@ def test_a_killed_run_leaves_nothing_and_the_next_one_does_it_all(capsys, lake, 
     def die(*_):
         raise Killed
 
-    event = ChannelEvent("GATE", "TO.QM1", "STOPPED", to_epoch_micros(NOON + timedelta(minutes=1)))
+    stopped_at = to_epoch_micros(NOON + timedelta(minutes=1))
+    event = ChannelEvent("GATE", "TO.QM1", "STOPPED", stopped_at, backlog=6)
     with monkeypatch.context() as patch:
         patch.setattr(Lake, "merge", die)
         with pytest.raises(Killed):
-            reallocate(lake, [event], RuleSet(FIRST))
+            reallocate(lake, [event], RuleSet())
     left = lake.read("reallocations").count()
     assert left > 0
-    assert "No stop of that channel has been simulated" in story(capsys, lake, 1)["summary"]
+    assert story(capsys, lake, 1)["events"] == []
 
-    assert main(["reallocate", "--lake", lake.root, *EVENT, "--json"]) == 0
+    assert main(["reallocate", "--lake", lake.root, *EVENT, "--backlog", "6", "--json"]) == 0
     document = json.loads(capsys.readouterr().out)
     counts = {"waiting": left, "moved": 3, "still_favoured": 2, "failed": 0, "not_eligible": 1}
     assert {name: document[name] for name in counts} == counts
@@ -104,4 +104,4 @@ def test_a_lake_that_was_not_routed_is_refused(capsys, tmp_path):
 
 
 def test_no_event_is_no_work(lake):
-    assert run_module.reallocate(lake, [], RuleSet(FIRST)).to_json()["waiting"] == 0
+    assert run_module.reallocate(lake, [], RuleSet()).to_json()["waiting"] == 0

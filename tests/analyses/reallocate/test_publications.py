@@ -16,7 +16,7 @@ from support.estates.small_worlds import (
     tables,
     topic,
 )
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 
 from clwl_spark.analyses.reallocate.events import ChannelEvent, senders_frame
 from clwl_spark.analyses.reallocate.reallocate import reallocate
@@ -41,11 +41,11 @@ def test_a_binding_holds_after_its_alias_points_to_a_local_topic(spark, tmp_path
     later = NOON + timedelta(minutes=90)
     options = {"bind": "ON_OPEN", "open_id": 1}
     puts = [message("PUB", "OUT", **options), message("PUB", "OUT", 2, put_time=later, **options)]
-    lake = routed_lake(spark, tmp_path, rows, puts, SECOND)
+    lake = routed_lake(spark, tmp_path, rows, puts)
     stop = ChannelEvent(
         "PUB", "TO.HOST", "STOPPED", to_epoch_micros(NOON + timedelta(hours=2)), backlog=2
     )
-    reallocate(lake, [stop], RuleSet(SECOND))
+    reallocate(lake, [stop], RuleSet())
     bound = {x.put_seq: x.bound for x in lake.read("outcomes").collect()}
     reasons = {x.put_seq: x.ineligible_reason for x in lake.read("reallocations").collect()}
     assert bound == {1: False, 2: True}
@@ -63,7 +63,7 @@ def lake(spark, tmp_path):
     there = [qmgr("PUB"), rcvr("PUB"), topic("PUB", "NEWS", "/news", clroute="DIRECT")]
     there += [rcvr(x, channel="TO.ANY") for x in NAMES] + [proxy("PUB", "/news", x) for x in NAMES]
     puts = [message("PUB", "/news", object_type="TOPIC", put_time=x) for x in TIMES]
-    return routed_lake(spark, tmp_path, tables(snapshot("S1"), *at("S1", *there)), puts, SECOND)
+    return routed_lake(spark, tmp_path, tables(snapshot("S1"), *at("S1", *there)), puts)
 
 
 def test_a_backlog_counts_equal_keys_by_their_put_and_copies_by_where_they_go(spark, lake):
@@ -73,6 +73,6 @@ def test_a_backlog_counts_equal_keys_by_their_put_and_copies_by_where_they_go(sp
         (to_epoch_micros(time), name) for time in TIMES[::-1] for name in NAMES[::-1]
     ]
 
-    reallocate(lake, [ChannelEvent("PUB", "TO.ANY", "STOPPED", LATER, backlog=3)], RuleSet(SECOND))
+    reallocate(lake, [ChannelEvent("PUB", "TO.ANY", "STOPPED", LATER, backlog=3)], RuleSet())
     met = {x.message_key for x in lake.read("reallocations").collect()}
     assert met == {x.message_key for x in rows[:3]}

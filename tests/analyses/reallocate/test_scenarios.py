@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from pyspark.sql import SparkSession
 from support.estates.scenario_files import START, TABLES, Scenario, read_scenario
-from support.lakes.waiting_worlds import FIRST, SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.reallocate.events import read_events
@@ -68,11 +68,8 @@ def history(name: str, at: int) -> list[dict[str, Any]]:
     ]
 
 
-@pytest.fixture(scope="module", params=[FIRST, SECOND], ids=str)
-def found(
-    spark: SparkSession, tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
-) -> list[Counter[Line]]:
-    semantics = request.param
+@pytest.fixture(scope="module")
+def found(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> list[Counter[Line]]:
     scenarios = [read_scenario(str(FOLDER / name)) for name in NAMES]
     together: dict[str, list[dict[str, Any]]] = {}
     for at, scenario in enumerate(scenarios):
@@ -80,11 +77,11 @@ def found(
             together.setdefault(table, []).extend(rows)
     messages = together.pop("messages")
     folder = tmp_path_factory.mktemp("scenarios")
-    lake = routed_lake(spark, folder, together, messages, semantics)
+    lake = routed_lake(spark, folder, together, messages)
     events = [event for at, name in enumerate(NAMES) for event in history(name, at)]
     lake.create([CHANNEL_EVENTS])
     put_rows(lake, "channel_events", events)
-    reallocate(lake, read_events(lake, "channel_events"), RuleSet(semantics))
+    reallocate(lake, read_events(lake, "channel_events"), RuleSet())
     named = {row["message_id"]: row["object_name"] for row in messages}
     counts: list[Counter[Line]] = [Counter() for _ in NAMES]
     for row in lake.read("reallocations").collect():

@@ -13,7 +13,7 @@ from support.estates.small_worlds import (
     snapshot,
     tables,
 )
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 
 from clwl_spark.analyses.where import (
     MessageHop,
@@ -24,7 +24,6 @@ from clwl_spark.analyses.where import (
     summarize_hops,
 )
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.render.transmission import render_message_hops
 from clwl_spark.tables.timestamps import to_epoch_micros
 
@@ -36,14 +35,14 @@ PUTS = {1: 1, 2: 2, 3: 3, 4: 5, 5: 7, 6: 9, 7: 9.5}
 @pytest.fixture
 def lake(spark, tmp_path):
     puts = [message("GATE", "SOLE", x, put_time=half(y)) for x, y in PUTS.items()]
-    return routed_lake(spark, tmp_path, world(), puts, SECOND, hops=0)
+    return routed_lake(spark, tmp_path, world(), puts, hops=0)
 
 
-def states(lake, when, numbers=PUTS, edition=Edition.SECOND, **told):
+def states(lake, when, numbers=PUTS, **told):
     wanted = {
         x: MessageQuery(to_epoch_micros(half(when)), None, "GATE", x, **told) for x in numbers
     }
-    return {x: locate_messages(lake, y, edition)[0]["state"] for x, y in wanted.items()}
+    return {x: locate_messages(lake, y)[0]["state"] for x, y in wanted.items()}
 
 
 @pytest.mark.parametrize("when", [2.5, 9.2])
@@ -66,12 +65,12 @@ def two_ways(spark, tmp_path):
     for number, target in enumerate(("ONE", "TWO", "ONE")):
         rows += at(f"S{number}", *there, *links, alias("GATE", "ANY", target))
     puts = [message("GATE", name, x, put_time=half(1)) for x, name in ((1, "ANY"), (2, "SOLE"))]
-    return routed_lake(spark, tmp_path, tables(*rows), puts, SECOND, hops=0)
+    return routed_lake(spark, tmp_path, tables(*rows), puts, hops=0)
 
 
 def hop_of(lake, when, number=1):
     (found,) = locate_messages(
-        lake, MessageQuery(to_epoch_micros(half(when)), None, "GATE", number), Edition.SECOND
+        lake, MessageQuery(to_epoch_micros(half(when)), None, "GATE", number)
     )
     return found["hops"][0]
 

@@ -1,4 +1,4 @@
-"""Who waits for a channel in edition 2, worked out by hand from SEMANTICS 8, P27, P30, P40, P41."""
+"""Who waits for a channel, worked out by hand from SEMANTICS 8, P27, P30, P40, P41."""
 
 import json
 from datetime import timedelta
@@ -15,7 +15,7 @@ from support.estates.small_worlds import (
     snapshot,
     tables,
 )
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.reallocate.events import (
@@ -27,6 +27,7 @@ from clwl_spark.analyses.reallocate.events import (
 )
 from clwl_spark.analyses.reallocate.reallocate import reallocate
 from clwl_spark.cli import main
+from clwl_spark.mq.algorithm.rules import NEWEST
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import CHANNEL_EVENTS
@@ -70,10 +71,10 @@ def world():
 @pytest.fixture
 def lake(spark, tmp_path):
     puts = [message("GATE", "SOLE", x, put_time=half(y)) for x, y in PUTS.items()]
-    return routed_lake(spark, tmp_path, world(), puts, SECOND)
+    return routed_lake(spark, tmp_path, world(), puts)
 
 
-def run(lake, *events, semantics=SECOND):
+def run(lake, *events, semantics=NEWEST):
     return reallocate(lake, list(events), RuleSet(semantics)).events
 
 

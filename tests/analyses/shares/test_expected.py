@@ -18,7 +18,7 @@ from support.reference.router import Reference
 from clwl_spark.analyses.shares.expected import route_shares, shares_of_shape
 from clwl_spark.mq.algorithm.resolution import REQUEST, REQUEST_TYPES
 from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.mq.vocabulary import Algorithm, Edition
+from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.planning.plans import Planner, RuleSet, plan_id
 from clwl_spark.spark.materialize import checkpoint
 
@@ -29,15 +29,15 @@ SNAPSHOTS = ("S1", "S4")
 @pytest.mark.slow
 def test_shares_are_those_of_the_reference_in_random_clusters(spark):
     cases = CASES // 3
-    worlds = random_cases(SEED, cases, Edition.SECOND, paths=True)
+    worlds = random_cases(SEED, cases, wide=True, paths=True)
     references = {}
     for case in worlds:
-        reference = Reference(case.tables, algorithm="v9", edition=Edition.SECOND)
+        reference = Reference(case.tables, algorithm="v9")
         references |= dict.fromkeys(requests_of(case, SNAPSHOTS), reference)
     requests = spark.createDataFrame(list(references), REQUEST_TYPES)
     requests = checkpoint(requests.select(plan_id().alias("plan_id"), *REQUEST))
     topology = topology_of(spark, merged_tables(worlds))
-    ladder = RuleSet(Semantics(Algorithm.V9, Edition.SECOND))
+    ladder = RuleSet(Semantics(Algorithm.V9))
     made = Planner(topology, ladder, checkpoint).plan(requests)
 
     found = defaultdict(list)

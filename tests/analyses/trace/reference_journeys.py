@@ -26,11 +26,11 @@ class ReferenceJourneys:
     """Routes batches and follows them on for `most_hops`; `rows` are those of the table hops."""
 
     def __init__(
-        self, tables: dict[str, list[Row]], most_hops: int, edition: int, null_open_id: str = "own"
+        self, tables: dict[str, list[Row]], most_hops: int, null_open_id: str = "own"
     ) -> None:
         self.tables = tables
         self.most_hops = most_hops
-        self.reference = Reference(tables, edition=edition)
+        self.reference = Reference(tables)
         self.reference.null_open_id = null_open_id
         self.rows: list[Row] = []
         self._reached: Row = {}
@@ -120,7 +120,7 @@ class ReferenceJourneys:
         is_kept = (put["scope"], put["object_type"]) == ("QMGR", "TOPIC")
         view = self.reference.snapshots.view(outcome["snapshot_id"], put["qmgr"])
         string = plan["topicstr"] or put["object_name"]
-        if self.reference.edition == 1 or is_received or is_kept:
+        if is_received or is_kept:
             return False
         topic = topic_of(view, string)
         return bool(topic and topic.is_hosted_here) and publication_scope(view, string) == "ALL"

@@ -22,7 +22,7 @@ from support.random_cases.worlds import put_rows
 from clwl_spark.analyses.where import locate_messages, parse_message_identifier
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.rules import SemanticsOptions
-from clwl_spark.mq.vocabulary import Edition, NullOpenId
+from clwl_spark.mq.vocabulary import NullOpenId
 from clwl_spark.pipeline.counts.dispositions import sum_dispositions
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.derived import restate, route_with_hops
@@ -167,7 +167,7 @@ def test_messages_whose_snapshot_was_quarantined_are_not_lost_without_a_word(spa
     assert followed(lake, 2) == []
     assert [x["error"] for x in lake.rows("rejected_messages")] == ["NO_SNAPSHOT"] * 3
     wanted = parse_message_identifier("QMA:2", to_epoch_micros(START.replace(hour=12)))
-    (found,) = locate_messages(lake, wanted, Edition.SECOND)
+    (found,) = locate_messages(lake, wanted)
     assert found["state"] == "REJECTED"
     snapshots.update(new_values={"status": "VALID"})
     restate(lake, OPTIONS)
@@ -238,33 +238,24 @@ def test_a_number_of_hops_that_cannot_be_followed_is_refused(spark, tmp_path):
         route_with_hops(Lake(spark, str(tmp_path)), OPTIONS, 65)
 
 
-@pytest.mark.parametrize(
-    ("edition", "null_open_id"),
-    [(Edition.FIRST, NullOpenId.SHARED), (Edition.SECOND, NullOpenId.OWN)],
-)
-def test_random_worlds_are_followed_as_the_plain_router_follows_them(
-    spark, tmp_path, edition, null_open_id
-):
-    rows, shown = followed_as_by_the_plain_router(
-        spark, tmp_path, max(30, CASES), edition, null_open_id
-    )
+@pytest.mark.parametrize("null_open_id", NullOpenId)
+def test_random_worlds_are_followed_as_the_plain_router_follows_them(spark, tmp_path, null_open_id):
+    rows, shown = followed_as_by_the_plain_router(spark, tmp_path, max(30, CASES), null_open_id)
     assert shown >= {"QUEUE", "TOPIC", "DEAD_END", "LEAVES", "GOES_ON", "MORE_HOPS"}
     sent_on = [x for x in rows if x["object_type"] == "TOPIC" and x["hop"] == 2 and x["channel"]]
-    assert bool(sent_on) == (edition == Edition.SECOND)
+    assert sent_on
 
 
-def followed_as_by_the_plain_router(spark, tmp_path, worlds, edition, null_open_id):
+def followed_as_by_the_plain_router(spark, tmp_path, worlds, null_open_id):
     """Rows of hops, which are those of the plain router, and how messages ended."""
     cases = [
-        random_case(
-            random.Random(x), f"C{x:03d}.", unique_put_seq=True, edition=edition, paths=True
-        )
+        random_case(random.Random(x), f"C{x:03d}.", unique_put_seq=True, wide=True, paths=True)
         for x in (*range(worlds), 90)  # 90 has a message that needs more than three hops
     ]
     lake = lake_with(spark, tmp_path / "lake")
     for name, rows in merged_tables(cases).items():
         put_rows(lake, name, rows)
-    references = [ReferenceJourneys(x.tables, 3, edition, null_open_id) for x in cases]
+    references = [ReferenceJourneys(x.tables, 3, null_open_id) for x in cases]
     batch, expected = [], []
     for case, reference in zip(cases, references, strict=True):
         own = [x | {"message_id": f"{x['qmgr']} {x['put_seq']}".encode()} for x in case.batches[0]]
@@ -272,7 +263,7 @@ def followed_as_by_the_plain_router(spark, tmp_path, worlds, edition, null_open_
         batch += own
         expected += reference.rows
     put_rows(lake, "messages", batch)
-    options = replace(OPTIONS, wanted=SemanticsOptions(edition=edition, null_open_id=null_open_id))
+    options = replace(OPTIONS, wanted=SemanticsOptions(null_open_id=null_open_id))
     rows = followed(lake, 3, options)
     assert told(rows) == told(expected)
     rejected = {(x.qmgr, x.put_seq) for x in lake.read("rejected_messages").collect()}

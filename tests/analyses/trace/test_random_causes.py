@@ -31,7 +31,7 @@ def puts_in(case, rng):
 
 def test_each_reason_code_of_a_put_has_a_cause(spark, tmp_path):
     rng = random.Random(SEED)
-    cases = [random_case(rng, f"C{x}.", edition=2, paths=True) for x in range(15)]
+    cases = [random_case(rng, f"C{x}.", wide=True, paths=True) for x in range(15)]
     lake = lake_with(spark, tmp_path / "lake")
     for name, rows in merged_tables(cases).items():
         put_rows(lake, name, rows)

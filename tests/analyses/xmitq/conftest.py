@@ -3,7 +3,7 @@
 import pytest
 from pyspark.sql import SparkSession
 from support.estates.small_worlds import message, qmgr, queue, rcvr, sender, tables
-from support.lakes.waiting_worlds import FIRST, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 
 from clwl_spark.store.lake import Lake
 
@@ -33,4 +33,4 @@ def lake(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Lake:
     )
     puts = [message("GATE", "Q", number) for number in range(1, 21)]
     puts += [message("GATE", "SOLE", number) for number in range(21, 31)]
-    return routed_lake(spark, tmp_path_factory.mktemp("switching"), rows, puts, FIRST)
+    return routed_lake(spark, tmp_path_factory.mktemp("switching"), rows, puts)

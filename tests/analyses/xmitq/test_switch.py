@@ -3,7 +3,6 @@
 import json
 
 import pytest
-from support.lakes.waiting_worlds import FIRST
 
 from clwl_spark.analyses.reallocate import blocks
 from clwl_spark.analyses.xmitq.associations import read_associations
@@ -28,7 +27,7 @@ def at(seconds):
 def request(lake, start, **more):
     (of,) = [x for x in read_associations(lake, "GATE", "S1") if x.pending]
     pace = Pace(at(start), more.pop("moves", 10), more.pop("batch", 2))
-    return SwitchRequest("GATE", "S1", of, pace, **more)
+    return SwitchRequest("GATE", "S1", of, pace, since=at(0), **more)
 
 
 def rows_of(lake, summary):
@@ -44,7 +43,7 @@ def check_all_there(lake, rows):
 
 
 def test_waiting_messages_move_and_later_ones_go_to_the_new_queue(lake):
-    summary = simulate_switch(lake, request(lake, 25), RuleSet(FIRST))
+    summary = simulate_switch(lake, request(lake, 25), RuleSet())
     rows = rows_of(lake, summary)
     check_all_there(lake, rows)
     assert (summary.figures["waiting"], summary.figures["switched"]) == (15, 16)
@@ -62,7 +61,7 @@ def test_waiting_messages_move_and_later_ones_go_to_the_new_queue(lake):
 def test_a_quick_restart_shares_the_messages_between_balancing_and_the_switch(lake, monkeypatch):
     monkeypatch.setattr(blocks, "_ROWS_PER_BLOCK", 4)
     asked = request(lake, 33, moves=2, batch=1, stopped_at=at(31), rebalanced_per_second=2)
-    summary = simulate_switch(lake, asked, RuleSet(FIRST))
+    summary = simulate_switch(lake, asked, RuleSet())
     rows = rows_of(lake, summary)
     check_all_there(lake, rows)
     assert summary.figures["rebalanced"] == 4
@@ -70,7 +69,7 @@ def test_a_quick_restart_shares_the_messages_between_balancing_and_the_switch(la
     taken = [row for row in rows if row.how == "REBALANCED"]
     assert {row.xmitq for row in taken} == {"XMITQ.CL1"}
     slow = request(lake, 59, stopped_at=at(31), rebalanced_per_second=100)
-    summary = simulate_switch(lake, slow, RuleSet(FIRST))
+    summary = simulate_switch(lake, slow, RuleSet())
     assert (summary.figures["rebalanced"], summary.figures["switched"]) == (10, 10)
     assert "workload balancing" in describe_switch(summary)[0]
 
@@ -83,7 +82,7 @@ def test_the_command_shows_channels_and_plays_switches(capsys, lake):
     ]  # fmt: skip
     assert main(words) == 0
     assert "(switch pending)" in capsys.readouterr().out
-    start = ["--channel", "CL1.QM1", "--start-at", f"{DAY}25Z"]
+    start = ["--channel", "CL1.QM1", "--start-at", f"{DAY}25Z", "--since", f"{DAY}00Z"]
     assert main([*words, *start, "--json", "--interrupt", f"{DAY}26Z/{DAY}28Z"]) == 0
     document = json.loads(capsys.readouterr().out)
     assert document["switched"] == 15

@@ -25,17 +25,14 @@ TOO_LONG = 2189
 """Of a chain of names that is given up, P10 leaves open which name it ends with."""
 
 
-@pytest.mark.parametrize(
-    ("algorithm", "edition"), [pytest.param("v9", 2, marks=pytest.mark.core), ("v7", 1)]
-)
+@pytest.mark.parametrize("algorithm", [pytest.param("v9", marks=pytest.mark.core), "v7"])
 def test_results_equal_those_of_the_reference_router(
     spark: SparkSession,
     tmp_path: Path,
     algorithm: str,
-    edition: int,
 ) -> None:
-    cases = CASES if edition > 1 else FEW_CASES
-    world = _world(spark, tmp_path, cases, algorithm, edition)
+    cases = CASES if algorithm == "v9" else FEW_CASES
+    world = _world(spark, tmp_path, cases, algorithm)
     for batch in world.batches():
         _route_batch(world, batch, "embedded")
     _compare_all(world)
@@ -44,7 +41,7 @@ def test_results_equal_those_of_the_reference_router(
 def test_shared_opens_are_routed_as_by_the_reference_router(
     spark: SparkSession, tmp_path: Path
 ) -> None:
-    world = _world(spark, tmp_path, FEW_CASES, "v7", 2).sharing_null_opens()
+    world = _world(spark, tmp_path, FEW_CASES, "v7").sharing_null_opens()
     for batch in world.batches():
         _route_batch(world, batch, "embedded")
     _compare_all(world)
@@ -55,7 +52,7 @@ def test_shared_opens_are_routed_as_by_the_reference_router(
 @pytest.mark.spark
 @pytest.mark.usefixtures("two_partitions")
 def test_each_engine_continues_from_the_state_of_the_other(spark, tmp_path, monkeypatch):
-    world = _world(spark, tmp_path, CASES_ON_SPARK, "v9", 2).sharing_null_opens()
+    world = _world(spark, tmp_path, CASES_ON_SPARK, "v9").sharing_null_opens()
     with with_settings(spark, {"spark.sql.execution.arrow.maxRecordsPerBatch": "7"}):
         _route_batch(world, 0, "spark")
     _route_batch(world, 1, "embedded")
@@ -75,9 +72,9 @@ def _fail_on_the_driver(*_arguments):
     raise AssertionError("the driver reads the state")
 
 
-def _world(spark: SparkSession, folder: Path, cases: int, algorithm: str, edition: int) -> World:
-    drawn = random_cases(SEED, cases, edition, paths=True)
-    return World.made(spark, folder, drawn, algorithm, edition)
+def _world(spark: SparkSession, folder: Path, cases: int, algorithm: str) -> World:
+    drawn = random_cases(SEED, cases, wide=True, paths=True)
+    return World.made(spark, folder, drawn, algorithm)
 
 
 def _route_batch(world: World, batch: int, engine: str) -> None:

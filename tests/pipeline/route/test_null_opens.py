@@ -95,7 +95,7 @@ def test_runs_record_shared_opens_and_another_setting_is_rejected(
     assert begin_run(lake).semantics.shares_null_opens
     assert main(["route", "--lake", lake.root, "--null-open-id", "own"]) == 2
     said = " ".join(capsys.readouterr().err.split())
-    assert "was first routed with algorithm v9, edition 2, null_open_id shared," in said
+    assert "was first routed with algorithm v9, null_open_id shared," in said
     assert "cannot switch to null_open_id own" in said
     assert "start again in a new lake" in said
     assert main(["route", "--lake", lake.root, "--set", "null_open_id=each"]) == 2
@@ -105,8 +105,8 @@ def test_runs_record_shared_opens_and_another_setting_is_rejected(
 
 @pytest.mark.quick
 def test_semantics_mention_null_open_id_only_if_opens_are_shared() -> None:
-    assert Semantics().to_json() == {"algorithm": "v9", "edition": 2}
-    assert str(Semantics()) == "algorithm v9, edition 2"
+    assert Semantics().to_json() == {"algorithm": "v9"}
+    assert str(Semantics()) == "algorithm v9"
     assert Semantics(null_open_id=NullOpenId.SHARED).to_json()["null_open_id"] == "shared"
     assert str(SemanticsOptions()) == "any"
 
@@ -141,7 +141,7 @@ def test_export_and_import_keep_shared_opens(
     assert export_routing_state(lake, file).to_json()["null_open_id"] == "shared"
     other = small_lake(spark, tmp_path / "other")
     with pytest.raises(
-        LakeStateError, match=r"created with .*null_open_id shared, but lake .* uses .*edition 2"
+        LakeStateError, match=r"created with .*null_open_id shared, but lake .* uses algorithm v9"
     ):
         import_routing_state(other, file, replace=False, wanted=OWN)
     assert import_routing_state(other, file, replace=False).null_open_id == "shared"

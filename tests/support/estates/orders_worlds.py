@@ -35,5 +35,5 @@ def world(
 
 def ways(truth: dict[str, list[Row]], puts: list[Row]) -> list[Row]:
     """Where the plain router sends them, as records."""
-    outcomes = Reference(truth, edition=2).route([dict(x) for x in puts])
+    outcomes = Reference(truth).route([dict(x) for x in puts])
     return [{x: row[x] for x in TOLD} | {"source": "test"} for row in outcomes]

@@ -145,7 +145,7 @@ def soak(told: Sequence[Story], folder: Path) -> int:
     counts: Counter[str] = Counter()
     started, kills = time.monotonic(), sum(len(x.kills) for x in told)
     with embedded_session() as spark:
-        cases = random_cases(5, 25, 2)
+        cases = random_cases(5, 25, wide=True)
         lakes = {x: Killed(spark, folder / f"lake-{x}", cases, x) for x in {x.hops for x in told}}
         for story in told:
             copy = folder / f"copy-{story.number}"

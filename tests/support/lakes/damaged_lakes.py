@@ -24,7 +24,7 @@ ROUTED = (
 def routed_world(spark, folder, batches=2, *, first_hops=False):
     """Route a world's first batches, one run each, as the daily job does.
 
-    With `first_hops`, it has random clusters with resets and late puts, routed in edition 1.
+    With `first_hops`, it has random clusters with resets and late puts.
     """
     if first_hops:
         world = World.random(spark, folder, 11, 6, "v9")

@@ -5,16 +5,13 @@ from typing import Any
 
 from pyspark.sql import SparkSession
 
-from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.mq.vocabulary import Edition
+from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
 from clwl_spark.pipeline.route.run import RouteOptions, route
 from clwl_spark.store.lake import Lake
 from support.lakes.templates import DAILY_HOPS, lake_with, made_once, run_embedded
 from support.random_cases.worlds import put_rows
 
 Row = dict[str, Any]
-FIRST = Semantics(edition=Edition.FIRST)
-SECOND = Semantics(edition=Edition.SECOND)
 
 
 def routed_lake(
@@ -22,7 +19,7 @@ def routed_lake(
     folder: Path,
     tables: dict[str, list[Row]],
     messages: list[Row],
-    semantics: Semantics = SECOND,
+    semantics: Semantics = NEWEST,
     hops: int = DAILY_HOPS,
 ) -> Lake:
     """Copy a lake with these rows to a folder. By default it is routed as in the daily job."""

@@ -56,7 +56,7 @@ class Recording(Reference):
     """`calls` has each put of an application or a channel, with its outcome."""
 
     def __init__(self, week, tables, days=DAYS):
-        super().__init__(tables, edition=2)
+        super().__init__(tables)
         self.week, self.calls, self._handles = week, [], defaultdict(dict)
         waiting, request_ids = [], {}
         for number, put in enumerate(y for x in days for y in week.days[x].puts):

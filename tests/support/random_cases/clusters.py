@@ -86,7 +86,7 @@ def random_case(
     prefix: str,
     *,
     unique_put_seq: bool = False,
-    edition: int = 1,
+    wide: bool = False,
     paths: bool = False,
 ) -> Case:
     """One random case.
@@ -96,7 +96,7 @@ def random_case(
         prefix: a case's own, such as `C017.`.
         unique_put_seq: leave out messages whose `(qmgr, put_seq)` was there before; late ones
             then fall into the gaps that `put_seq` has.
-        edition: 2 adds what edition 2 of SEMANTICS looks at, to the case that it is with 1.
+        wide: add partial views, scopes and backlogs to the case that it is without them.
         paths: add the objects of `random_paths` to the case that it is without them.
     """
     world = _World(rng, prefix)
@@ -107,7 +107,7 @@ def random_case(
             tables[table] += [{"snapshot_id": snapshot["snapshot_id"], **row} for row in rows]
         world.change()
     batches = _Traffic(rng, world).batches()
-    if edition > 1:
+    if wide:
         widen(random.Random(rng.getrandbits(64)), prefix, tables, batches)
     if paths:
         add_path_objects(random.Random(rng.getrandbits(64)), prefix, tables, batches)

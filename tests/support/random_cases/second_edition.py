@@ -1,4 +1,4 @@
-"""What edition 2 of the semantics looks at, added to a random cluster that is there.
+"""Widen a random cluster with what first opens, scopes and waits depend on.
 
 Partial views that lack names, scopes, user subscriptions without proxies, backlogs. Each takes the
 rows of `random_clusters` and alters them; nothing of what drew those is drawn from here.
@@ -44,7 +44,7 @@ def widen(rng: random.Random, prefix: str, tables: Tables, batches: list[list[Ro
 
 @dataclass(slots=True)
 class _Second:
-    """A case on its way into edition 2."""
+    """A case that is being widened."""
 
     rng: random.Random
     prefix: str

@@ -11,7 +11,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.types import StructField, StructType
 
 from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
+from clwl_spark.mq.vocabulary import Algorithm, NullOpenId
 from clwl_spark.pipeline.route.run import RouteOptions, route
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
@@ -38,32 +38,26 @@ CANDIDATE: Final = (
 )
 
 
-def random_cases(seed: int, cases: int, edition: int = 1, *, paths: bool = False) -> list[Case]:
+def random_cases(seed: int, cases: int, *, wide: bool = False, paths: bool = False) -> list[Case]:
     """As many random cases, told apart by the prefix of their names."""
     return [
-        random_case(random.Random(seed * 100_000 + at), f"C{at:03d}.", edition=edition, paths=paths)
+        random_case(random.Random(seed * 100_000 + at), f"C{at:03d}.", wide=wide, paths=paths)
         for at in range(cases)
     ]
 
 
 class World:
-    """Cases in one lake, and a reference for each, by one edition of SEMANTICS."""
+    """Cases in one lake, and a reference for each."""
 
-    edition: int = 1
     null_open_id: str = "own"
     hops: int = 0
 
-    def __init__(
-        self, lake: Lake, cases: Sequence[Case] = (), algorithm: str = "v9", edition: int = 1
-    ) -> None:
+    def __init__(self, lake: Lake, cases: Sequence[Case] = (), algorithm: str = "v9") -> None:
         self.lake = lake
         self.spark = lake.spark
         self.cases = cases
         self.algorithm = algorithm
-        self.edition = edition
-        self.references = [
-            Reference(case.tables, algorithm=algorithm, edition=edition) for case in cases
-        ]
+        self.references = [Reference(case.tables, algorithm=algorithm) for case in cases]
 
     @classmethod
     def made(
@@ -72,10 +66,9 @@ class World:
         folder: Path,
         cases: list[Case],
         algorithm: str,
-        edition: int = 1,
     ) -> "World":
         """The cases in a new lake."""
-        world = cls(lake_with(spark, folder), cases, algorithm, edition)
+        world = cls(lake_with(spark, folder), cases, algorithm)
         for name, rows in merged_tables(cases).items():
             put_rows(world.lake, name, rows)
         return world
@@ -88,14 +81,13 @@ class World:
         seed: int,
         cases: int,
         algorithm: str,
-        edition: int = 1,
     ) -> "World":
-        return cls.made(spark, folder, random_cases(seed, cases, edition), algorithm, edition)
+        return cls.made(spark, folder, random_cases(seed, cases), algorithm)
 
     @classmethod
     def daily(cls, spark, folder, cases, hops=DAILY_HOPS):
-        """The cases in a new lake that is routed as the daily job does it: edition 2, with hops."""
-        world = cls.made(spark, folder, cases, "v9", 2)
+        """The cases in a new lake that is routed as the daily job does it, with hops."""
+        world = cls.made(spark, folder, cases, "v9")
         world.hops = hops
         return world
 
@@ -130,9 +122,7 @@ class World:
         ]
 
     def route(self, **options: Any) -> Any:
-        wanted = Semantics(
-            Algorithm(self.algorithm), Edition(self.edition), NullOpenId(self.null_open_id)
-        ).wanted
+        wanted = Semantics(Algorithm(self.algorithm), NullOpenId(self.null_open_id)).wanted
         settings = {"wanted": wanted, "state_partitions": 3, "hops": self.hops} | options
         return route(self.lake, RouteOptions(**settings))
 

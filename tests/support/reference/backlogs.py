@@ -57,7 +57,7 @@ class Message:
 class Backlogs(Reference):
     def __init__(self, tables, captures, events):
         """`tables` has the rows of the captures' snapshots."""
-        super().__init__({}, edition=2)
+        super().__init__({})
         self.states, self.queues, self.blocked = [], defaultdict(list), {}
         self.kept, self.sent_briefly, self.short = set(), defaultdict(list), []
         for state in states_of(captures, events):

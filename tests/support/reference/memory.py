@@ -64,7 +64,7 @@ class Memory:
         Args:
             routes: of one choice, in route order.
             most: L's CLWLMRUC.
-            by_factor: look at the factor whatever the weights are (R3 of edition 2).
+            by_factor: look at the factor whatever the weights are (R3).
             shown: the routes that the record allows, if it decides (P52).
         """
         cut = cut_by_rule_15(routes, self.numbers, most)

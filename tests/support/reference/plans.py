@@ -9,8 +9,8 @@ Choices, where the text can be read in more than one way:
     2. `bind_default` of a topic's plan is OPEN, and nothing looks at it.
     3. `first_open` looks at the kind and the names that a plan ends with, also where it ends with
        a reason: instances, aliases and channels "of section 3" are those of these names (P36).
-    4. The scope of a message counts where it is QMGR; in a put to a queue, and in edition 1, it is
-       no part of the request.
+    4. The scope of a message counts where it is QMGR; in a put to a queue it is no part
+       of the request.
     5. What arrives at a topic host goes on whatever PUBSCOPE is there: it is not published again.
     6. A host sends on what its own view has the topic object of, and only where it sees itself as
        one of that object's hosts (section 9, "At a topic host"). The cluster is that object's.
@@ -80,8 +80,8 @@ class Plan:
         choices: the cluster choices to make for each message: one, none where the plan ends
             without one, several for the copies of a publication.
         xmitq: the transmission queue, in kind XMITQ.
-        first_open: something of it is known by a first open only; null in edition 1.
-        clroute: how the copies of a publication go, in kind TOPIC; null in edition 1.
+        first_open: something of it is known by a first open only.
+        clroute: how the copies of a publication go, in kind TOPIC.
         topicstr: what a put to a topic alias publishes.
     """
 
@@ -104,13 +104,11 @@ class Planner:
 
     Attributes:
         algorithm: `v9` or `v7`.
-        edition: of SEMANTICS, 1 or 2.
         exit_function: the exit, if there is one.
         streams: false for the copy of a streaming queue, which is not streamed again.
     """
 
     algorithm: str
-    edition: int
     exit_function: ExitFunction | None
     streams: bool = True
 
@@ -120,10 +118,7 @@ class Planner:
             plan = self._topic_plan(view, request)
         else:
             plan = self._queue_plan(view, request)
-        if self.edition == 1:
-            plan.clroute = None
-        else:
-            plan.first_open = _has_first_open(view, plan)
+        plan.first_open = _has_first_open(view, plan)
         return plan
 
     def _queue_plan(self, view: View, request: Request) -> Plan:
@@ -184,20 +179,18 @@ class Planner:
             rows = topic_host_candidates(view, topic.name, topic.topicstr)
             plan.clroute = "TOPICHOST"
             return self._with_choices(plan, view, request.via, [rows])
-        to = receivers(view, topic, request.object_name, self.edition)
+        to = receivers(view, topic, request.object_name)
         return self._copied(plan, view, topic, to)
 
     def _stays(self, view: View, request: Request) -> bool:
         """True where its scope keeps a publication on L (section 9, P38)."""
-        if self.edition == 1:
-            return False
         return "QMGR" in (request.scope, publication_scope(view, request.object_name))
 
     def _sent_on(self, plan: Plan, view: View, topic: Topic, request: Request) -> Plan:
         """What a topic host does with a publication that came over a cluster channel."""
         if not topic.is_hosted_here:
             return plan
-        to = receivers(view, topic, request.object_name, self.edition)
+        to = receivers(view, topic, request.object_name)
         return self._copied(plan, view, topic, to - {request.came_from})
 
     def _copied(self, plan: Plan, view: View, topic: Topic, to: set[str]) -> Plan:

@@ -138,13 +138,13 @@ def _takes(subscription: Row, topic_string: str, *views: View) -> bool:
 # ---- proxy subscriptions -------------------------------------------------------------------------
 
 
-def receivers(view: View, topic: Topic, topic_string: str, edition: int) -> set[str]:
+def receivers(view: View, topic: Topic, topic_string: str) -> set[str]:
     """Members of the topic's clusters that have a proxy subscription on L matching it."""
     there = members(view, topic)
     if any(row["proxysub"] == "FORCE" for row in topic.rows):
         return there
     proxies = [row for row in _subscriptions(view) if row["subtype"] == "PROXY"]
-    if edition == 1 or proxies:
+    if proxies:
         return there & {row["dest_qmgr"] for row in proxies if _takes(row, topic_string, view)}
     return {qmgr for qmgr in there if has_user_subscription(view.of(qmgr), topic_string, view)}
 

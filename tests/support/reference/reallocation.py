@@ -57,11 +57,9 @@ class Reallocating(Reference):
     def run(self, stop: Stop) -> list[Row]:
         """Run the next event of a rehearsal; rows of `reallocations` less their ids."""
         there = on_the_channel(self.waiting, stop)
-        if self.edition > 1:
-            waiting = still_waiting(there, stop, self.snapshots)
-            if waiting is None:
-                return []
-            there = waiting
+        there = still_waiting(there, stop, self.snapshots)
+        if there is None:
+            return []
         snapshot = self.snapshots.at(stop.at) or ""
         memory = self._memory_before(stop, snapshot)
         view = self.snapshots.fresh_view(snapshot, stop.qmgr)
@@ -142,15 +140,13 @@ class Reallocating(Reference):
         return string is not None and self._is_direct(view, string)
 
     def _is_direct(self, view: View, topic_string: str) -> bool:
-        """P31: not what its scope keeps local, which edition 1 does not look at."""
-        if self.edition > 1 and publication_scope(view, topic_string) == "QMGR":
+        """P31: not what its scope keeps local."""
+        if publication_scope(view, topic_string) == "QMGR":
             return False
         return is_direct(view, topic_string)
 
     def _is_for_one(self, plan: Plan) -> bool:
-        """P23: the name leads to one queue manager, past the choice; in edition 1 any name does."""
-        if self.edition == 1:
-            return True
+        """P23: the name leads to one queue manager, past the choice."""
         before = (5, 1, 2, 100) if self.algorithm == "v7" else (1, 2, 100)
         rows = [row for choice in plan.choices for row in choice.candidates]
         left = {row.dest_qmgr for row in rows if row.eliminated_by not in before}

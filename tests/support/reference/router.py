@@ -64,18 +64,16 @@ class Reference:
         binding_ttl: timedelta = YEAR,
         exit_function: ExitFunction | None = None,
         duplicates: str = "keep",
-        edition: int = 1,
     ) -> None:
-        """`tables` are lists of rows by the names of CONTRACT.md, `edition` is SEMANTICS'."""
+        """`tables` are lists of rows by the names of CONTRACT.md."""
         self.duplicates = duplicates
         self.algorithm = algorithm
-        self.edition = edition
         self.binding_ttl = binding_ttl
         self.rejected: list[Row] = []
         self.choices_cut = 0
         self.resets = 0
-        self.snapshots = Snapshots(edition)
-        self._planner = Planner(algorithm, edition, exit_function)
+        self.snapshots = Snapshots()
+        self._planner = Planner(algorithm, exit_function)
         self._plans: dict[Request, Plan] = {}
         self._memories: dict[str, Memory] = {}
         self._routed: set[tuple[str, int, bytes]] = set()
@@ -90,7 +88,7 @@ class Reference:
         """Route one batch.
 
         Args:
-            messages: rows of the table `messages`. In edition 2 a publication that reached a topic
+            messages: rows of the table `messages`. A publication that reached a topic
                 host over a cluster channel may have `came_from`, the queue manager it came from:
                 its outcomes are then the copies that the host sends on (section 9).
 
@@ -143,7 +141,7 @@ class Reference:
         """Explain one request: the values of `Request`, in its order or by name.
 
         Returns:
-            The columns of `route_plans` (first_open null in edition 1, scope ALL as null),
+            The columns of `route_plans` (scope ALL as null),
             `candidates` (losing ones with `eliminated_by`) and `routes` (in route order, of a
             DIRECT publication one copy after the other).
         """
@@ -175,7 +173,7 @@ class Reference:
     def _asked(self, *request: str, **named: str) -> Request:
         """The request as plans are told apart by it."""
         asked = Request(*request, **named)
-        within = asked.scope == "QMGR" and asked.object_type == "TOPIC" and self.edition > 1
+        within = asked.scope == "QMGR" and asked.object_type == "TOPIC"
         return asked._replace(scope="QMGR" if within else "ALL")
 
     def _plan(self, *request: str, **named: str) -> Plan:
@@ -309,7 +307,7 @@ class Reference:
             return outcome(dest_qmgr=view.qmgr, dest_object=name, is_local=True)
         most = view.settings["clwlmruc"]
         self.choices_cut += sum(not route.is_local for route in choice.routes) > most
-        by_factor = self.algorithm == "v7" and self.edition > 1
+        by_factor = self.algorithm == "v7"
         route = memory.choose(choice.routes, most, by_factor=by_factor, shown=shown)
         if route.put_reason:
             return outcome(reason=route.put_reason)

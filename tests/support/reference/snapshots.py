@@ -7,7 +7,7 @@ Choices, where the text can be read in more than one way:
 from datetime import datetime
 
 from support.reference.rows import TABLES, Row, Tables, with_defaults
-from support.reference.views import VIEWS, View
+from support.reference.views import OpeningView, View
 
 
 class Snapshots:
@@ -16,8 +16,7 @@ class Snapshots:
     One queue manager's view is built by going through all rows of a snapshot: small worlds only.
     """
 
-    def __init__(self, edition: int) -> None:
-        self.edition = edition
+    def __init__(self) -> None:
         self._rows: dict[str, list[Row]] = {table: [] for table in TABLES}
         self._views: dict[tuple[str, str], View] = {}
 
@@ -61,7 +60,7 @@ class Snapshots:
             table: [row for row in rows if row["snapshot_id"] == snapshot_id]
             for table, rows in self._rows.items()
         }
-        return VIEWS[self.edition](tables, qmgr)
+        return OpeningView(tables, qmgr)
 
     def is_reset(self, qmgr: str, old: str, new: str) -> bool:
         """True where an available channel was altered, came back or is new (C1, P20)."""

@@ -1,6 +1,6 @@
 """What a queue manager sees: SEMANTICS sections 1 and 7.
 
-`View` is edition 1's; `OpeningView`, of edition 2, also has what a first open brings (S2a). Rows
+`OpeningView` is a `View` that also has what a first open brings (S2a). Rows
 have their defaults.
 
 Choices, where the text can be read in more than one way:
@@ -183,7 +183,7 @@ class View:
 
 
 class OpeningView(View):
-    """A view of edition 2: names that L's own view lacks are asked for (S2a, P35-P37)."""
+    """Names that L's own view lacks are asked for (S2a, P35-P37)."""
 
     def first_opened(self, table: str, name: str) -> list[Row]:
         mine = self._observed(table, self.qmgr)
@@ -198,10 +198,6 @@ class OpeningView(View):
         views = [row for row in self.tables["views"] if row["observer"] == self.qmgr]
         whole = any(row["whole"] for row in views if row["table"] == table)
         return whole and any(row["qmtype"] == "REPOS" for row in channels)
-
-
-VIEWS: Final[dict[int, type[View]]] = {1: View, 2: OpeningView}
-"""The view of each edition."""
 
 
 def _groups(tables: Mapping[str, list[Row]]) -> dict[str, list[str]]:

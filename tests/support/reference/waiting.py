@@ -63,7 +63,7 @@ def _place(outcome: Row) -> tuple[int, bytes, datetime, str]:
 
 
 def still_waiting(there: list[Waiting], stop: Stop, snapshots: Snapshots) -> list[Waiting] | None:
-    """Those of them that were not sent yet (edition 2).
+    """Those of them that were not sent yet.
 
     Returns:
         Null where the channel was up until the event: it is as if there was none.

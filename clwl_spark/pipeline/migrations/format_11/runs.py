@@ -7,11 +7,14 @@ import json
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from itertools import product
 from typing import Any, Final
 
 import pyarrow as pa
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.algorithm.rules import Semantics
+from clwl_spark.mq.vocabulary import Algorithm, NullOpenId
 from clwl_spark.pipeline.ledger.horizon import first_put_time
 from clwl_spark.pipeline.ledger.progress import BATCH, NO_BATCH
 from clwl_spark.pipeline.ledger.runs import (
@@ -20,6 +23,8 @@ from clwl_spark.pipeline.ledger.runs import (
     OLD_DEFAULTS,
     RUNNING,
     first_batch,
+    imported_semantics,
+    mark_imported,
     newest_run,
     with_last_run_settings,
 )
@@ -39,7 +44,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.properties import read_property, write_property
-from clwl_spark.tables import HOPS, OUTCOMES, RUNS
+from clwl_spark.tables import HOPS, OUTCOMES, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import CUT_OFF, ENDS, HOP
 from clwl_spark.tables.runs import (
@@ -82,6 +87,19 @@ def record_first_batch(upgrade: Upgrade) -> None:
     first = max(others, default=NO_BATCH) + 1
     if first > first_batch(lake):
         write_property(lake, FIRST_BATCH, str(first))
+
+
+def rename_imports(upgrade: Upgrade) -> None:
+    """Record each import of routing state under edition 1 again, so that it is still found."""
+    lake = upgrade.lake
+    for algorithm, null_open_id in product(Algorithm, NullOpenId):
+        semantics = Semantics(algorithm, null_open_id)
+        opens = f"-{null_open_id.value}" if semantics.shares_null_opens else ""
+        batch_id = lake.newest_transaction(
+            ROUTER_MEMORY.name, f"clwl-imported-{algorithm.value}{opens}"
+        )
+        if batch_id >= 0 and imported_semantics(lake) is None:
+            mark_imported(lake, semantics, batch_id)
 
 
 def record_old_defaults(upgrade: Upgrade) -> None:

@@ -31,6 +31,7 @@ STEPS: Final = (
     # Routing must be able to continue, so that a killed batch can be finished before rows change.
     checkpoint_state.copy_into_tables,
     runs.record_first_batch,
+    runs.rename_imports,
     runs.record_old_defaults,
     runs.add_put_times,
     runs.finish_killed_batch,
