@@ -70,7 +70,7 @@ TOLERANCES: Final = Table(
             "REJECTED_SHARE = the setting max_rejected_share",
         ),
         text("value", "The key, name or share"),
-        text(c.QMGR, "If FIRST_CAUSE, and stored by 1.6: the sender of the puts"),
+        text(c.QMGR, "Null; a row that has one is ignored"),
         text(c.OBJECT_NAME, "If FIRST_CAUSE: the name of --accept, or the one that they open"),
     ),
 )

@@ -128,17 +128,6 @@ def test_pandas_and_spark_dataframes_with_the_same_rows_are_loaded_once(context,
     assert [x["put_time"] for x in context.lake.rows("messages")] == [NOON, NOON]
 
 
-@pytest.mark.slow
-def test_a_dataframe_that_release_1_2_loaded_is_not_loaded_again(context, spark, monkeypatch):
-    released = "238d6f9b4b606ce8ece44b3e49f14e98e6a806757dd3c1621f86767bcb6424da"
-    with monkeypatch.context() as patch:
-        patch.setattr("clwl_spark.traffic.dataframes.user_frames.fingerprint", lambda *_: released)
-        first = load_frame(context.lake, puts(spark, 1, 2))
-    again = load_frame(context.lake, puts(spark, 1, 2))
-    assert (again.already_loaded, again.load_id) == (True, first.load_id)
-    assert load_frame(context.lake, puts(spark, 3, 4)).messages == 2
-
-
 def test_messages_that_cannot_be_stored_are_not_loaded(context, spark):
     frame = puts(spark, 1, 2)
     with pytest.raises(MissingColumnsError, match="put_time"):

@@ -38,23 +38,10 @@ _CLASS_OF_NAMES: Final = re.compile(f"{QUEUE_PLACEHOLDER}|{OTHER_QMGR}|{OTHER_LE
 
 
 class FirstCause(NamedTuple):
-    """The key of a cause that a name of --accept covers.
-
-    Attributes:
-        sender: set only by format 9. The `name` is then what this sender's puts have opened.
-    """
+    """The key of a cause that a name of --accept covers."""
 
     name: str
     key: str
-    sender: str = ""
-
-    def is_of(self, pattern: str) -> bool:
-        """Return whether this cause was recorded for a name of --accept."""
-        # An older lake stored the sender and the opened name instead of the name of --accept, so
-        # the pattern has to be matched against that put.
-        if self.sender:
-            return names_put(pattern, Put(self.sender, self.name))
-        return pattern == self.name
 
 
 @dataclass(frozen=True)
@@ -92,7 +79,7 @@ class Tolerance:
         return any(
             name in self.new_names
             or is_name_gone(put, count.ending)
-            or any(cause.is_of(name) for cause in self._causes_by_key.get(count.fault.key, ()))
+            or any(cause.name == name for cause in self._causes_by_key.get(count.fault.key, ()))
             for name in self.names(put)
         )
 
@@ -106,12 +93,7 @@ class Tolerance:
     @property
     def unmatched(self) -> list[str]:
         """The values that have never matched a failure, and may be misspelled."""
-        # A lake of format 9 has only its causes to show that a name has matched.
-        return sorted(
-            value
-            for value in self.values - self.matched
-            if not any(cause.is_of(value) for cause in self.first_causes)
-        )
+        return sorted(self.values - self.matched)
 
     def with_options(self, values: Collection[str], rejected_share: float) -> "Tolerance":
         """Return the tolerance for a job that begins with these --accept values and this share.
@@ -221,9 +203,9 @@ def tolerance_of_rows(rows: Sequence[Row]) -> Tolerance:
         dropped_names=values_of(ToleranceKind.DROPPED_NAME),
         matched=values_of(ToleranceKind.MATCHED),
         first_causes=frozenset(
-            FirstCause(row[c.OBJECT_NAME], row[_VALUE], row[c.QMGR] or "")
+            FirstCause(row[c.OBJECT_NAME], row[_VALUE])
             for row in rows
-            if row[c.KIND] == ToleranceKind.FIRST_CAUSE
+            if row[c.KIND] == ToleranceKind.FIRST_CAUSE and not row[c.QMGR]
         ),
     )
 
@@ -272,6 +254,5 @@ def _rows(tolerance: Tolerance) -> Iterator[Row]:
         yield {
             c.KIND: ToleranceKind.FIRST_CAUSE.value,
             _VALUE: cause.key,
-            c.QMGR: cause.sender or None,
             c.OBJECT_NAME: cause.name,
         }

@@ -26,8 +26,6 @@ class GapKind(StrEnum):
     UNDATED_CHANGE = "UNDATED_CHANGE"
     UNKNOWN_ZONE = "UNKNOWN_ZONE"
     POSTPONED_CHANGE = "POSTPONED_CHANGE"
-    ORDER_OF_CHANGES = "ORDER_OF_CHANGES"
-    """Only release 1.5 wrote this. Its timeline can have harm that neither capture shows."""
 
 
 OUTAGE_GAPS: Final = (

@@ -41,7 +41,6 @@ from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.spark.user_frames import Frame
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.periods import put_during
 from clwl_spark.tables import (
     LOADS,
     MESSAGES,
@@ -55,7 +54,7 @@ from clwl_spark.tables.normalize.by_spark import is_other_call, normalize
 from clwl_spark.tables.normalize.spellings import OPERATION
 from clwl_spark.tables.require import message_columns, unread_name
 from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros
-from clwl_spark.time_options import ALL_TIME, TimeOption, parse_time_option
+from clwl_spark.time_options import TimeOption, parse_time_option
 from clwl_spark.traffic.compare.changed_values import note_changed_values
 from clwl_spark.traffic.compare.equal_puts import note_equal_puts
 from clwl_spark.traffic.compare.overlap import IDENTITY
@@ -382,14 +381,13 @@ def _read_batch(lake: Lake, data: DataFrame, kept_keys: Sequence[str]) -> _Batch
     normalized = normalize(with_separate_opens(with_hashes(typed)), supplied_columns)
     survey = _survey_and_check(normalized, has_kept_values=bool(kept_keys))
 
-    content = _content_of(lake, typed, closes, survey, kept_keys)
+    content = _content_of(lake, closes, survey, kept_keys)
     puts = normalized.select(*MESSAGES.names)
     return _Batch(puts, survey.senders, closes, content, OPERATION in supplied_columns, is_numbered)
 
 
 def _content_of(
     lake: Lake,
-    puts: DataFrame,
     closes: DataFrame | None,
     survey: "_Survey",
     kept_keys: Sequence[str],
@@ -398,7 +396,7 @@ def _content_of(
     put_count = sum(sender.rows for sender in survey.senders)
     if closes is not None and not put_count:  # It has only MQCLOSEs.
         return fingerprint_closes(closes)
-    content = fingerprint(lake, puts, put_count, survey.hash_sums)
+    content = fingerprint(put_count, survey.hash_sums)
     # An empty DataFrame has no kept values.
     if not put_count:
         return content
@@ -617,9 +615,7 @@ def read_outcomes(lake: Lake, run: RunSummary | str | None = None) -> DataFrame:
         structlog.get_logger().warning("empty run", why=why)
         return frame_from_rows(lake.spark, [], OUTCOMES.schema)
     run_id = run if isinstance(run, str) else run.run_id
-    # An earlier release's run is found by its files, which the lake's period does not filter.
-    rows = outcomes_of_run(replace(lake, span=ALL_TIME), run_id)
-    return put_during(rows, lake.span)
+    return outcomes_of_run(lake, run_id)
 
 
 def filter_by_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:
@@ -641,7 +637,7 @@ def filter_by_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:
     if not rows_have_load_id:
         raise UsageError(
             f"no messages are known to come from load {load_id!r}: it does not exist, was "
-            "unloaded, or was made by an earlier release. Filter outcomes() by put_time instead"
+            "unloaded, or did not mark its rows. Filter outcomes() by put_time instead"
         )
     key = [c.QMGR, c.PUT_SEQ, c.PUT_TIME]
     own_keys = lake.read(MESSAGES.name, loading.LOAD_ID, [load_id]).select(*key)

@@ -9,7 +9,7 @@ from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.model import Ending, Put, refused_ending
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.model import Account
-from clwl_spark.pipeline.account.tolerance import Tolerance, tolerance_of_rows
+from clwl_spark.pipeline.account.tolerance import Tolerance
 from clwl_spark.pipeline.counts.dispositions import DispositionCounts, EndingCount
 
 
@@ -87,14 +87,6 @@ def test_only_a_killed_job_leaves_a_name_new():
 def test_a_name_does_not_inherit_the_causes_of_another():
     tolerance = first_job("ORDERS").remembering([]).with_options(["ORDERS", "*"], 0)
     assert not tolerance.remembering([OUTAGE]).with_options(["ORDERS"], 0).accepts(OUTAGE)
-
-
-def test_the_acceptances_of_format_9_continue():
-    cause = {"value": BEHIND_GATEWAY.fault.key, "qmgr": "SHOP", "object_name": "ORDERS"}
-    rows = [{"kind": "ACCEPT", "value": "OR*"}, {"kind": "FIRST_CAUSE", **cause}]
-    tolerance = tolerance_of_rows(rows).with_options(["OR*"], 0)
-    assert tolerance.accepted([BEHIND_GATEWAY, OUTAGE]) == [BEHIND_GATEWAY]
-    assert not tolerance.unmatched
 
 
 def test_a_value_is_unmatched_until_any_job_has_a_failure_for_it():
