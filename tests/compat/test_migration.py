@@ -13,6 +13,7 @@ from compat.test_releases import RELEASES, unpacked
 from deltalake import write_deltalake
 from support.kills.writes import killed_after
 from support.lakes.counted_progress import stored_progress
+from support.platforms.spark_jobs import temporary_schema
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -20,6 +21,7 @@ from clwl_spark.errors import LakeBusyError, LakeFormatError, LakeStateError
 from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.migrations import runner
 from clwl_spark.pipeline.migrations.format_11 import hop_rows
+from clwl_spark.pipeline.migrations.replaced import remove_replaced
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.properties import FORMAT, read_property, write_property
 
@@ -130,6 +132,32 @@ def test_replaced_tables_stay_until_maintenance(spark, tmp_path):
         assert not [*folder.glob("*_hop[0-9]"), *folder.glob("_checkpoints/hops-*")]
         assert lake.maintain().value.removed_tables == []
     assert_nothing_lost(before, folder)
+
+
+@pytest.mark.spark
+def test_a_lake_in_a_catalog_is_migrated(spark, tmp_path):
+    folder = unpacked_hops("1704febb-complete", tmp_path)
+    before = kept_rows(folder)
+    settings = {"checkpoints": str(folder / "_checkpoints"), "state_partitions": 1}
+    with (
+        temporary_schema(spark, "migrated", folder) as schema,
+        cw.lake(catalog=schema, spark=spark, settings=settings) as lake,
+    ):
+        for log in folder.glob("*/_delta_log"):
+            table = log.parent
+            spark.sql(f"CREATE TABLE {schema}.{table.name} USING delta LOCATION '{table}'")
+        spark.sql(f"CREATE VIEW {schema}.hop_outcomes COMMENT 'Hops. A row is a hop' AS SELECT 1 n")
+        spark.sql(f"CREATE VIEW {schema}.routed_messages AS SELECT 1 n")  # This is the user's.
+        with pytest.raises(LakeFormatError):
+            lake.snapshots()
+
+        lake.upgrade()
+        assert spark.table(f"{schema}._clwl_properties").where("name = 'format'").count() == 1
+        assert not lake.verify_state().failed
+        assert "hop_states" in remove_replaced(lake.tables, dry_run=False)
+        left = {row["tableName"] for row in spark.sql(f"SHOW TABLES IN {schema}").collect()}
+        assert left & {"hop_states", "hop_outcomes", "routed_messages"} == {"routed_messages"}
+        assert_nothing_lost(before, folder)
 
 
 def test_a_rejected_record_keeps_only_its_hash(tmp_path):

@@ -10,11 +10,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
+from pyspark.errors import PySparkException
+
 from clwl_spark.pipeline.maintenance.compaction import followers
 from clwl_spark.pipeline.maintenance.creation import upgrade_tables
 from clwl_spark.pipeline.migrations.replaced import record_replaced
 from clwl_spark.pipeline.migrations.upgrade import Upgrade, read_undeclared
 from clwl_spark.pipeline.route.run import WRITTEN
+from clwl_spark.pipeline.views.frames import is_own_view
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
@@ -63,6 +66,7 @@ HOP_SAVED_STATES: Final = Table(
     (Column(HOP, "int", "Hop number"), *SAVED_STATES.columns),
 )
 _PER_HOP: Final = (MESSAGES, *WRITTEN)
+_OLD_VIEWS: Final = ("hop_outcomes", "reasons_per_hour", "routed_messages")
 
 
 @dataclass(frozen=True)
@@ -114,6 +118,17 @@ def add_columns(upgrade: Upgrade) -> None:
     upgrade.tables += [gap for gap in gaps if gap.columns or gap.checks]
     # Early formats routed without some of these, and the later steps read them.
     lake.create([table for table in WRITTEN if not lake.exists(table.name)])
+
+
+def drop_views(upgrade: Upgrade) -> None:
+    """Drop the catalog's views that format 11 no longer has. They hold no data."""
+    lake = upgrade.lake
+    for name in _OLD_VIEWS if lake.in_catalog else ():
+        try:
+            if is_own_view(lake, name):
+                lake.spark.sql(f"DROP VIEW {lake.sql_name(name)}")
+        except PySparkException:  # A job that writes the tables need not own the views.
+            upgrade.note(f"The view {name} is no longer updated. Ask its owner to drop it.")
 
 
 def record_replaced_tables(upgrade: Upgrade) -> None:

@@ -51,5 +51,6 @@ STEPS: Final = (
     faults.record_lost_hosts,
     faults.record_forwarded_puts,
     refresh_derived,
+    old_tables.drop_views,
     old_tables.record_replaced_tables,
 )
