@@ -70,7 +70,7 @@ from clwl_spark.tables.topics import (
 
 AS_PARENT: Final = "ASPARENT"
 SCOPES: Final = {"PUBSCOPE": c.PUB_SCOPE, "SUBSCOPE": c.SUB_SCOPE}
-"""The column of each scope attribute. Older lakes lack these columns."""
+"""The column of each scope attribute. A topology may lack these columns."""
 
 
 def cluster_topic_definitions(topics: DataFrame) -> DataFrame:
@@ -312,7 +312,7 @@ def _effective_topics(definitions: DataFrame) -> DataFrame:
     """
     hosted = F.col(c.CLROUTE) == ClusterRoute.TOPICHOST.value
     route = F.when(F.bool_or(hosted), ClusterRoute.TOPICHOST.value)
-    # Older lakes lack the columns for SUBSCOPE and WILDCARD.
+    # A topology may lack the columns for SUBSCOPE and WILDCARD.
     is_local = F.lit(False)
     if c.SUB_SCOPE in definitions.columns:
         is_local = F.col(c.SUB_SCOPE) == Reach.QMGR.value
@@ -473,7 +473,7 @@ def _count_local_strings(strings: DataFrame, hosts: DataFrame) -> DataFrame:
 
 def _defined_scope(definitions: DataFrame, scope: str) -> Column:
     """Aggregate a topic's definitions to their distinct PUBSCOPEs or SUBSCOPEs, joined by `and`."""
-    # Older lakes lack the column. `max` only turns the constant into an aggregate.
+    # A topology may lack the column. `max` only turns the constant into an aggregate.
     if scope not in definitions.columns:
         return F.max(F.lit(AS_PARENT))
     return F.concat_ws(" and ", F.sort_array(F.collect_set(scope)))

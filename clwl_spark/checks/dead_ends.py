@@ -76,7 +76,7 @@ def _ending_findings(usage: FlowUsage) -> Iterator[tuple[Ending, Finding]]:
     """Yield each expected or routed ending that is a problem, with its finding."""
     unmatched = dict(usage.history.endings)
     for (ending, root), shares in _problem_shares(usage).items():
-        # Routed messages are stored under the root cause. Earlier releases stored the symptom.
+        # Routed messages can be stored under the root cause or under the symptom.
         routed = {stored: unmatched.pop(stored) for stored in (root, ending) if stored in unmatched}
         routed_counts = [count for counts in routed.values() for count in counts]
         expected = usage.affected(shares, None if ending.is_unknown else ending)

@@ -53,7 +53,7 @@ class Attribute:
         default: the value that null is equal to when rows are compared.
         comment: the column's description.
         effect: for a caveat, how it can change an answer.
-        optional: tables of earlier releases or other programs may lack the column.
+        optional: tables of other programs may lack the column.
         checked: the table has a CHECK constraint for `values`.
     """
 
@@ -263,7 +263,7 @@ _DECLARED: Final[dict[str, tuple[Attribute, ...]]] = {
                 "Such a queue has no reader, and no channel can send from it"),
         _caveat("SCOPE:qscope", _enum("CELL", harmless="QMGR"), "SCOPE if it is CELL",
                 "a name service can make it known to other queue managers"),
-        # NOTRIGGER is null, so that a queue's row equals the one that an earlier release stored.
+        # NOTRIGGER is null, so that a queue's row equals one from a source without this column.
         _setting("TRIGGER:triggered", {"YES": True, "NO": None}, False,
                  "True = TRIGGER; null = NOTRIGGER or not stated"),
         _delivery("MAXDEPTH", _NUMBER, 5000, "MAXDEPTH, in messages"),

@@ -81,7 +81,7 @@ def _refusal(put: PlannedPut, reason: int, step: str, name: str) -> Ending:
 
 def _explain_failed_put(put: PlannedPut, ending: Ending) -> DetailAndFix:
     """Return (problem, fix) for a put that is refused or dead-lettered."""
-    if not ending.cause:  # An earlier release stored the plan.
+    if not ending.cause:  # The plan does not name its failed step.
         return "", ""
     has_arrived = ending.disposition != Disposition.REFUSED
     return explain_failed_step(replace(put, has_arrived=has_arrived), ending.cause, ending.object)

@@ -32,7 +32,7 @@ class _Failure(NamedTuple):
 def put_failures(put: PlannedPut) -> list[Finding]:
     """Explain why a put fails, or else each distinct reason why some of its routes fail.
 
-    The list is empty for a plan from an earlier release, which did not store the failed step.
+    The list is empty for a plan that does not name its failed step.
     """
     if put.reason:
         failures = [_Failure(put.reason, put.plan[c.FAILED_STEP], put.plan[c.FAILED_OBJECT])]

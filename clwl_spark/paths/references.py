@@ -79,7 +79,7 @@ def has_all_chlauth_rules(network: Network, qmgr: str) -> bool:
 
 
 def _is_kind_stored(network: Network, kind: str) -> bool:
-    """Return whether ingest kept this kind of object. Earlier releases did not store every kind."""
+    """Return whether ingest kept this kind of object. A stored snapshot may lack a kind."""
     original = network.snapshot.unedited
     is_read_from_files = isinstance(original.source, MemoryTables)
     return is_read_from_files or bool(_defined(Network(original), kind))

@@ -153,7 +153,7 @@ def _defined_rows(earlier: Tables, table: Table) -> list[Row]:
 def _are_queues_complete(
     states: Sequence[FileState], earlier: Tables, *, merging: bool
 ) -> bool | None:
-    """Return whether all of a queue manager's queues are known. Earlier releases left it None."""
+    """Return whether all of a queue manager's queues are known. None means undecided."""
     scripted = list(filter(_is_scripted, _definitions(states)))
     if any(PARTIAL in definition.attributes for definition in scripted):
         return False

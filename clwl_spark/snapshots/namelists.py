@@ -23,8 +23,8 @@ _NAMELIST_KEYWORDS: Final = ("CLUSNL", "REPOSNL")
 def reject_unlinked_namelists(base: FileState, states: Sequence[FileState]) -> Iterator[Reject]:
     """Reject the namelists that files define while objects in the snapshot may depend on them.
 
-    Snapshots of earlier releases do not store which objects use a namelist, so such a definition
-    could move nothing. `base` has the queue manager's earlier definitions.
+    If the snapshot does not store which objects use a namelist, such a definition could move
+    nothing. `base` has the queue manager's earlier definitions.
     """
     possible_users = _objects_with_unknown_namelist(base, states)
     their_clusters = [_object_clusters(definition, base) for definition in possible_users]
@@ -53,8 +53,8 @@ def _objects_with_unknown_namelist(
         for key, definition in state.objects.items()
         if not definition.implied
     }
-    # A script's ALTER QMGR is never complete, but a release that stores complete channels also
-    # stores its REPOSNL.
+    # A script's ALTER QMGR is never complete, but a snapshot with complete channels also has its
+    # REPOSNL.
     stores_reposnl = any(
         definition.kind == "channel" and INCOMPLETE not in definition.attributes
         for definition in base.objects.values()

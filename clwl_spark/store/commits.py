@@ -104,7 +104,7 @@ def _mistyped_columns(delta: DeltaTable, table: Table) -> list[str]:
     actual_types = column_types(delta)
     mistyped = []
     for column in table.columns:
-        # A table from an earlier release lacks the optional columns, which are added later.
+        # A table may lack the optional columns, which are added later.
         may_be_absent = column.optional and column.name not in actual_types
         if not may_be_absent and actual_types.get(column.name) != column.type:
             mistyped.append(column.name)

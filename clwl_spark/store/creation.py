@@ -111,8 +111,8 @@ def declared_properties(table: Table) -> dict[str, str]:
 def indexed_columns(actual: Mapping[str, str], table: Table) -> list[str]:
     """Return the columns that need statistics in a new file of a table with these properties.
 
-    An earlier release or a user may have configured other columns than the declared ones. None of
-    those may be left out: in delta-rs' Arrow datasets, a filter on that column would find no rows.
+    The table may be configured with other columns than the declared ones. None of those may be
+    left out: in delta-rs' Arrow datasets, a filter on that column would find no rows.
     """
     configured = tuple(actual.get(_STATISTICS_COLUMNS, "").split(","))
     if configured == table.skipped_by:
@@ -130,9 +130,9 @@ def has_declared_properties(actual: Mapping[str, str], table: Table) -> bool:
     """Return whether a Delta table's properties are exactly the declared ones, ignoring spaces.
 
     The CHECK of an optional column may be absent, because adding the column does not add it. So may
-    the list of columns with statistics, which earlier releases did not set on every table. The
-    retention properties may have any value: they do not affect the rows that a writer adds. A user
-    may also turn on the change data feed, which every writer here supports.
+    the list of columns with statistics, which only affects speed. The retention properties may have
+    any value: they do not affect the rows that a writer adds. A user may also turn on the change
+    data feed, which every writer here supports.
     """
     may_be_absent = {_check_property(column) for column in table.columns if column.optional}
     may_be_absent.add(_STATISTICS_COLUMNS)

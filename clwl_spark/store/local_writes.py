@@ -430,7 +430,7 @@ def add_columns(folder: str, table: Table) -> bool:
 
 
 def _missing_optional_columns(delta: DeltaTable, table: Table) -> set[str]:
-    """Return the declared columns that a table lacks because an earlier release created it."""
+    """Return the optional columns that a stored table lacks."""
     existing = {field.name for field in delta.schema().fields}
     return {column.name for column in table.columns if column.optional} - existing
 

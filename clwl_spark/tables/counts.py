@@ -60,7 +60,7 @@ PATH_COUNTS: Final = Table(
         Column(PATH_ID, "bigint", "The path (paths)"),
         Column(c.PUT_TIME, "timestamp", "Start of the ten minutes in which the messages were put"),
         Column(PUT_DATE, "date", "Its date in the lake's time zone"),
-        text(c.RUN_ID, "Run that routed them (runs); null = an earlier release"),
+        text(c.RUN_ID, "Run that routed them (runs); null = unknown"),
         text(c.BIND, "Their bind option"),
         boolean(c.PERSISTENT, "True if they are persistent; null = unknown"),
         text(c.APPLICATION, "Application that put them; null = unknown"),

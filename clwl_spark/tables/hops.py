@@ -107,33 +107,31 @@ HOP_RESULTS: Final = Table(
         Column(
             FIRST_PLAN_ID,
             "bigint",
-            "Plan of the first put (route_plans); null = followed by an earlier release",
+            "Plan of the first put (route_plans); null = unknown",
             optional=True,
         ),
         boolean(
             c.BOUND,
-            "True if it was bound to the route of an earlier message; null = followed by an "
-            "earlier release",
+            "True if it was bound to the route of an earlier message; null = unknown",
             optional=True,
         ),
         text(
             DECIDING_RULE,
             "Last rule that eliminated a candidate on at_qmgr, ignoring the cluster rules 0, 1 "
-            "and 2; binding = an earlier message fixed the route; null = none, or followed by an "
-            "earlier release",
+            "and 2; binding = an earlier message fixed the route; null = none, or unknown",
             optional=True,
         ),
     ),
 )
 """The columns of `hops` that `cw.route` returns. The others could hide a user's own columns."""
 
-_FORMAT_6: Final = "null = routed before lake format 7"
-
 HOPS: Final = replace(
     HOP_RESULTS,
     columns=(
         *HOP_RESULTS.columns,
-        text(c.VIA, f"How the put reaches at_qmgr, as in route_plans; {_FORMAT_6}", optional=True),
+        text(
+            c.VIA, "How the put reaches at_qmgr, as in route_plans; null = unknown", optional=True
+        ),
         text(
             READER_STATE,
             "Whether the local queue that gets the message has a reader: READ, NO_READER, "
@@ -143,7 +141,7 @@ HOPS: Final = replace(
         boolean(
             HAPPENS,
             "False if the message stops on an earlier hop, so that this row only shows where its "
-            f"route leads; {_FORMAT_6}",
+            "route leads; null = unknown",
             optional=True,
         ),
         Column(
@@ -153,7 +151,7 @@ HOPS: Final = replace(
             optional=True,
         ),
         ROUTE_SOURCE,
-        text(c.RUN_ID, f"Run that wrote it (runs); {_FORMAT_6}", optional=True),
+        text(c.RUN_ID, "Run that wrote it (runs); null = unknown", optional=True),
     ),
     # Every file has all hop numbers, channels and endings, so their bounds would skip none.
     skipped_by=(c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.SNAPSHOT_ID),

@@ -108,7 +108,7 @@ OUTCOME_RESULTS: Final = Table(
         boolean(c.IS_LOCAL, "True if the message stays on qmgr"),
         boolean(c.BOUND, "True if it was bound to the route of an earlier message"),
         boolean(c.OUT_OF_ORDER, "True if a message with a higher put_seq was routed before it"),
-        text(c.RUN_ID, "Run that wrote it (runs); null = an earlier release", optional=True),
+        text(c.RUN_ID, "Run that wrote it (runs); null = unknown", optional=True),
     ),
     # Files hold rows of many queue managers and channels, whose extremes let no reader pass one
     # over; all columns' statistics would be a third of the time of writing.
@@ -118,7 +118,7 @@ OUTCOME_RESULTS: Final = Table(
 ROUTE_SOURCE: Final = text(
     c.ROUTE_SOURCE,
     "recorded = its handle or group is bound where MQ recorded this message; otherwise simulated. "
-    "null = simulated by an earlier release",
+    "null = simulated",
     optional=True,
 )
 OUTCOMES: Final = replace(OUTCOME_RESULTS, columns=(*OUTCOME_RESULTS.columns, ROUTE_SOURCE))
@@ -188,7 +188,7 @@ ROUTE_PLANS: Final = Table(
         ),
         text(
             c.FAILED_OBJECT,
-            "Object where resolution failed; blank = none; null = planned by an earlier release",
+            "Object where resolution failed; blank = none; null = unknown",
             optional=True,
         ),
     ),

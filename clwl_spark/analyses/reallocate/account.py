@@ -148,8 +148,8 @@ def routed_legs(
     as_first_hop = {HOP: F.lit(1), AT_QMGR: F.col(c.QMGR), FIRST_PLAN_ID: F.col(c.PLAN_ID)}
     parts = [outcomes.withColumns(as_first_hop)]
     if lake.exists(HOPS.name):
-        # HAPPENS is false for a hop that the message does not reach, and null in older lakes.
-        parts.append(hops.where((F.col(HOP) > 1) & F.coalesce(HAPPENS, F.lit(True))))
+        # HAPPENS is false for a hop that the message does not reach.
+        parts.append(hops.where((F.col(HOP) > 1) & F.col(HAPPENS)))
     if condition is not None:
         parts = [part.where(condition) for part in parts]
     if has_held(lake):

@@ -264,7 +264,7 @@ def _with_class_names(hops: DataFrame, lake: Lake) -> DataFrame:
 def _forwarded_counts(counts: Counts) -> DataFrame:
     """Count the forwarded puts that can have taken a turn between a period's own puts."""
     chose = (F.col(HOP) > 1) & (F.col(c.REASON) == 0) & ~F.coalesce(c.BOUND, F.lit(False))
-    # In an earlier release, a hop that does not happen may have taken one too.
+    # A hop without `via` may have taken one even if it does not happen.
     chose &= F.coalesce(HAPPENS, F.lit(True)) | F.isnull(c.VIA)
     route = F.when(F.col(c.IS_LOCAL), "").otherwise(F.concat_ws(" ", c.DEST_QMGR, c.CHANNEL))
     return (

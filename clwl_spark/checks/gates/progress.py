@@ -14,7 +14,7 @@ from clwl_spark.tables.counts import WEIGHT
 
 _SCHEMA: Final = "qmgr string, day string, messages bigint, counted bigint"
 
-# A publication has any number of endings. A path from before format 7 can lack its last hops.
+# A publication has any number of endings. A path without `via` can lack its last hops.
 _TOTALS: Final = """
 WITH parts AS (
   SELECT qmgr, put_time, plan_id, messages AS outcomes, 0 AS followed, 0e0 AS ended,

@@ -228,7 +228,7 @@ def _is_counted_here() -> Column:
 
 
 def _happens() -> Column:
-    """True for a hop that takes place. Earlier releases did not store this."""
+    """True for a hop that takes place. A null counts as true."""
     return F.coalesce(HAPPENS, F.lit(True))
 
 

@@ -217,7 +217,7 @@ def _apply_deferred(
     for owner in owners:
         _apply_parsed(owner, command, script, dump=False)
     # A DELETE of an unknown object is harmless. So is an ALTER of an unknown listener or process,
-    # because snapshots of earlier releases lack these kinds.
+    # because a snapshot may lack these kinds.
     may_be_unknown = command.verb == "DELETE" or command.kind in ("listener", "process")
     if not owners and not may_be_unknown:
         raise _undefined_object_error(f"{command.verb} of {command.name}", command.kind)

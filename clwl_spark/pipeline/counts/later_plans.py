@@ -1,6 +1,6 @@
 """Plan again the later hops whose plans the lake does not store.
 
-Those are final deliveries, publications, single names of a class, and hops of earlier releases.
+Those are final deliveries, publications, single names of a class, and hops without `via`.
 
 A *later hop* is a put that a channel makes. Its `via` says whether that is a cluster channel. A
 *timeline* is a snapshot together with its *steps*, the later ones that events derive from it.
@@ -45,7 +45,6 @@ def hop_request(row: Row, heads: Mapping[str, str]) -> Request:
     a missing `via`.
     """
     request = Request(*(row[name] for name in PUT))
-    # Before format 7 there is no `via`.
     via = row.get(c.VIA) or _via_of_plan(row[c.PLAN_ID], request, heads)
     return request._replace(via=via)
 

@@ -160,8 +160,7 @@ def _add_paths(lake: Lake, paths: DataFrame | pa.Table) -> None:
 def refresh_counts(lake: Lake) -> None:
     """Count again the messages whose counts are missing or outdated, if the lake has hops.
 
-    This also gives a lake of an earlier release its counts. It is left to another process that is
-    routing the lake.
+    That is left to another process if one is routing the lake.
     """
     if not (lake.exists(HOPS.name) and lake.exists(OUTCOMES.name)):
         return

@@ -92,8 +92,8 @@ def changed_table(event: Row) -> str:
     """Return the topology table that a row of `config_events` changes."""
     object_type = event[c.OBJECT_TYPE]
     attributes = json.loads(event[ATTRIBUTES])
-    # All types of queue are in one table, but a channel's table depends on its type. Earlier
-    # releases stored only the events of CLUSRCVRs, without their type.
+    # All types of queue are in one table, but a channel's table depends on its type. An event
+    # without a type is about a CLUSRCVR.
     subtypes = {QUEUE: "QLOCAL", CHANNEL: attributes.get("chltype", "CLUSRCVR")}
     return TABLE_OF[object_type.lower(), subtypes.get(object_type, "")]
 

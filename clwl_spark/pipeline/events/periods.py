@@ -59,8 +59,7 @@ class Events:
 
         # Note the times of the events whose effect can depend on the next capture. After a stop,
         # it may show whether the outage has ended. After a change that names only a namelist, and
-        # so has a null cluster, it shows the clusters. The stops that earlier releases stored have
-        # no ORIGIN, and do not count.
+        # so has a null cluster, it shows the clusters. Stops without an ORIGIN do not count.
         is_healthy = pc.field(c.STATUS).isin(["RUNNING", DEFAULT_STATUS])
         stops = self._tables[STATUS_EVENTS.name].filter(pc.field(ORIGIN).is_valid() & ~is_healthy)
         lacks_clusters = pc.match_substring(pc.field(ATTRIBUTES), '"cluster": null')
@@ -109,9 +108,8 @@ def _hash_events(events: pa.Table) -> NDArray[Any]:
     rows = events.drop_columns(c.SOURCE).to_pandas()
     # pandas 1.5 has nanoseconds, so a lake's hashes would change with the platform.
     rows[AT] = rows[AT].to_numpy("datetime64[us]").view(np.int64)
-    # ORIGIN is not hashed with the other columns. Earlier releases lacked it, so all of their
-    # hashes would change and their timelines be rebuilt. Instead, a command's event adds 1 to its
-    # hash.
+    # ORIGIN is not hashed with the other columns. That would change the stored hashes, and
+    # rebuild their timelines. Instead, a command's event adds 1 to its hash.
     is_command = np.zeros(len(rows), np.uint64)
     if ORIGIN in rows:
         is_command = np.array(rows.pop(ORIGIN) == Origin.COMMAND.value, np.uint64)

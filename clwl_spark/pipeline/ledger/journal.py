@@ -166,7 +166,7 @@ def record_reported(lake: Lake, changes: Changes, causes: Collection[str] | None
 
 def _first_puts(runs: Sequence[Row]) -> list[datetime]:
     """Return the oldest put time of each run that has outcomes."""
-    # Early releases stored no put times.
+    # A run without put times can have routed any put.
     return [run[OLDEST_PUT_TIME] or _BEGINNING for run in runs if run["outcomes"]]
 
 
@@ -184,6 +184,6 @@ def _append(lake: Lake, entry: Row) -> None:
     """Add an entry to the journal, with the next ID and the current time."""
     entry_id = 1 + max((earlier["entry_id"] for earlier in _entries(lake)), default=0)
     row = {**entry, "entry_id": entry_id, "recorded_at": datetime.now(UTC)}
-    lake.create([JOB_JOURNAL])  # This also adds the columns that an earlier release lacked.
+    lake.create([JOB_JOURNAL])  # This also adds the optional columns that it lacks.
     lake.append(JOB_JOURNAL.name, pa.Table.from_pylist([row], lake.arrow_schema(JOB_JOURNAL.name)))
     lake.backend.compact_small_files(JOB_JOURNAL.name)

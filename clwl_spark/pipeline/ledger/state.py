@@ -175,7 +175,7 @@ def history_rows(lake: Lake, states: Mapping[str, bytes]) -> pa.Table:
 
 def unpack_states(data: bytes) -> dict[str, bytes]:
     """Split the serialized round-robin state of a group of queue managers into one for each."""
-    # Only an older format needs the group's name, so it is left blank.
+    # This version of the state does not need the group's name, so it is left blank.
     return unpack_bucket_state("", STATE_VERSION, data)
 
 

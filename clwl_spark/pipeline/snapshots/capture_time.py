@@ -133,7 +133,7 @@ def _conflict_of(
 
 def capture_name(sources: Sources, zone: tzinfo | None) -> str:
     """Name a snapshot by its files' capture time and content, so that a retry finds it again."""
-    # A retry must also find the snapshots of the releases that ignored offsets.
+    # Offsets are ignored, because using them would change the names of stored snapshots.
     start = files_time(sources, zone, by_offsets=False)
     # The options and the project files change how the same files are read, so they are hashed too.
     projects = [(project.entries, project.values_files) for project in sources.projects]

@@ -221,7 +221,7 @@ def _has_checked_version(validation: Row, loaded_at: datetime | None) -> bool:
     checked_version = validation[SNAPSHOT_LOADED_AT]
     if checked_version == loaded_at:
         return True
-    # Earlier releases recorded only the time of the validation.
+    # Without the version that was checked, the time of the validation decides.
     return checked_version is None and validation[JUDGED_AT] >= loaded_at
 
 
@@ -403,7 +403,7 @@ def _runs_needed_from(lake: Lake, first_batch: int) -> Iterator[Row]:
     for position, run in enumerate(runs.select([_BATCH, OMITTED_SNAPSHOTS]).to_pylist()):
         if run[_BATCH] <= first_batch and not run[OMITTED_SNAPSHOTS]:
             start = position
-    # A few rows at a time, because each row of an earlier release lists the whole history.
+    # A few rows at a time, because a row can list the whole history.
     for some_runs in runs.slice(start).to_batches(max_chunksize=32):
         yield from some_runs.to_pylist()
 

@@ -285,7 +285,7 @@ def _table_scan_sql(lake: str, table: str) -> str:
     location = f"{root.absolute() if root.is_dir() else lake.rstrip('/')}/{table}"
     quoted = location.replace("'", "''")
     scan = f"SELECT * FROM delta_scan('{quoted}')"  # noqa: S608  (the path is quoted)
-    # Tables of earlier releases and of other writers can lack the optional columns.
+    # Tables of other writers can lack the optional columns.
     optional_columns = tuple(column for column in TABLES[table].columns if column.optional)
     optional = replace(TABLES[table], columns=optional_columns)
     return f"{scan}\nUNION ALL BY NAME {empty_table_sql(optional)}" if optional.columns else scan

@@ -101,8 +101,7 @@ def check_repair(
 def _is_met_again(network: Network, cause: RootCause, retried: Sequence[Flow]) -> bool:
     """Return whether any of the retried puts still ends with this cause."""
     faults = {ending for flow in retried for ending in flow.endings if ending.cause}
-    # Match both an ending's immediate cause and its root cause (`at_root`), because earlier
-    # releases stored the immediate one.
+    # Match both an ending's immediate cause and its root cause (`at_root`). Either can be stored.
     return any(
         cause.stored in (ending.stored_cause, at_root(network, ending).stored_cause)
         for ending in faults

@@ -60,7 +60,7 @@ class Document(NamedTuple):
         stamp: the latest time that it states, in ISO 8601 without a zone; '' = none.
         method: equal for two documents that list the same objects; '' = that is not known.
         content: equal for two documents that differ only in their times and counters. It is ''
-            for those that release 1.6 described.
+            if that is not known.
         is_utc: the stamp named its zone, and was converted to UTC.
     """
 

@@ -272,7 +272,7 @@ def _loads_of_period(file: LoadFile, loads: Sequence[Row]) -> Iterator[Row]:
     """Yield the loads that may have puts in a file's period, and are not related to it."""
     related = file.related_loads
     for load in loads:
-        times = RecordTimes.of(load)  # Earlier releases stored none.
+        times = RecordTimes.of(load)  # They can be unknown.
         may_overlap = not (times and file.times) or _share_a_second(times, file.times)
         # A load without a file has puts that were generated from counts.
         if may_overlap and load[FILE] and load[LOAD_ID] not in related:

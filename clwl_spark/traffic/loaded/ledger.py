@@ -360,7 +360,7 @@ class _Write(NamedTuple):
 
 
 def _write_of(load: Mapping[str, Any]) -> _Write:
-    # Earlier releases named the transaction after the load.
+    # Without an ID of its own, the transaction is named after the load.
     return _Write(load[c.TABLE], load[loading.TRANSACTION_ID] or load[loading.LOAD_ID])
 
 
@@ -378,7 +378,7 @@ def _missing_writes(lake: Lake, loads: Sequence[Mapping[str, Any]]) -> set[_Writ
         finished = [load for load in loads if load[c.LOADED_AT]]
         finished.sort(key=itemgetter(c.LOADED_AT))
         recreated = _recreated_tables(lake, finished)
-        # Earlier releases, which stored no transaction ID, set loaded_at before they wrote.
+        # A load without a transaction ID set loaded_at before it wrote.
         doubted += [
             load
             for load in finished

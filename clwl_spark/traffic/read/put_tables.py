@@ -647,8 +647,7 @@ class _PutTable:
         """Expand rows with a count and an interval into single puts, with their line numbers."""
         if self._table.earlier:
             # Generated IDs derive from a series' number, so continue above the numbers that the
-            # loaded part can have used. Series are numbered by row, and earlier releases numbered
-            # them by line.
+            # loaded part can have used. Stored series can be numbered by row or by line.
             self._series_number = max(self._table.earlier().num_rows, self._table.first_line - 2)
         parts = [
             (_usable_rows(part.cells, part.lines), part.series) for part in self._convert_slices()

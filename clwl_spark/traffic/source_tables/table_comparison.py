@@ -193,7 +193,7 @@ def _with_matches(rows: DataFrame) -> DataFrame:
     rows = _pair(rows, (_ID, _NUMBER, _KEPT, *_VALUES), _SAME, has_number)
     rows = _pair(rows, (_ID, _KEPT, *_VALUES), _SAME, may_differ_in_number)
     # Pair the table's puts that have an ID with stored puts that lack one. A put can gain its ID
-    # later, and earlier releases dropped an ID that was not hexadecimal.
+    # later.
     rows = _pair(rows, (_KEPT, *_VALUES), _SAME, is_stored != has_id)
     rows = _pair(rows, (_ID, _NUMBER, *_VALUES), _RELABELLED, has_number)
     rows = _pair(rows, (_ID, *_VALUES), _RELABELLED, may_differ_in_number)

@@ -260,7 +260,7 @@ def _messages_on_paths(lake: Lake, times: TimeRanges, paths: pa.Table) -> DataFr
     unambiguous = by_signature.where(F.col("paths") == 1)
 
     # Calculate it for each message too. For a put that was routed by class, such as AMQ.*, `paths`
-    # has the class's plan. The hops of early releases have no first plan, and are left out.
+    # has the class's plan. Hops without a first plan are left out.
     is_first_hop = F.col(HOP) == 1
     first_names = (F.max(F.when(is_first_hop, F.col(name))).alias(name) for name in FIRST_NAMES)
     signature = _signature(F.coalesce(CLASS_ID, c.PLAN_ID))

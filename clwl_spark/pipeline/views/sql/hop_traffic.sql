@@ -4,7 +4,7 @@
 -- column put_date: Date of the puts in the lake's time zone, whatever the session's is
 -- column put_time: Start of the ten minutes in which the messages were put
 -- column snapshot_id: Snapshot in effect at put_time
--- column run_id: Run that routed them (runs); null = an earlier release
+-- column run_id: Run that routed them (runs); null = unknown
 -- column path_id: Their path (paths or held_paths)
 -- column qmgr: As in hops
 -- column hop: As in hops

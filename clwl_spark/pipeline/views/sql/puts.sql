@@ -21,8 +21,8 @@
 --   rules 0, 1 and 2; "binding" if an earlier message fixed the route; null = none. The view
 --   routed_hops has the rule of every hop
 -- column snapshot_id: Snapshot in effect at put_time
--- column load_id: Load that supplied the put (loads); null = another writer, or an earlier release
--- column run_id: Run that routed the first hop (runs); null = none, or an earlier release
+-- column load_id: Load that supplied the put (loads); null = another writer, or unknown
+-- column run_id: Run that routed the first hop (runs); null = none, or unknown
 -- column is_harm: True if the message does not arrive, or arrives where it can never be read
 -- column has_arrived: True if it arrives without harm. Both are false if its end is not known, or a
 --   publication has no subscriber

@@ -16,8 +16,7 @@
 -- column channel: Channel used; null = delivered locally, or sent to a transmission queue named in
 --   a definition
 -- column deciding_rule: Last rule that eliminated a candidate at this hop, ignoring the cluster
---   rules 0, 1 and 2; "binding" if an earlier message fixed the route; null = none, or a later hop
---   that an earlier release routed
+--   rules 0, 1 and 2; "binding" if an earlier message fixed the route; null = none, or unknown
 -- column ends: As in hops; null = the path continues. NOT_FOLLOWED = `clwl route --hops` has not
 --   followed the message, so its later hops are missing
 -- column disposition: As in hops: what becomes of the message, on the hop that decides it
@@ -47,7 +46,7 @@ both_tables AS (
   FROM outcomes
 ),
 paired AS (
-  -- A window instead of an anti-join, as in puts. Earlier releases stored bound only in outcomes.
+  -- A window instead of an anti-join, as in puts. A hop's bound can be null, unlike its outcome's.
   SELECT
     *,
     max(is_followed) OVER (PARTITION BY qmgr, put_seq, put_time, hop) AS has_followed,

@@ -26,7 +26,7 @@
 -- column left_at: When they left it; null = they have not
 -- column recovered_at: When the channel could send again; null = no snapshot or event shows that
 -- column no_other_route: Why they took no other route: the rule that eliminated each other instance,
---   a binding, or that there is none. Null = their own channel works, or release 1.4.0 stored the wait
+--   a binding, or that there is none. Null = their own channel works, or the reason is unknown
 WITH own AS (
   SELECT
     CASE

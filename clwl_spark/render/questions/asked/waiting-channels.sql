@@ -11,8 +11,8 @@ WITH unfollowed AS (
   FROM counted_hops
   WHERE hop = 1
   UNION ALL
-  -- A killed run or an earlier release leaves waits that nothing has followed yet. A message that
-  -- was followed has a held path, even if MQ's records show that it did not wait.
+  -- A killed run leaves waits that nothing has followed yet. A message that was followed has a
+  -- held path, even if MQ's records show that it did not wait.
   SELECT
     h.snapshot_id, h.at_qmgr, h.channel, h.dest_qmgr, h.xmitq, h.bound, h.put_time, h.last_put,
     h.messages
