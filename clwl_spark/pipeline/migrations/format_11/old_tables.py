@@ -21,7 +21,7 @@ from clwl_spark.pipeline.views.frames import is_own_view
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, SAVED_STATES, Column, Table
+from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES, SAVED_STATES, Column, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import boolean, key, text
 from clwl_spark.tables.hops import HOP
@@ -137,7 +137,11 @@ def record_replaced_tables(upgrade: Upgrade) -> None:
     tables = [HOP_BATCHES, HOP_STATES, HOP_SAVED_STATES]
     names = [table.name for table in tables if lake.owns(table)]
     for hop_lake in (hop_lake_at(lake, 1), *later_hop_lakes(lake)):
-        names += [hop_lake.name_of(table.name) for table in _PER_HOP if hop_lake.owns(table)]
+        owned = [table for table in _PER_HOP if hop_lake.owns(table)]
+        # No other table says why a later hop was rejected.
+        if REJECTED_MESSAGES in owned and not hop_lake.read(REJECTED_MESSAGES.name).isEmpty():
+            owned.remove(REJECTED_MESSAGES)
+        names += [hop_lake.name_of(table.name) for table in owned]
     # Streams with these checkpoints followed `outcomes`. They would hold back its compaction.
     streams = [stream.name for stream in followers(lake) if stream.name.startswith("hops-")]
     record_replaced(lake, names, streams)
