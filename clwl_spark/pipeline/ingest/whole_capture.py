@@ -330,19 +330,19 @@ def _still_putting(lake: Lake, start: datetime, qmgrs: Collection[str]) -> set[s
 def _may_merge(revisions: Revisions, options: ingest.IngestSettings) -> bool:
     """Return whether the capture may be handed to a plain `ingest` into its existing snapshot.
 
-    That is faster, because it skips unchanged files. It also recognizes the snapshots of earlier
-    releases, which have no capture log.
+    That is faster, because it skips unchanged files. It also recognizes the snapshots that have
+    no capture log.
     """
     head = revisions.latest
     # A plain ingest writes to the snapshot that has exactly this name. So that must be the latest
     # revision, and no less complete snapshot may have replaced it.
     if head is None or head.snapshot_id != revisions.name or revisions.is_displaced(head):
         return False
-    if options.is_archived:  # Release 1.5 merged the whole archive into such a snapshot.
+    if options.is_archived:  # Such a snapshot would merge the whole archive.
         return False
-    # A snapshot without a log is from a plain ingest or an earlier release. One with a log must be
-    # from the same files, as a name made from their content shows. It must also have no gaps,
-    # because those have to be searched again.
+    # A snapshot without a log is from a plain ingest. One with a log must be from the same files,
+    # as a name made from their content shows. It must also have no gaps, because those have to be
+    # searched again.
     log = read_log(revisions.lake, head.snapshot_id).values()
     is_complete = all(capture.state == CaptureState.COMPLETE for capture in log)
     return not log or (is_complete and options.is_named_by_content)

@@ -629,7 +629,7 @@ def filter_by_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:
     # `load_frame` returns this ID for a DataFrame without rows.
     if load_id == _EMPTY_LOAD:
         return routed.limit(0)
-    # A load without a transaction ID is from a release that did not store load IDs in `messages`.
+    # The rows of a load without a transaction ID have no load ID.
     rows_have_load_id = any(
         load[loading.LOAD_ID] == load_id and load[loading.TRANSACTION_ID]
         for load in current_loads(lake)
