@@ -21,6 +21,7 @@ from support.estates.small_worlds import (
     tables,
     topic,
 )
+from support.lakes.checked import mark_checked
 from support.lakes.waiting_worlds import SECOND, routed_lake
 from support.random_cases.seed import CASES, SEED
 
@@ -157,6 +158,7 @@ def lake(spark, tmp_path_factory):
             options = random.choice([{}, {}, {"bind": "AS_Q_DEF", "open_id": 1}])
             messages += puts(sender_name, target, sorted(random.sample(range(315), 40)), **options)
     lake = routed_lake(spark, tmp_path_factory.mktemp("shares"), tables(*rows), messages)
+    mark_checked(lake)
     cw.lake(lake.root, spark=spark).route(hops=8)  # This follows the messages that wait.
     return lake
 

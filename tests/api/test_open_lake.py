@@ -3,6 +3,7 @@
 import pandas as pd
 import pytest
 from api.api_worlds import PUTS, WORLD
+from support.lakes.checked import mark_checked
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import put_rows
 
@@ -74,6 +75,7 @@ def test_a_trace_comes_to_its_queues(lake):
 
 
 def test_routing_goes_on_where_it_ended(lake):
+    mark_checked(lake.tables)
     assert lake.route().messages == 0
     with pytest.raises(UsageError, match="algorithm 'v8'"):
         lake.route(algorithm="v8")

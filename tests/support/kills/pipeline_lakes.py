@@ -169,7 +169,13 @@ class Pipeline:
     def route(self) -> None:
         self.api.route(hops=self.hops)
 
+    def _keep_to_first_hops(self) -> None:
+        """In a lake that was never routed, `restate` would follow whole paths."""
+        if not (self.hops or (self.lake.exists("runs") and self.lake.count("runs"))):
+            self.route()
+
     def kill(self) -> None:
+        self._keep_to_first_hops()
         with killed_after(self.chance.randint(1, 30 if self.hops else 10)):
             self.chance.choice((self.route, self.api.restate, self.api.restate))()
 
@@ -186,6 +192,7 @@ class Pipeline:
                 self.api.restate(since=START)
 
     def restate(self) -> dict[str, Any]:
+        self._keep_to_first_hops()
         if self.hops:
             self.route()
         done = self.api.restate().to_json()
