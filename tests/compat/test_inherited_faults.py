@@ -5,6 +5,7 @@ from itertools import count
 
 import pandas as pd
 import pytest
+from compat.test_releases import RELEASES, unpacked
 from deltalake import DeltaTable
 from support.estates.small_estates import member, write
 from support.kills.writes import killed_after
@@ -116,6 +117,13 @@ def test_a_healthy_lake_gets_no_snapshot_and_no_doubt(spark, tmp_path):
     assert lake.upgrade().value.notes == []
     assert lake.table("snapshots").count() == 1
     assert doubts(lake) == []
+
+
+def test_the_plans_of_an_early_release_with_gateways_raise_no_false_alarm(spark, tmp_path):
+    with cw.lake(unpacked(RELEASES / "handles" / "bbc3ea2c.tar.xz", tmp_path), spark=spark) as lake:
+        lake.upgrade()
+        assert doubts(lake) == []
+        assert not lake.verify_state().failed
 
 
 def test_a_snapshot_that_cannot_be_cleaned_is_in_doubt_until_it_is_replaced(spark, tmp_path):
