@@ -153,7 +153,7 @@ def test_a_lake_in_a_catalog_is_migrated(spark, tmp_path):
 
         lake.upgrade()
         assert spark.table(f"{schema}._clwl_properties").where("name = 'format'").count() == 1
-        assert not lake.verify_state().failed
+        assert lake.table("hops").where("happens IS NULL").isEmpty()
         assert "hop_states" in remove_replaced(lake.tables, dry_run=False)
         left = {row["tableName"] for row in spark.sql(f"SHOW TABLES IN {schema}").collect()}
         assert left & {"hop_states", "hop_outcomes", "routed_messages"} == {"routed_messages"}
