@@ -97,10 +97,10 @@ def _is_addition(lake: Lake, name: str, sources: Sources, policy: GapPolicy) -> 
     rows = lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [stored_as]).to_pylist()
     if not rows or policy.accepted or policy.retired:
         return False
+    is_same_command = rows[0][c.SOURCE] == sources.named
     # A killed ingest has left a snapshot that is half written, and so has no revision.
     if latest is None and not rows[0][c.BASE]:
-        return rows[0][c.SOURCE] != sources.named
-    is_same_command = rows[0][c.SOURCE] == sources.named
+        return not is_same_command
     return not (is_same_command and (stored_as != name or revisions.flawed(name)))
 
 
