@@ -28,7 +28,7 @@ def test_a_duration_is_stored_exactly(text):
 
 
 def test_restate_never_drops_an_exit_or_loads_one_that_a_table_names(pipeline):
-    pipeline.api.route(message_exit="support.message_exits:leave")
+    pipeline.api.route(hops=0, message_exit="support.message_exits:leave")
     before = pipeline.results()
     with pytest.raises(LakeStateError, match="message_exit"):
         pipeline.api.restate(since=day(0))
