@@ -16,7 +16,14 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.spark.embedded import embedded_session, is_embedded
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS, TABLES
+from clwl_spark.store.properties import HISTORY
+from clwl_spark.tables import (
+    LAKE_PROPERTIES,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    SNAPSHOT_RESETS,
+    TABLES,
+)
 
 DAILY_HOPS = 8
 
@@ -28,7 +35,10 @@ _TEMPLATES = Path(os.environ["CLWL_TEST_LAKES"])
 
 
 def lake_with(spark: SparkSession, folder: Path | str, tables: Iterable[str] = TABLES) -> Lake:
-    """A lake in a folder with these tables, empty."""
+    """A lake in a folder with these tables, empty, and with its format if it needs one."""
+    tables = set(tables)
+    if tables & {table.name for table in HISTORY}:
+        tables.add(LAKE_PROPERTIES.name)
     empty = template("empty tables", lambda x: Lake(spark, str(x)).create([*TABLES.values()]))
     for name in tables:
         shutil.copytree(empty / name, Path(folder) / name)
