@@ -28,8 +28,8 @@ _AFTER_REJECTS: Final = (
 class IngestOptions(Options):
     paths: Sequence[Location] = flag(
         "PATH",
-        "MQSC files, dmpmqcfg dumps, DISPLAY output, or folders of them, local or in an object "
-        "store. Use - for standard input.",
+        "MQSC files, dmpmqcfg dumps, DISPLAY output, tables such as queues.csv, or folders of "
+        "them, local or in an object store. Use - for standard input.",
         default=REQUIRED,
         kind=list[str],
         parse=parse_locations,

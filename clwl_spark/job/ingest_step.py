@@ -1,7 +1,8 @@
 """The step `ingest` by itself: decide what the user's files are, and store them.
 
 The files of a new snapshot are a capture of the whole estate, which is stored as in the daily job.
-Files with a base are a change to it, and those for an existing snapshot are added to that.
+Files with a base are a change to it, and those for an existing snapshot are added to that. Tables
+are always stored as in the daily job.
 """
 
 from dataclasses import replace
@@ -9,6 +10,8 @@ from dataclasses import replace
 from clwl_spark.errors import UsageError
 from clwl_spark.job.archive import ingest_captures
 from clwl_spark.job.ingest import Captures, ingest_sources, merge_files
+from clwl_spark.job.topology import ingest_tables
+from clwl_spark.job.topology_tables import TableOptions, find_tables
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ingest.earlier_puts import record_stated_start
 from clwl_spark.pipeline.ingest.gaps import GapPolicy
@@ -36,6 +39,11 @@ def ingest_files(context: Context, captures: Captures) -> IngestSummary:
     settings = captures.settings
     name = captures.snapshot
     is_piped = any(str(path) == "-" for path in captures.paths)
+    if not (settings.base or is_piped):
+        options = TableOptions(valid_from=settings.valid_from)
+        delivery = find_tables(captures, options)
+        if delivery.inputs:
+            return ingest_tables(context, captures, options, delivery).summary
     if name is None:
         if settings.base or settings.valid_from or is_piped:
             raise UsageError("--snapshot is required with --base, --valid-from or standard input")

@@ -5,7 +5,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.job.archive import IngestedCaptures, ingest_captures
 from clwl_spark.job.ingest import Captures
 from clwl_spark.job.settings import JobSettings
-from clwl_spark.job.topology_tables import TableIngest, TableOptions, find_tables
+from clwl_spark.job.topology_tables import Delivery, TableIngest, TableOptions, find_tables
 from clwl_spark.job.validate import validate_new_snapshots
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ingest.ingest import IngestSummary
@@ -18,15 +18,22 @@ def ingest_topology(
     delivery = find_tables(captures, options)
     # There are inputs only if the configuration comes as tables.
     if delivery.inputs:
-        if captures.retire:
-            raise UsageError("--retire applies only to dumps. Remove its rows from the tables")
-        return IngestedCaptures(TableIngest(context, captures, options).store(delivery), None)
+        return ingest_tables(context, captures, options, delivery)
     if options.fields or options.valid_from:
         raise UsageError(
             "--as-of, --topology-map and --valid-from apply only to tables, such as queues.csv. "
             "Leave them out for MQ's own output"
         )
     return ingest_captures(context, captures)
+
+
+def ingest_tables(
+    context: Context, captures: Captures, options: TableOptions, delivery: Delivery
+) -> IngestedCaptures:
+    """Store a configuration that comes as tables."""
+    if captures.retire:
+        raise UsageError("--retire applies only to dumps. Remove its rows from the tables")
+    return IngestedCaptures(TableIngest(context, captures, options).store(delivery), None)
 
 
 def confirm_topology(

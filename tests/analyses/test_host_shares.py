@@ -22,7 +22,7 @@ from support.estates.small_worlds import (
     topic,
 )
 from support.lakes.checked import mark_checked
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import NEWEST, routed_lake
 from support.random_cases.seed import CASES, SEED
 
 import clwl_spark as cw
@@ -223,7 +223,7 @@ def test_a_period_cuts_stretches_and_still_adds_up(lake, opened):
 
 def hosts_in_explanation(explanation):
     """Return each host's last candidate, which is a route if it has any."""
-    order = [*rule_numbers_in_order(SECOND.algorithm), None]
+    order = [*rule_numbers_in_order(NEWEST.algorithm), None]
     candidates = sorted(explanation.candidates, key=lambda row: order.index(row["eliminated_by"]))
     return {candidate["dest_qmgr"]: candidate for candidate in candidates}
 
@@ -238,7 +238,7 @@ def test_the_reasons_agree_with_explain_throughout_each_stretch(lake, shares):
                 put = (first.qmgr, first.at_object_name, first.at_object_qmgr, first.object_type)
                 by_snapshot[name].append((ExplainRequest(*put, name, first.via), stretch))
 
-    paths_of = paths_by_snapshot(lake, RuleSet(SECOND))
+    paths_of = paths_by_snapshot(lake, RuleSet(NEWEST))
     rules = set()
     for name, cases in by_snapshot.items():
         paths = paths_of(name)

@@ -98,6 +98,25 @@ def test_an_outage_and_a_missing_dump_behind_a_gateway_give_the_jobs_tables(lake
         assert stored[name] == rows, name
 
 
+@pytest.mark.core
+def test_tables_give_the_jobs_results_and_the_last_step_fails_a_bad_day(lake, spark):
+    tables = Path(__file__).parents[2] / "data/samples/orders/topology"
+    start = "2026-09-14T00:00:00Z"
+    Path("puts.csv").write_text(f"qmgr,object_name,put_time\nSHOP,ORDERS,{start}\nSHOP,X,{start}\n")
+    with cw.lake(Path("job").absolute(), spark=spark, create=True) as job:
+        job.daily(tables, "puts.csv", valid_from=start)
+        expected = contents(job)
+
+    place = ["--lake", lake.tables.root]
+    for step in (f"ingest {tables} --valid-from {start}", "validate", "load puts.csv", "route"):
+        assert main([*step.split(), *place]) == 0
+    assert main(["daily", *place]) == 1
+    lake.tables.look_again()
+    stored = contents(lake)
+    for name in ("snapshots", "queues", "outcomes", "hops"):
+        assert stored[name] == expected[name], name
+
+
 def limits(lake):
     return [
         run["hop_limit"] or 0

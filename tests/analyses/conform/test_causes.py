@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from support.estates.orders_worlds import HOSTS, ways, world
 from support.estates.small_worlds import NOON, message, messages, qmgr, rcvr, tables
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.worlds import put_rows
 from support.reference.router import Reference
 
@@ -44,7 +44,7 @@ def lake(spark, tmp_path_factory):
                 | {"remote_qmgr": host, "messages": sent}
                 | {"from_time": NOON, "to_time": NOON + timedelta(hours=1)}
             )
-    lake = routed_lake(spark, tmp_path_factory.mktemp("causes"), model, puts, SECOND)
+    lake = routed_lake(spark, tmp_path_factory.mktemp("causes"), model, puts)
     put_rows(lake, "observed_routes", records)
     put_rows(lake, "observed_counts", counts)
     return lake
@@ -75,7 +75,7 @@ def test_made_up_names_are_counted_together_and_still_checked(spark, tmp_path, m
     puts += [message("APP1", f"AMQ.{x}", x, object_qmgr=HOSTS[x % 2]) for x in range(4, 44)]
     records = ways(world(), puts)
     records[-1] |= {"dest_qmgr": "SRV1", "channel": "TO.SRV1"}
-    lake = routed_lake(spark, tmp_path, world(), puts, SECOND)
+    lake = routed_lake(spark, tmp_path, world(), puts)
     put_rows(lake, "observed_routes", records)
     found = conform(lake, ALL_RECORDS)
     counts = {x["object_name"]: x["compared"] for x in found.by_object}

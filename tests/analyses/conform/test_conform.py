@@ -22,7 +22,7 @@ from support.estates.small_worlds import (
 )
 from support.lakes.checked import mark_checked
 from support.lakes.templates import lake_with
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import NEWEST, routed_lake
 from support.random_cases.worlds import put_rows
 from support.reference.router import Reference
 
@@ -43,7 +43,7 @@ PUTS = messages(60, "APP1", "ORDERS")
 @pytest.fixture
 def lake_of(spark, tmp_path):
     def made(model, puts, records, **others):
-        lake = routed_lake(spark, tmp_path, model, puts, SECOND)
+        lake = routed_lake(spark, tmp_path, model, puts)
         put_rows(lake, "observed_routes", records)
         for name, rows in others.items():
             put_rows(lake, name, rows)
@@ -132,7 +132,7 @@ def test_of_several_records_of_a_put_the_order_does_not_matter(spark, tmp_path):
     records.insert(4, {**records[4], "channel": "ANOTHER"})
     told = []
     for name, rows in (("as-is", records), ("turned", records[::-1])):
-        lake = routed_lake(spark, tmp_path / name, world(), PUTS, SECOND)
+        lake = routed_lake(spark, tmp_path / name, world(), PUTS)
         put_rows(lake, "observed_routes", rows)
         told.append(conform(lake, RecordFilter()).first_disagreements)
     assert told[0] == told[1]
@@ -262,7 +262,7 @@ def test_puts_that_share_one_open_are_held_as_the_lake_has_bound_them(spark, tmp
     for put in puts[::3]:
         put["bind"] = "ON_OPEN"
     records = ways(world(weight={"SRV2": 20}), [{**x, "open_id": 1} for x in puts])
-    shared = replace(SECOND, null_open_id=NullOpenId.SHARED)
+    shared = replace(NEWEST, null_open_id=NullOpenId.SHARED)
     lake = routed_lake(spark, tmp_path, world(), puts, shared)
     put_rows(lake, "observed_routes", records)
     assert [x["choices"] for x in conform(lake, RecordFilter()).shares] == [121]

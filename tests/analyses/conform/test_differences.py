@@ -5,7 +5,7 @@ from itertools import cycle
 import pytest
 from support.estates.small_worlds import alias, messages, qmgr, queue, rcvr, sender, tables
 from support.lakes.checked import mark_checked
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.conform.conform import conform
@@ -51,7 +51,7 @@ def lake(spark, tmp_path_factory):
             if host in "GHJ":
                 end = "AB"[put["put_seq"] % 2] if host != "H" else "A"
                 records.append(put | {"qmgr": host, "put_seq": None, "dest_qmgr": end})
-    lake = routed_lake(spark, tmp_path_factory.mktemp("proved"), tables(*rows), puts, SECOND)
+    lake = routed_lake(spark, tmp_path_factory.mktemp("proved"), tables(*rows), puts)
     assert main(["route", "--hops", "4", "--lake", mark_checked(lake).root, "--quiet"]) == 0
     put_rows(lake, "observed_routes", records)
     return lake

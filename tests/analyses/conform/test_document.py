@@ -3,7 +3,7 @@
 import pytest
 from support.estates.orders_worlds import ways, world
 from support.estates.small_worlds import messages
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.conform.conform import conform
@@ -17,7 +17,7 @@ def test_records_without_a_put_seq_are_matched_by_message_id(spark, tmp_path):
     records = ways(world(weight={"SRV2": 20}), puts)
     for record in records[::2]:
         record["put_seq"] = None
-    lake = routed_lake(spark, tmp_path, world(), puts, SECOND)
+    lake = routed_lake(spark, tmp_path, world(), puts)
     put_rows(lake, "observed_routes", records)
 
     document = conform(lake, RecordFilter()).to_json()

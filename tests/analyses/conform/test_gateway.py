@@ -6,7 +6,7 @@ import pytest
 from analyses.trace.reference_journeys import ReferenceJourneys
 from support.estates.small_worlds import NOON, alias, message, qmgr, queue, rcvr, tables
 from support.lakes.checked import mark_checked
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.worlds import put_rows
 
 import clwl_spark as cw
@@ -35,7 +35,7 @@ def traced_lake(spark, tmp_path, known, actual):
     real = ReferenceJourneys(actual, 4, 2)
     real.route(puts)
     traced = [x for x in real.rows if x["put_seq"] > 7 and not x["is_local"]]
-    stored = routed_lake(spark, tmp_path, known, [], SECOND)
+    stored = routed_lake(spark, tmp_path, known, [])
     put_rows(stored, "messages", puts[7:])
     put_rows(
         stored, "observed_routes", [x | {"qmgr": x["at_qmgr"], "put_seq": None} for x in traced]

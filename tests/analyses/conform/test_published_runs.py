@@ -7,7 +7,7 @@ from collections import Counter
 
 import pytest
 from support.estates.small_worlds import alias, messages, qmgr, queue, rcvr, sender, tables
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.conform.conform import conform
@@ -43,7 +43,7 @@ def lake(spark, tmp_path_factory):
             rows += [qmgr(name), rcvr(name, f"K{run}"), queue(name, "END"), shared]
             rows.append(alias(name, "PRIVATE", "SHARED"))
             puts += messages(2, name, "PRIVATE")
-    lake = routed_lake(spark, tmp_path_factory.mktemp("runs"), tables(*rows), puts, SECOND)
+    lake = routed_lake(spark, tmp_path_factory.mktemp("runs"), tables(*rows), puts)
     put_rows(lake, "observed_routes", records)
     return lake
 

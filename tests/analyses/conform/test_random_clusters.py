@@ -5,7 +5,7 @@ from collections import Counter
 from itertools import pairwise
 
 import pytest
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.hidden_worlds import FAULTS, HEALTHY, hidden_worlds
 from support.random_cases.seed import CASES
 from support.random_cases.worlds import put_rows
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.full, pytest.mark.slow]
 def test_healthy_clusters_pass_and_planted_faults_are_found(spark, tmp_path):
     kinds = [HEALTHY] * CASES + [*FAULTS] * (CASES // 4)
     tables, messages, records = hidden_worlds(1, kinds)
-    lake = routed_lake(spark, tmp_path, tables, messages, SECOND)
+    lake = routed_lake(spark, tmp_path, tables, messages)
     put_rows(lake, "observed_routes", records)
     found = conform(lake, ALL_RECORDS)
     differing = {x.qmgr for x in found.differences}

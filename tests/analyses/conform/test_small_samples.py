@@ -6,7 +6,7 @@ import random
 import pytest
 from support.estates.orders_worlds import HOSTS, ways, world
 from support.estates.small_worlds import messages
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.analyses.conform.start import initial_counters
@@ -22,7 +22,7 @@ def thresholds(spark, tmp_path, capsys):
     """Compare hosts with a split of 2:1. Return the exit code and JSON of both commands."""
 
     def run(hosts):
-        lake = routed_lake(spark, tmp_path, world(HOSTS[:2], {"SRV2": 25}), PUTS, SECOND)
+        lake = routed_lake(spark, tmp_path, world(HOSTS[:2], {"SRV2": 25}), PUTS)
         records = [x | {"dest_qmgr": y} for x, y in zip(PUTS, hosts, strict=False)]
         put_rows(lake, "observed_routes", records)
         capsys.readouterr()

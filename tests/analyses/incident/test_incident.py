@@ -17,7 +17,7 @@ from support.estates.small_worlds import (
     snapshot,
     tables,
 )
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import NEWEST, routed_lake
 
 import clwl_spark as cw
 from clwl_spark.analyses.incident.evidence import PutFilter
@@ -59,14 +59,14 @@ def lake(spark, tmp_path_factory):
         "S2", *own, *hosts, elsewhere, rcvr("SRV2", clwlwght=40), sender("APP1", "SRV1", "RETRYING")
     )
     folder = tmp_path_factory.mktemp("incident")
-    return routed_lake(spark, folder, tables(*rows), list(puts()), SECOND)
+    return routed_lake(spark, folder, tables(*rows), list(puts()))
 
 
 def study(lake, until=None, **puts):
     return investigate_incident(
         lake,
         IncidentQuestion(PutFilter("ORDERS", **puts), to_epoch_micros(SINCE), until),
-        RuleSet(SECOND),
+        RuleSet(NEWEST),
     )
 
 
@@ -141,13 +141,13 @@ def told(found):
 def test_what_cannot_be_studied_is_refused(lake):
     with pytest.raises(InputError, match="no message to NOBODY was routed"):
         investigate_incident(
-            lake, IncidentQuestion(PutFilter("NOBODY"), to_epoch_micros(SINCE)), RuleSet(SECOND)
+            lake, IncidentQuestion(PutFilter("NOBODY"), to_epoch_micros(SINCE)), RuleSet(NEWEST)
         )
     with pytest.raises(UsageError, match="--until must be later than --since"):
         study(lake, until=to_epoch_micros(SINCE))
     with pytest.raises(MissingSnapshotError, match="no snapshot covers the time before"):
         investigate_incident(
-            lake, IncidentQuestion(PutFilter("ORDERS"), to_epoch_micros(NOON)), RuleSet(SECOND)
+            lake, IncidentQuestion(PutFilter("ORDERS"), to_epoch_micros(NOON)), RuleSet(NEWEST)
         )
 
 
@@ -175,7 +175,7 @@ def gateway_lake(spark, folder, *, status=True, **changed):
     rows = [snapshot("S1", 0), *at("S1", *there, queue("SRV1", "WORK", "K"))]
     rows += [snapshot("S2", 1), *at("S2", *there, queue("SRV1", "WORK", "K", **changed))]
     put = message("APP1", "IN", put_time=SINCE + timedelta(minutes=5), bind="NOT_FIXED")
-    return cw.lake(routed_lake(spark, folder, tables(*rows), [put], SECOND).root)
+    return cw.lake(routed_lake(spark, folder, tables(*rows), [put]).root)
 
 
 def test_harm_behind_a_gateway_is_found_by_either_name_and_its_fix_works(spark, tmp_path):

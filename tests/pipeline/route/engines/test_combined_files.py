@@ -7,7 +7,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 from support.estates.small_worlds import message, qmgr, queue, rcvr, tables
-from support.lakes.waiting_worlds import SECOND, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 
 from clwl_spark.errors import LostMessagesError
 from clwl_spark.pipeline.ledger.intake.by_arrow import Split, read_with_unreadable
@@ -79,7 +79,7 @@ def streamed(spark, tmp_path):
     """A lake whose first message is routed, and eleven more wait in a file each."""
     hosts = [y for x in "BCD" for y in (rcvr(x), queue(x, "Q", "K", defbind="NOTFIXED"))]
     world = tables(qmgr("A"), rcvr("A"), *hosts)
-    lake = routed_lake(spark, tmp_path, world, [message("A", "Q", 1)], SECOND)
+    lake = routed_lake(spark, tmp_path, world, [message("A", "Q", 1)])
     (first,) = lake.read("messages").toArrow().to_pylist()
     for put_seq in range(12, 1, -1):
         rows = pa.Table.from_pylist([first | {"put_seq": put_seq}], lake.arrow_schema("messages"))
