@@ -2,8 +2,8 @@
 
 import pyarrow as pa
 
+from clwl_spark.paths.acceptance import names_put
 from clwl_spark.paths.model import Put
-from clwl_spark.pipeline.account.tolerance import names_put
 from clwl_spark.pipeline.migrations.upgrade import Upgrade
 from clwl_spark.tables import TOLERANCES
 from clwl_spark.tables import columns as c

@@ -9,7 +9,6 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import reduce
-from itertools import zip_longest
 from operator import or_
 from typing import Final
 
@@ -73,9 +72,9 @@ def store_faulty_ones_again(upgrade: Upgrade) -> None:
         return
     kept_from = first_whole_day(lake)
     heads = [head for head in snapshot_catalog(lake).valid if head.changed_tables is None]
-    ends = [head.valid_from or LAST for head in heads[1:]]
+    ends = [*(head.valid_from or LAST for head in heads[1:]), LAST]
     # No result can rest on a snapshot again once its puts have been deleted.
-    heads = [head for head, end in zip_longest(heads, ends, fillvalue=LAST) if end > kept_from]
+    heads = [head for head, end in zip(heads, ends, strict=False) if end > kept_from]
     runs = lake.in_memory(RUNS.name).to_pylist()
     uncleaned = _uncleaned_tables(lake)
     outdated = _with_outdated_plans(lake, runs, heads)
@@ -273,6 +272,6 @@ def _store_again(lake: Lake, head: SnapshotHead, cleaned: Mapping[str, pa.Table]
     )
     frames = {table: frame_from_arrow(lake.spark, rows) for table, rows in content.items()}
     written = write_topology(lake, {SNAPSHOTS.name: snapshot_frame(lake, row), **frames})
-    for table, rows in content.items():
-        require_row_count(lake, TABLES[table], written[table], rows.num_rows)
+    for table_name, rows in content.items():
+        require_row_count(lake, TABLES[table_name], written[table_name], rows.num_rows)
     return name
