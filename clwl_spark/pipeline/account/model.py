@@ -26,8 +26,8 @@ from clwl_spark.tables.timestamps import format_timestamp
 
 FIRST_HOP_ONLY: Final = Assessment(
     Verdict.UNKNOWN,
-    f"these counts cover only the first hop. `clwl route --hops {DAILY_HOPS}` or `clwl report` "
-    "shows whether messages arrive.",
+    "these counts cover only the first hop, and leave out what gateways forward. "
+    f"`clwl route --hops {DAILY_HOPS}` or `clwl daily` shows whether messages arrive.",
 )
 """The verdict of a run that has not counted final dispositions."""
 

@@ -127,9 +127,7 @@ def answer_from_account(
     questions = [find_question(name) for name in names]
     get_rule_set = inquiry.context.routed_rule_set
     answers = {}
-    with running.question_sources(
-        inquiry.lake, questions, get_rule_set, inquiry.counts, inquiry.completed
-    ) as frames:
+    with running.question_sources(inquiry.lake, questions, get_rule_set, inquiry.counts) as frames:
         for question in questions:
             result = running.run_question(frames, question, limit, inquiry.context.zone)
             result = replace(result, period=account.period)

@@ -57,7 +57,7 @@ def test_a_run_has_a_verdict_without_hops_and_when_they_are_added(lake, put, cap
     put("Q", 4, 5)
     capsys.readouterr()
     assert main(["route", "--lake", lake.tables.root]) == 0
-    assert capsys.readouterr().out.startswith("OK: 2 of 2 ")
+    assert capsys.readouterr().out.startswith("UNKNOWN: ")
     put("Q", 6)
     assert counts(lake.route(hops=2).run.to_json()) == ("harm", {"delivered": 3, "refused": 1})
     assert lake.route(hops=2).verdict == "unknown"
