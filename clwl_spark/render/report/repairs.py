@@ -101,6 +101,9 @@ def check_repair(
 def _is_met_again(network: Network, cause: RootCause, retried: Sequence[Flow]) -> bool:
     """Return whether any of the retried puts still ends with this cause."""
     faults = {ending for flow in retried for ending in flow.endings if ending.cause}
+    # Of a put that was not followed, the lake knows only that its own queue manager refused it.
+    if cause.kind == "NOT_FOLLOWED":
+        return any(ending.disposition == Disposition.REFUSED for ending in faults)
     # Match both an ending's immediate cause and its root cause (`at_root`). Either can be stored.
     return any(
         cause.stored in (ending.stored_cause, at_root(network, ending).stored_cause)

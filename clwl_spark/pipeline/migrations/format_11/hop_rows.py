@@ -90,7 +90,7 @@ def _completed_hops(lake: Lake, times: TimeRanges) -> DataFrame:
     # The releases that stored no first plan stored no endings either.
     lacks_ending = is_old & F.isnull(FIRST_PLAN_ID) & F.isnull(DISPOSITION) & F.isnotnull(ENDS)
     if not hops.where(lacks_ending).isEmpty():
-        (ending,) = ending_rows([LegEnding(_NO_ENDING)], is_expected=False)
+        (ending,) = ending_rows([LegEnding(_NO_ENDING)])
         write_endings(lake, [ending])
         filled |= {name: F.when(lacks_ending, ending[name]) for name in (*FINAL, ENDING_ID)}
 
