@@ -90,7 +90,7 @@ def test_init_makes_every_table_with_constraints_and_comments(capsys, spark, tmp
     assert (told["made"], told["there"], told["added_columns"]) == ([*TABLES], [], {})
     assert told["engine"] == "embedded"
     lake = Lake(spark, str(folder))
-    assert all(lake.rows(name) == [] for name in TABLES)
+    assert [name for name in TABLES if lake.rows(name)] == ["_clwl_properties"]
     assert DeltaTable(folder / "queues").metadata().description == QUEUES.comment
     fields = DeltaTable(folder / "queues").schema().fields
     assert {x.name: x.metadata.get("comment") for x in fields} == {

@@ -59,6 +59,7 @@ def outcomes(number):
 
 def write_run(lake, status, batch_id=0, router=ROUTER):
     row = {"run_id": uuid.uuid4().hex, "status": status, "batch_id": batch_id}
+    row["checkpoint"] = f"buckets-{router}"
     append(lake, "runs", row | {"algorithm": "v9", "router_id": router, "started_at": AT})
 
 
@@ -290,7 +291,7 @@ def test_outdated_checkpoints_of_every_operator_are_deleted_but_not_the_current_
     for name in (current, f"{prefix}-{ROUTER}", *outdated):
         checkpoint_at(lake, "messages", 0, name)
     grow_older(lake.root, 8)
-    assert {folder.name for folder in old_checkpoints([lake], WEEK)} == outdated
+    assert {folder.name for folder in old_checkpoints(lake, WEEK)} == outdated
 
 
 def test_the_tables_of_an_unfinished_run_are_left_unchanged(lake):

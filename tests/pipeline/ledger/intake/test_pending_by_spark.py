@@ -74,11 +74,11 @@ def test_rows_hidden_from_the_stream_during_planning_are_routed_once_despite_a_k
     put_rows(world.lake, "messages", third)
     assert world.route().engine == "spark"
     assert "-from-1-by-key-" in newest_run(world.lake)["checkpoint"]
-    assert old_checkpoints([world.lake], timedelta(0)) == []
+    assert old_checkpoints(world.lake, timedelta(0)) == []
     upsert(world, last)
     assert world.route().engine == "embedded"
     assert is_right(world, 4)
-    assert len(old_checkpoints([world.lake], timedelta(0))) == 2
+    assert len(old_checkpoints(world.lake, timedelta(0))) == 2
 
 
 def test_messages_whose_commits_left_the_log_are_routed(world):
