@@ -11,7 +11,7 @@ import pytest
 from deltalake import DeltaTable, write_deltalake
 from pyarrow.compute import field
 from support.estates.small_worlds import NOON, message, proxy, queue, rcvr, remote, tables, topic
-from support.lakes.waiting_worlds import FIRST, routed_lake
+from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.checks.gates.reconcile import reconcile_lake
@@ -149,7 +149,7 @@ def _reported(lake, rows=1_500_000):
 @pytest.fixture(scope="module")
 def lake(spark, tmp_path_factory):
     folder = tmp_path_factory.mktemp("outcomes") / "lake"
-    return routed_lake(spark, folder, tables(*_topology()), [*_messages()], FIRST, hops=0)
+    return routed_lake(spark, folder, tables(*_topology()), [*_messages()], hops=0)
 
 
 def _corrupt(lake, name):

@@ -362,7 +362,7 @@ def test_the_job_warns_of_a_table_that_lost_most_of_its_rows(tmp_path, monkeypat
     Path("tables").mkdir()
     for name, rows in inputs.items():
         rows.rename(columns={"qmgr": "host"}).to_csv(f"tables/{name}.csv", index=False)
-    options = "--topology tables --as-of taken --topology-map qmgr=host --lake lake"
+    options = "--topology tables --as-of taken --topology-map qmgr=host --lake lake --fail-on harm"
     assert cli.main(["daily", *options.split()]) == 0
     (warning,) = (line for line in capsys.readouterr().out.splitlines() if "previous.rows" in line)
     assert "2026-09-14T050000Z" in warning
