@@ -265,7 +265,7 @@ def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]
 
     covered_counts = counts if lake.span else puts.counts_from(lake, puts.since)
     inquiry = Inquiry(context)
-    ends = _count_endings(covered_counts, rule_set, inquiry)
+    ends = _count_endings(covered_counts, inquiry)
     unrepaired_failures = _lasting_harm(inquiry, rule_set, puts, ends)
     account = _account_of_puts(inquiry, puts, ends)
     last_day = TimeSpan(from_epoch_micros(puts.last - DAY))
@@ -316,14 +316,14 @@ def _metrics_without_puts(context: Context, counts: Counts) -> list[LakeMetric]:
     return [*arrivals, *_verdict_metrics(account)]
 
 
-def _count_endings(counts: Counts, rule_set: RuleSet, inquiry: Inquiry) -> DispositionCounts:
+def _count_endings(counts: Counts, inquiry: Inquiry) -> DispositionCounts:
     """Sum routed messages by how they end, such as delivered or dead-lettered.
 
     If the user has accepted some failures, the sums are also split by put, because --accept can
     name the put's target.
     """
     by_put = inquiry.by_put if inquiry.tolerance.values else None
-    return sum_dispositions(counts, rule_set, by_put=by_put)
+    return sum_dispositions(counts, by_put)
 
 
 def _lasting_harm(
@@ -338,7 +338,7 @@ def _lasting_harm(
     # `ends` can be reused if the covered puts are all from that last day.
     recent = ends
     if puts.recent_since != puts.first:
-        recent = _count_endings(puts.counts_from(lake, puts.recent_since), rule_set, inquiry)
+        recent = _count_endings(puts.counts_from(lake, puts.recent_since), inquiry)
     earlier = _earlier_failures(lake, rule_set, puts.newest_snapshot, puts.recent_since, puts.spans)
     failures = [
         count for part in (recent, *earlier) for count in part.counts if count.ending.is_harm
@@ -450,7 +450,7 @@ def _is_valid_snapshot(lake: Lake, snapshot_id: str) -> bool:
 
 def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
     """Return the gauges of how many messages arrive, wait or fail, and of the longest delay."""
-    # The counts are expected ones if some later hops were estimated instead of routed.
+    # The counts are expected ones if a subscription forwards copies to a choice of hosts.
     basis = {"basis": "expected" if ends.is_expected else "routed"}
     totals = ends.totals
     samples = (

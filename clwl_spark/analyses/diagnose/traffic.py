@@ -30,7 +30,7 @@ from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.pipeline.counts.applications import (
     applications_by_cause,
 )
-from clwl_spark.pipeline.counts.dispositions import DispositionCounts, sum_dispositions
+from clwl_spark.pipeline.counts.dispositions import DispositionCounts, complete_hops, sum_completed
 from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
 from clwl_spark.pipeline.counts.recount import length_class
 from clwl_spark.pipeline.events.start_commands import resolve_starts
@@ -246,8 +246,8 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
             routed = read_counts(lake).under(*snapshot_ids)
         else:
             routed = Counts.of_detail(lake, is_routed)
-        history = _with_problems(history, routed, paths, snapshot_ids, collect)
         history = replace(history, is_all_routed=not parts["not routed"])
+        history = _with_problems(history, routed, snapshot_ids, collect)
     return sum(parts.values(), Counter()), history
 
 
@@ -265,17 +265,18 @@ def _current_counts(lake: Lake, paths: Paths) -> DataFrame | None:
 
 
 def _with_problems(
-    history: History, routed: Counts, paths: Paths, snapshot_ids: Sequence[str], collect: Collect
+    history: History, routed: Counts, snapshot_ids: Sequence[str], collect: Collect
 ) -> History:
     """Return `history` with how the `routed` messages failed, and which applications put them.
 
     `snapshot_ids` are the snapshots under which they were routed. `collect` brings grouped rows to
     the driver.
     """
-    # `paths_of` returns a snapshot's paths. The open `paths` can be reused only if there is just
-    # one snapshot.
-    paths_of = None if len(snapshot_ids) > 1 else lambda _: paths
-    endings = _problems_by_ending(sum_dispositions(routed, paths.rule_set, paths_of, collect))
+    completed = complete_hops(routed)
+    # Paths that were not followed rule out no fault, so the messages are rated as if not routed.
+    if completed.unfollowed_endings:
+        return History(history.other_times)
+    endings = _problems_by_ending(sum_completed(completed, collect))
     applications = applications_by_cause(routed, *snapshot_ids) if endings else Applications()
     return replace(history, endings=endings, applications=applications)
 

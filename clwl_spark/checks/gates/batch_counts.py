@@ -76,7 +76,7 @@ def summarize(counted: pa.Table, source: TableSource) -> Summaries:
     no_rejects = {REJECTED_MESSAGES.name: source.arrow_schema(REJECTED_MESSAGES.name).empty_table()}
     counts = Counts(Lake.of(MemoryTables.over(source, no_rejects)), as_stored, NEVER)
     frames = counted_tables(counts, has_hops=has_hops)
-    frames["disposition_counts"], arrivals = disposition_counts(counts, rule_set=None)
+    frames["disposition_counts"], arrivals = disposition_counts(counts)
     return Summaries({name: to_arrow(frame) for name, frame in frames.items()}, arrivals)
 
 

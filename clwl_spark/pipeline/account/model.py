@@ -26,7 +26,7 @@ from clwl_spark.tables.timestamps import format_timestamp
 
 FIRST_HOP_ONLY: Final = Assessment(
     Verdict.UNKNOWN,
-    "these counts cover only the first hop, and leave out what gateways forward. "
+    "these counts cover only the first hop, without the puts that gateways forward. "
     f"`clwl route --hops {DAILY_HOPS}` or `clwl daily` shows whether messages arrive.",
 )
 """The verdict of a run that has not counted final dispositions."""

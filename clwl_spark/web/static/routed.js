@@ -45,7 +45,7 @@ export function routedSummary(now, subject) {
     const late = selection.totals.reduce((sum, row) => sum + row.late, 0);
     const amounts = [numberColumn("Messages", "messages"), ...(late ? [numberColumn("Of them late", "late")] : [])];
     return [
-      h("p.lead", { "data-announce": "" }, selection.is_expected && h("strong", {}, "Estimated after the first hop: "), `${counted(selection.messages, "message")} ${which}.`),
+      h("p.lead", { "data-announce": "" }, selection.is_expected && h("strong", {}, "Partly expected shares: "), `${counted(selection.messages, "message")} ${which}.`),
       h("div.figures.totals", {}, selection.totals.map((row) => figure(result(row), count(row.messages), row.state)), late > 0 && figure("of the arrivals are late", count(late))),
       table("Where they ended", [qmgrColumn("On", "final_qmgr"), column("Queue", "final_queue", (row) => row.final_queue && objectLink(row.final_queue)), resultColumn, ...amounts], selection.ends),
       !subject.qmgr && table("Senders", [...putColumns(), resultColumn, ...amounts], selection.senders),

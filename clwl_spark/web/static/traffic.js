@@ -61,7 +61,7 @@ export function trafficSummary(traffic) {
       [...ends, ["of the arrivals are late", traffic.history.progress.arrived_late], ["unreadable", unreadable, "worse"]].map(([label, messages, tone]) => messages > 1e-6 && figure(label, count(messages), tone)),
       rejected > 0 && figure("more rejected as invalid", count(rejected), "unknown")),
     h("p.source", {}, "Each subscriber's copy counts as a message. ",
-      traffic.dispositions_expected && ["Counts after the first hop are expected shares; ", h("code", {}, "clwl route --hops 8"), " routes every hop."]),
+      traffic.dispositions_expected && "Copies that a subscription forwards are counted by their expected shares."),
   ];
 }
 

@@ -29,7 +29,6 @@ from clwl_spark.pipeline.derived import restate, route_with_hops
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.route.hops.coverage import count_hops
 from clwl_spark.pipeline.route.run import RouteOptions, route
-from clwl_spark.planning.plans import RuleSet
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import HOPS, TABLES
 from clwl_spark.tables.timestamps import to_epoch_micros
@@ -271,9 +270,7 @@ def followed_as_by_the_plain_router(spark, tmp_path, worlds, null_open_id):
     assert_each_message_ends_once(rows, keys)
     assert max(row["hop"] for row in rows) == 3
     return rows, {
-        end
-        for row in count_hops(sum_dispositions(read_counts(lake), RuleSet()))
-        for end in row["ends"]
+        end for row in count_hops(sum_dispositions(read_counts(lake))) for end in row["ends"]
     }
 
 

@@ -76,7 +76,7 @@ def route(lake):
     path = lake.with_name(f"{lake.name}.csv")
     path.write_text("qmgr,put_seq,put_time,object_name\n" + "".join(rows))
     run(lake, "load", path)
-    run(lake, "route", "--hops", "0")
+    run(lake, "route")
 
 
 def ingest_incident(lake):

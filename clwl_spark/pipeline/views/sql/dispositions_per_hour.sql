@@ -69,7 +69,8 @@ counted AS (
     hour, snapshot_id, qmgr, object_type, object_name, object_qmgr,
     CASE WHEN reason = 0 THEN 'unknown' ELSE 'refused' END, reason <> 0, false,
     CASE WHEN reason = 0 THEN '' ELSE qmgr END, '', reason,
-    'NOT_FOLLOWED', '', '', 'only the first hop is known', 'run clwl route --hops 8', false,
+    'NOT_FOLLOWED', '', '', 'only the first hop is known', 'run clwl route --hops 8, or clwl daily',
+    false,
     messages, first_put, last_put,
     CASE WHEN reason = 0 THEN 'unknown' ELSE 'failed' END, CAST(NULL AS DOUBLE)
   FROM not_followed

@@ -3,6 +3,7 @@
 from collections import Counter
 
 import pytest
+from deltalake import DeltaTable
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.progress import miscounted_messages
@@ -16,8 +17,7 @@ from clwl_spark.pipeline.counts.dispositions import (
     expected_dispositions,
     sum_dispositions,
 )
-from clwl_spark.pipeline.counts.reading import read_counts
-from clwl_spark.planning.plans import RuleSet
+from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.store.lake import Lake
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
@@ -95,9 +95,9 @@ def lake(spark, tmp_path):
     return opened, Lake(spark, str(tmp_path / "lake"))
 
 
-def assert_ends_as_flows(tables, *, is_expected):
-    found = sum_dispositions(read_counts(tables), RuleSet())
-    assert (found.totals, found.is_expected) == (TOTALS, is_expected)
+def assert_ends_as_flows(tables):
+    found = sum_dispositions(read_counts(tables))
+    assert (found.totals, found.is_expected) == (TOTALS, False)
     flows = expected_dispositions(Paths(open_network(tables, "S1")), dict.fromkeys(PUTS, 1))
     assert dict(found.endings) == dict(flows.endings)
 
@@ -114,7 +114,7 @@ def assert_one_disposition_each(tables):
 def test_routed_messages_and_copies_end_as_their_traced_flows_predict(lake):
     opened, tables = lake
     opened.route(hops=3)
-    assert_ends_as_flows(tables, is_expected=False)
+    assert_ends_as_flows(tables)
     assert_one_disposition_each(tables)
     waiting = sorted((x for x in tables.rows("hops") if x["put_seq"] == 5), key=lambda x: x["hop"])
     assert [(x["ends"], x["cause_object"]) for x in waiting] == [
@@ -122,6 +122,36 @@ def test_routed_messages_and_copies_end_as_their_traced_flows_predict(lake):
         (None, "LINE"),
         ("QUEUE", None),
     ]
+
+
+@pytest.mark.core
+def test_puts_that_were_not_followed_end_as_unknown_unless_they_failed(lake, tmp_path):
+    opened, tables = lake
+    opened.route(hops=0)
+    found = sum_dispositions(read_counts(tables))
+    assert found.totals == {"refused": 1, "unknown": tables.count("outcomes") - 1}
+    assert found.assessment.verdict == "harm"
+    assert all("--hops 8" in ending.fix for ending, _ in found.endings)
+    in_view = opened.view("dispositions_per_hour").groupBy("disposition").sum("messages")
+    assert dict(map(tuple, in_view.collect())) == found.totals
+
+    (tmp_path / "more.csv").write_text(
+        "qmgr,put_seq,put_time,object_name\nAPP,20,2026-02-01T00:01:00Z,OWN\n"
+        "APP,21,2026-02-01T00:01:01Z,TYPO\n"
+    )
+    opened.route(hops=3)
+    opened.load(tmp_path / "more.csv")
+    opened.route(hops=0)
+    mixed = sum_dispositions(read_counts(tables))
+    assert mixed.totals == TOTALS + Counter(["unknown", "refused"])
+
+
+def test_a_path_whose_later_hops_are_lost_ends_as_unknown(lake):
+    opened, tables = lake
+    opened.route(hops=3)
+    DeltaTable(f"{tables.root}/hops").delete("put_seq = 1 AND hop > 1")
+    found = sum_dispositions(Counts.of_detail(Lake(tables.spark, tables.root)))
+    assert found.totals == TOTALS - Counter(["delivered"]) + Counter(["unknown"])
 
 
 @pytest.mark.quick
