@@ -85,7 +85,7 @@ def assert_bound_as_recorded(result):
     assert {x: hosts(rows, x) for x in CASES} == {x: y[-1] for x, y in CASES.items()}
     if "hop" in result.columns:
         assert {x: hosts(rows, x, 2) for x in FORWARDED} == {x: y[-1] for x, y in FORWARDED.items()}
-        journeys = ReferenceJourneys(estate(), 4, 2)
+        journeys = ReferenceJourneys(estate(), 4)
         journeys.route(PUTS)
         expected = journeys.rows
     else:

@@ -100,7 +100,7 @@ def rows_of(hops):
 
 
 def walked(world):
-    references = [ReferenceJourneys(x.tables, HOPS, 2, "own") for x in world.cases]
+    references = [ReferenceJourneys(x.tables, HOPS, "own") for x in world.cases]
     for case, reference in zip(world.cases, references, strict=True):
         for batch in case.batches:
             reference.route(batch)
@@ -123,7 +123,7 @@ def test_requests_and_replies_through_gateways_take_the_reference_paths(spark):
     rng = random.Random(SEED)
     rows = tables(*chain_of_clusters(rng))
     puts = [x for x in gateway_case(rng).messages if x["object_type"] == "QUEUE"]
-    reference = ReferenceJourneys(rows | {"snapshots": SNAPSHOTS[:1]}, HOPS, 2)
+    reference = ReferenceJourneys(rows | {"snapshots": SNAPSHOTS[:1]}, HOPS)
     reference.route(puts)
     frames = {x: frame(spark, x, y) for x, y in rows.items() if x != "snapshots"}
     topology = cw.topology(frames, name="S1", valid_from=START)

@@ -81,7 +81,7 @@ def test_every_layout_gives_the_same_rows(tmp_path, files):
         ({"queues.csv": QUEUES.replace("5", "5.5")}, "clwlrank"),
         ({"queues.csv": "qmgr;queue;cluster;maxdepth\nQM1;A;;5.000\n"}, "5000"),
         ({"channel_status.csv": "qmgr,channel,chltype,remote_qmgr,health\n"}, "health"),
-        ({"queues.csv": f"{QUEUES}QM3,CUT"}, "QM3,CUT"),
+        ({"queues.csv": f"{QUEUES}QM3,CUT"}, "Row #4"),
         ({"queues.csv": QUEUES, "channel_status.txt": "qmgr,channel\n"}, "channel_status.txt"),
         ({"queues.csv": QUEUES, "topics.xlsx": b"PK\x05\x06" + bytes(18)}, "topics.xlsx"),
         ({"queues.csv": QUEUES, "topics/part-0.json": "{}"}, "part-0.json"),

@@ -32,7 +32,7 @@ def traced_lake(spark, tmp_path, known, actual):
         message(*x, at, put_time=NOON + timedelta(seconds=at), bind="NOT_FIXED")
         for at, x in enumerate(names, 1)
     ]
-    real = ReferenceJourneys(actual, 4, 2)
+    real = ReferenceJourneys(actual, 4)
     real.route(puts)
     traced = [x for x in real.rows if x["put_seq"] > 7 and not x["is_local"]]
     stored = routed_lake(spark, tmp_path, known, [])

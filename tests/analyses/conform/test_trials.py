@@ -139,7 +139,7 @@ def traffic(rng, cluster, trial):
 def recorded_day(cluster, trial):
     """Yield each traced message, and its first hop."""
     rng, changes = random.Random(cluster), (trial.known or {}) | (trial.fault or {})
-    real = ReferenceJourneys(tables(*estate(cluster, changes)), 4, 2)
+    real = ReferenceJourneys(tables(*estate(cluster, changes)), 4)
     real.route(puts := [*traffic(rng, cluster, trial)])
     for number, rows in groupby(real.rows, lambda x: x["put_seq"]):
         hops = [x for x in rows if x["at_qmgr"][-1] in trial.traced]

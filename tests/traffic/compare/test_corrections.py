@@ -225,6 +225,7 @@ def test_markers_and_empty_exports_are_no_problem_even_in_a_retry(lake):
 @core
 def test_a_backfilled_day_is_routed_in_order_although_its_numbers_restart(lake):
     topology = {
+        "queue_managers": pd.DataFrame({"qmgr": [*"ABC"]}),
         "cluster_channels": pd.DataFrame({"qmgr": [*"ABC"], "channel": [*"ABC"], "cluster": "K"}),
         "queues": pd.DataFrame({"qmgr": [*"BC"], "queue": "Q", "qtype": "QLOCAL", "cluster": "K"}),
     }

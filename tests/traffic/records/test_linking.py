@@ -267,7 +267,7 @@ def test_a_put_that_leaves_its_feed_still_counts_if_a_gateway_recorded_it(lake, 
         f"A,{(START + timedelta(seconds=number)).isoformat()},Q,{1 + number:048x}\n"
         for number in range(3)
     ]
-    feed = (tmp_path / "feed.csv", "--feed=orders", "--period=2026-09-14")
+    feed = (tmp_path / "feed.csv", "--feed=orders", "--period=2026-09-14", "--replace")
     for delivered in (3, 1):
         feed[0].write_text(header + "".join(puts[:delivered]))
         load(*feed)
