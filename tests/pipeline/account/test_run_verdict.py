@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from support.lakes.served_lakes import serving
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -86,3 +87,30 @@ def test_following_gives_a_verdict_on_each_batch_and_on_all(lake, put):
         assert run.verdict == verdict
     runs.close()
     assert counts(totals.to_json()["run"]) == ("harm", {"delivered": 2, "refused": 1})
+
+
+@pytest.mark.core
+def test_no_reader_of_a_lake_of_first_hops_says_that_messages_arrive(lake, put, capsys, tmp_path):
+    put("Q", 3, 4)
+    lake.route(hops=0)
+
+    def printed(*words):
+        capsys.readouterr()
+        main([*words, "--lake", lake.tables.root])
+        return capsys.readouterr().out
+
+    report = ("report", "--out", str(tmp_path / "report.html"))
+    incident = ("incident", "--object", "Q", "--since", "2026-03-03")
+    for words in (report, incident):
+        document = json.loads(printed(*words, "--json"))
+        assert counts(document) == ("unknown", {"unknown": 2})
+        assert "--hops 8" in document["problems"][0]["fix"]
+    assert "--hops 8" in printed("where", "QM:1")
+    assert 'clwl_messages_arrived{basis="routed"} 0' in printed("metrics")
+    assert lake.ask("arrivals")["arrived"].sum() == 0
+
+    with serving(lake.tables.spark, lake.tables.root) as client:
+        selection = client.get("traffic/flows", kind="queue", name="Q")["selection"]
+    assert [(row["disposition"], row["messages"]) for row in selection["totals"]] == [
+        ("unknown", 2)
+    ]
