@@ -175,7 +175,7 @@ def totals_text(data: ReportData) -> str:
         for disposition, messages in dispositions.totals.items()
     ]
     if totals:
-        # Dispositions are expected if some later hops were estimated instead of routed.
+        # Dispositions are expected if a subscription forwards copies to a choice of hosts.
         kind = "Expected final" if dispositions.is_expected else "Final"
         text += f" {kind} dispositions: {', '.join(totals)}."
     if head.rejected:
