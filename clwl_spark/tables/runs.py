@@ -198,7 +198,7 @@ RUNS: Final = Table(
         Column(CUT_OFF_PATHS, "bigint", "Paths that continue beyond hop_limit", optional=True),
         text(
             "channel_handles",
-            "How long receiving channels kept their handles; null = unknown",
+            "Unused, because receiving channels always keep their handles",
             optional=True,
         ),
         text(

@@ -82,6 +82,14 @@ def test_the_next_day_equals_a_new_lake(name, expected, tmp_path):
     clwl(lake, "state", "verify")
 
 
+def test_verify_names_the_states_that_it_cannot_replay_until_a_day_is_routed(spark, tmp_path):
+    with cw.lake(unpacked("1704febb-complete", tmp_path), spark=spark) as lake:
+        lake.upgrade()
+        verified = lake.verify_state().value.to_json()
+    assert verified["differences"] == []
+    assert set(verified["untold"]) == {"SHIP", "PORT", "DEPOT1", "DEPOT2"}
+
+
 @pytest.mark.java
 def test_a_lake_of_the_first_release_continues_after_one_run_on_spark(expected, tmp_path):
     """Its routing state is only in Spark's checkpoints, one for each hop."""

@@ -1,9 +1,11 @@
 """A fault that an earlier release stored is repaired by the migration, or else is a doubt."""
 
 import shutil
+from datetime import UTC, datetime
 from itertools import count
 
 import pandas as pd
+import pyarrow as pa
 import pytest
 from compat.test_releases import RELEASES, unpacked
 from deltalake import DeltaTable
@@ -16,6 +18,7 @@ from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.reading import find_doubts
 from clwl_spark.pipeline.account.tolerance import read_tolerance
 from clwl_spark.pipeline.context import Context
+from clwl_spark.tables import STATUS_EVENTS
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -50,7 +53,9 @@ def load_day(lake, folder, day):
 def as_release(folder, version):
     """Make a lake look as if a release that stored no format had written it."""
     shutil.rmtree(folder / "_clwl_properties")
-    DeltaTable(folder / "runs").update({"versions": f"map(['clwl-spark'], ['{version}'])"})
+    versions = f"map(['clwl-spark'], ['{version}'])"
+    handles = "'kept'" if version >= "1.4" else "NULL"
+    DeltaTable(folder / "runs").update({"versions": versions, "channel_handles": handles})
 
 
 def doubts(lake, *kinds):
@@ -63,7 +68,7 @@ def progress(lake):
     return sorted(map(tuple, rows.collect()))
 
 
-def routed_lake(spark, tmp_path, change=None):
+def routed_lake(spark, tmp_path, change=None, **options):
     """Route a day. `change` is a table and the SQL for new values, as 1.6 stored them unchecked."""
     folder = tmp_path / "lake"
     lake = cw.lake(folder, create=True, spark=spark)
@@ -73,7 +78,7 @@ def routed_lake(spark, tmp_path, change=None):
     if change:
         DeltaTable(folder / change[0]).update(change[1])
     load_day(lake, tmp_path, 1)
-    lake.route(hops=4)
+    lake.route(hops=4, **options)
     return lake
 
 
@@ -152,6 +157,68 @@ def test_a_plan_that_would_now_differ_is_not_used_again(spark, tmp_path):
     assert hosts.count() == 2
 
 
+@pytest.mark.parametrize(
+    ("preferred", "lost", "hosts"),
+    [
+        ("MILL1", None, {"MILL1"}),
+        ("MILL2", "MILL1", {"MILL2"}),
+        ("ELSEWHERE", "MILL2", {"MILL1", "MILL2"}),
+    ],
+)
+def test_the_plans_of_a_workload_exit_are_checked_too(spark, tmp_path, preferred, lost, hosts):
+    exit_function = f"clwl_spark.rules.exit_examples:prefer_qmgr:{preferred}"
+    running = ("channel_status", {"status": "'RUNNING'"})
+    lake = routed_lake(spark, tmp_path, running, exit_function=exit_function)
+    if lost:
+        DeltaTable(tmp_path / "lake/route_candidates").delete(f"dest_qmgr = '{lost}'")
+    as_release(tmp_path / "lake", "1.6.0")
+    assert bool(lake.upgrade().value.notes) == bool(lost)
+
+    load_day(lake, tmp_path, 2)
+    lake.route(exit_function=exit_function)
+    outcomes = lake.table("outcomes").where("day(put_time) = 2").collect()
+    assert {outcome.dest_qmgr for outcome in outcomes} == hosts
+
+
+@pytest.mark.parametrize("fault", ["padded", "text ID"])
+def test_misread_messages_are_stale_until_they_are_restated(spark, tmp_path, fault):
+    lake = routed_lake(spark, tmp_path)
+    folder = tmp_path / "lake"
+    if fault == "padded":
+        for table in ("messages", "outcomes", "hops"):
+            DeltaTable(folder / table).update({"qmgr": "'WEB  '"})
+    else:
+        (put, *_) = lake.tables.in_memory("messages").to_pylist()
+        schema = lake.tables.arrow_schema("rejected_messages")
+        rejected = pa.Table.from_pylist([put | {"error": "BAD_MESSAGE_ID"}], schema)
+        lake.tables.append("rejected_messages", rejected)
+    as_release(folder, "1.2.0")
+    lake.upgrade()
+    assert DoubtKind.STALE in [doubt.kind for doubt in doubts(lake)]
+
+    lake.restate()
+    assert doubts(lake) == []
+    assert [outcome.qmgr for outcome in lake.table("outcomes").collect()] == ["WEB"] * 4
+    assert lake.table("rejected_messages").isEmpty()
+    assert not lake.verify_state().failed
+
+
+@pytest.mark.parametrize("status", ["RETRYING", "INACTIVE"])
+def test_events_without_an_origin_are_applied(spark, tmp_path, status):
+    lake = routed_lake(spark, tmp_path)
+    channel = {"qmgr": "WEB", "channel": "K.MILL1", "chltype": "CLUSSDR", "remote_qmgr": "MILL1"}
+    events = [
+        channel | {"at": datetime(2026, 9, 1, 7, tzinfo=UTC), "status": status},
+        channel | {"at": datetime(2026, 9, 1, 8, tzinfo=UTC), "status": "RUNNING"},
+    ]
+    lake.tables.create([STATUS_EVENTS])
+    schema = lake.tables.arrow_schema("status_events")
+    lake.tables.append("status_events", pa.Table.from_pylist(events, schema))
+    as_release(tmp_path / "lake", "1.4.0")
+    lake.restate()
+    assert progress(lake) == [(1, "arrived", 4)]
+
+
 @pytest.mark.parametrize("remedy", ["dump", "dismiss"])
 def test_a_host_that_was_retired_without_proof_is_in_doubt(spark, tmp_path, remedy):
     queue = "DEFINE QLOCAL(FLOUR) CLUSTER(K) DEFBIND(NOTFIXED)"
@@ -190,7 +257,6 @@ def test_a_channels_puts_that_count_as_messages_are_in_doubt_until_unloaded(spar
     lake.load(tmp_path / "sender.csv")
     lake.load(tmp_path / "host.csv")
     lake.route()
-    DeltaTable(tmp_path / "lake/runs").update({"channel_handles": "NULL"})
     as_release(tmp_path / "lake", "1.3.0")
     lake.upgrade()
     (doubt,) = doubts(lake)

@@ -6,12 +6,14 @@ from hashlib import sha256
 from itertools import count
 
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 from compat import release_hops, release_lake
 from compat.test_hop_migration import unpacked as unpacked_hops
 from compat.test_releases import RELEASES, unpacked
 from deltalake import write_deltalake
 from support.kills.writes import killed_after
+from support.lakes.aged import grow_older
 from support.lakes.counted_progress import stored_progress
 from support.platforms.spark_jobs import temporary_schema
 
@@ -174,6 +176,34 @@ def test_a_rejected_record_keeps_only_its_hash(tmp_path):
     assert old["file_time"]
     assert "Ann" not in str(old)
     assert (old["text"], new["text"]) == (None, None)
+
+
+def files_that_quote(text, folder):
+    """Return the suffixes of a table's data and log files that have some text."""
+
+    def content(file):
+        if file.suffix == ".parquet":
+            return str(pq.read_table(file).to_pylist())
+        return file.read_text(errors="replace")
+
+    return {file.suffix for file in folder.rglob("*.*") if text in content(file)}
+
+
+@pytest.mark.slow
+def test_maintenance_deletes_the_old_files_and_commits_with_a_rejected_text(spark, tmp_path):
+    folder = unpacked(RELEASES / "outages" / "7f4aa6f0.tar.xz", tmp_path)
+    rejects = folder / "load_rejects"
+    reject = {"file": "a.csv", "line": 2, "reason": "put_time is invalid", "text": "QM,Ann"}
+    schema = release_lake.rows(rejects).schema
+    write_deltalake(rejects, pa.Table.from_pylist([reject], schema), mode="append")
+    with cw.lake(folder, spark=spark) as lake:
+        lake.upgrade()
+        assert files_that_quote("QM,Ann", rejects) == {".parquet", ".json"}
+        for days, left in ((8, {".json"}), (23, set())):
+            grow_older(rejects, days)
+            lake.maintain()
+            assert files_that_quote("QM,Ann", rejects) == left
+        assert lake.table("load_rejects").count() == 1
 
 
 def test_an_old_default_is_not_passed_on_to_new_runs(tmp_path):

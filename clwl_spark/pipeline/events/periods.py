@@ -59,9 +59,9 @@ class Events:
 
         # Note the times of the events whose effect can depend on the next capture. After a stop,
         # it may show whether the outage has ended. After a change that names only a namelist, and
-        # so has a null cluster, it shows the clusters. Stops without an ORIGIN do not count.
+        # so has a null cluster, it shows the clusters.
         is_healthy = pc.field(c.STATUS).isin(["RUNNING", DEFAULT_STATUS])
-        stops = self._tables[STATUS_EVENTS.name].filter(pc.field(ORIGIN).is_valid() & ~is_healthy)
+        stops = self._tables[STATUS_EVENTS.name].filter(~is_healthy)
         lacks_clusters = pc.match_substring(pc.field(ATTRIBUTES), '"cluster": null')
         changes = self._tables[CONFIG_EVENTS.name].filter(lacks_clusters)
         self._unsettled = _times_of([stops, changes])

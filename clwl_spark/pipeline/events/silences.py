@@ -260,9 +260,9 @@ def _has_stops_or_qmgr_events(events: pa.Table) -> bool:
 
 def _without_start_commands(events: pa.Table) -> pa.Table:
     """Drop the events of START CHANNEL, which only enables a channel."""
-    is_command = (pc.field(ORIGIN) == Origin.COMMAND.value) & (pc.field(c.STATUS) == _RUNNING)
-    # `resolve_starts` first decides which starts are commands. Events without an origin are kept.
-    return resolve_starts(events).filter(pc.field(ORIGIN).is_null() | ~is_command)
+    is_command = pc.field(ORIGIN).isin([Origin.COMMAND.value]) & (pc.field(c.STATUS) == _RUNNING)
+    # `resolve_starts` first decides which starts are commands.
+    return resolve_starts(events).filter(~is_command)
 
 
 def _overlaps(period: Period, span: TimeSpan) -> bool:

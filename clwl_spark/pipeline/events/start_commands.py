@@ -4,7 +4,7 @@ MQ writes Channel Started for both. Only an instance's event has a connection na
 can also have lost that field. Source: SEMANTICS S5.
 
 A start's ORIGIN is what its own fields show: INSTANCE if it has a connection, COMMAND if it looks
-like a command's, and otherwise UNSTATED. It is null if it was not recorded.
+like a command's, and otherwise UNSTATED.
 """
 
 from datetime import timedelta
@@ -27,8 +27,7 @@ def resolve_starts(events: pa.Table) -> pa.Table:
     The result has the corrected `origin`. A command is dropped if its channel connects within a
     minute.
     """
-    # Without origins, there is nothing to decide.
-    if events[ORIGIN].null_count == events.num_rows:
+    if not events.num_rows:
         return events
     events = events.sort_by(AT)
     rows = events.select([*_CHANNEL, AT, c.STATUS, ORIGIN]).to_pandas()

@@ -74,7 +74,7 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
             record_change(lake, ChangeKind.STALE, stale_since, dropped_reason(snapshot_id))
 
         tables = [TABLES[name] for name in DROPPED_FROM if lake.exists(name)]
-        lake.create(tables)  # This adds the optional columns that they lack.
+        lake.create(tables)  # Another program may have created them without optional columns.
         # Quarantine it and mark it as DROPPED first, so that nothing uses what a killed drop
         # leaves.
         withdraw(lake, frozenset({snapshot_id}), DROPPED)

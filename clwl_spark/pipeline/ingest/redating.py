@@ -105,7 +105,7 @@ def _reads_as(sources: Sources, zone_name: str | None, start: datetime) -> bool:
     If so, a snapshot took its start from these files, and not from an option of the user's.
     """
     zone = parse_zone(zone_name) if zone_name else None
-    # A stored start may or may not rest on the UTC offsets that the status files show.
+    # The dumps may have been stored before the status files that show their UTC offsets arrived.
     readings = (files_time(sources, zone, by_offsets=by_offsets) for by_offsets in (True, False))
     return any(reading and reading.time == start for reading in readings)
 

@@ -107,7 +107,7 @@ def _apply_opens(lake: Lake, table: Table, new: pa.Table, stored: pa.Table) -> N
     first_put = pc.min(puts[c.PUT_TIME]).as_py()
     # The stored rows are found by their former open_id, which is in the column _OLD.
     matching_columns = {column: column for column in _PUT} | {c.OPEN_ID: _OLD}
-    # This adds the optional columns that a table lacks.
+    # Another program may have created `messages` without its optional columns.
     lake.create([table])
     # The block locks out routing, and marks its results from `first_put` on as stale.
     with changing_messages(lake, first_put, "an MQOPEN was loaded after its puts"):

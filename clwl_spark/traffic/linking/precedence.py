@@ -63,7 +63,7 @@ def prefer_records(lake: Lake, repeats: pa.Table) -> None:
 
     # The stored rows become the repeats, and the records take their place and their put_seq.
     replacements = records.join(stored.select(*_SAME), _SAME, "left_semi")
-    lake.create([MESSAGES, REPEATED_PUTS])  # A resumed load has not created them.
+    lake.create([MESSAGES, REPEATED_PUTS])
     lake.append(REPEATED_PUTS.name, stored.select(*REPEATED_PUTS.names))
     with changing_messages(lake, first_put, _REASON):
         lake.update(OBSERVED_ROUTES.name, stored.select(*_SAME, c.PUT_SEQ), matching_columns)

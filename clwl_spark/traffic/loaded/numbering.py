@@ -614,7 +614,7 @@ def _store_new_numbers(lake: Lake, tables: Sequence[Table], moved: DataFrame, si
     if moved.isEmpty():
         return
     for table in tables:
-        # This adds the optional columns that a table lacks.
+        # Another program may have created `messages` without its optional columns.
         lake.create([table])
         matching = {name: name for name in _PUT_KEY} | {c.PUT_SEQ: _OLD_PUT_SEQ}
         lake.update(table.name, moved, matching, TimeRanges.of([(since, END)]))

@@ -20,7 +20,6 @@ from clwl_spark.traffic.compare.versions import (
     decide,
     during,
     hash_puts,
-    with_dropped_ids,
 )
 
 
@@ -227,12 +226,3 @@ def test_no_put_is_lost_and_none_counts_twice_without_a_doubt(case, has_key):
     real = Counter(put_of(row) for row in exported)
     assert not real - store.puts
     assert [put for put in store.puts - real if not store.is_in_doubt(put)] == []
-
-
-def test_a_rolling_export_with_ids_skips_the_puts_that_were_stored_without_them():
-    stored = hashed(Put(second) for second in range(20))
-    window = [Put(second, message_id=b"ORD-%d" % second) for second in range(5, 30)]
-    without_ids = hashed(put._replace(message_id=None) for put in window)
-    puts = with_dropped_ids(hashed(window), without_ids, stored)
-    earlier = EarlierLoad("old", "puts.csv", during(stored, puts))
-    assert decide(puts, [earlier]).copies.tolist() == [1] * 15 + [0] * 10

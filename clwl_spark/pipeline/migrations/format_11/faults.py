@@ -14,6 +14,7 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.pipeline.ingest.gaps import Previous
 from clwl_spark.pipeline.ingest.revisions import start_of
+from clwl_spark.pipeline.migrations.format_11.runs import was_routed_before_1_4
 from clwl_spark.pipeline.migrations.upgrade import Upgrade
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -28,7 +29,6 @@ from clwl_spark.tables import (
     MESSAGES,
     OUTCOMES,
     QUEUES,
-    RUNS,
     SUBSCRIPTIONS,
     TOPICS,
 )
@@ -147,8 +147,7 @@ def _has_left(before: Previous, after: Previous, qmgr: str) -> bool:
 def record_forwarded_puts(upgrade: Upgrade) -> None:
     """Doubt each load in which a release up to 1.3 took a channel's puts for new messages."""
     lake = upgrade.lake
-    runs = lake.in_memory(RUNS.name, names=["channel_handles"])
-    if not runs["channel_handles"].null_count:  # Release 1.4 was the first to write it.
+    if not was_routed_before_1_4(lake):
         return
     # Such a put has the ID of a message that was sent to its queue manager and queue.
     sent = lake.read(OUTCOMES.name).where(~F.col(c.IS_LOCAL) & (F.hex(c.MESSAGE_ID).rlike("[^0]")))

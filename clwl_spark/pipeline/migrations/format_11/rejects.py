@@ -1,6 +1,6 @@
 """Replace the text of rejected records, which can hold a user's payload, by its hash.
 
-The earlier version of each table has the text until `clwl maintain` deletes its files.
+The earlier version of each table has the text until `clwl maintain` deletes its files and commits.
 """
 
 from datetime import UTC, datetime
@@ -10,6 +10,7 @@ from pyspark.sql import Column
 from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.migrations.upgrade import Upgrade, rewrite
+from clwl_spark.store.creation import delta_table
 from clwl_spark.tables import LOAD_PROBLEMS, LOAD_REJECTS, LOADS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import FILE, FILE_TIME, HASH, LAST_RECORD, TEXT, LoadProblem
@@ -46,6 +47,19 @@ def remove_texts(upgrade: Upgrade) -> None:
     rows = rows.withColumn(TEXT, F.lit(None).cast("string"))
     rewrite(lake, LOAD_REJECTS, rows.select(*rejects.columns))
     upgrade.note("Replaced the text of the records in load_rejects by its hash.")
+
+
+def let_logs_expire(upgrade: Upgrade) -> None:
+    """Checkpoint the Delta logs, whose statistics quote the least and greatest text of each file.
+
+    Only the commits before a checkpoint are ever deleted, and these tables may have too few to get
+    one. A log that only Spark can reach is left to Spark, which checkpoints every tenth commit.
+    """
+    lake = upgrade.lake
+    for table in (LOAD_PROBLEMS, LOAD_REJECTS):
+        is_reachable = lake.owns(table) and lake.backend.shows_files
+        if is_reachable and not lake.backend.unknown_features(table.name):
+            delta_table(lake.path(table.name)).create_checkpoint()
 
 
 def _without_values() -> Column:

@@ -4,6 +4,7 @@ Times are in microseconds. FIRST is before all times, and LAST after all.
 """
 
 import json
+import re
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -15,6 +16,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, NullOpenId
+from clwl_spark.pipeline.counts.writing import COUNT_TABLES
 from clwl_spark.pipeline.ledger.horizon import first_put_time
 from clwl_spark.pipeline.ledger.progress import BATCH, NO_BATCH
 from clwl_spark.pipeline.ledger.runs import (
@@ -65,9 +67,29 @@ def has_first_edition(run: Row) -> bool:
     return run["edition"] in (None, 1)
 
 
+def release_of(run: Row) -> tuple[int, ...]:
+    """Return the major and minor version of the release that made a run."""
+    version = dict(run["versions"] or ()).get("clwl-spark", "")
+    return tuple(map(int, re.findall(r"\d+", version)[:2]))
+
+
+def _channel_handles(run: Row) -> str | None:
+    """Return how long a run's receiving channels kept their handles; None before release 1.4.
+
+    Only the releases 1.4 to 1.7 recorded that. This one may have finished a killed batch already.
+    """
+    return "kept" if release_of(run) >= (2, 0) else run["channel_handles"]
+
+
+def was_routed_before_1_4(lake: Lake) -> bool:
+    """Return whether a release up to 1.3 made any of a lake's runs."""
+    runs = lake.in_memory(RUNS.name, names=["versions", "channel_handles"]).to_pylist()
+    return any(_channel_handles(run) is None for run in runs)
+
+
 def _has_other_hops(run: Row) -> bool:
     """Return whether a run routed hops without the handles that receiving channels keep."""
-    return bool(run[HOP_LIMIT]) and run["channel_handles"] != "kept"
+    return bool(run[HOP_LIMIT]) and _channel_handles(run) != "kept"
 
 
 def record_first_batch(upgrade: Upgrade) -> None:
@@ -121,8 +143,17 @@ def finish_killed_batch(upgrade: Upgrade) -> None:
         since = first_put_time(lake.read(OUTCOMES.name, c.RUN_ID, [last[c.RUN_ID]]))
         if since < LAST:
             record_stale(lake, [since], "an earlier release began a batch under other rules")
+    if last[HOP_LIMIT]:
+        lake.create([HOPS, *COUNT_TABLES])  # Format 6 had no counts.
     resume_killed_run(lake, with_last_run_settings(lake, route_options(upgrade.context.settings)))
     upgrade.note(f"Finished batch {last[BATCH]}, whose run had been killed.")
+
+
+def add_memory_versions(upgrade: Upgrade) -> None:
+    """Record that format 1's batches started from an empty `router_memory`, which is version 0."""
+    with _completing_runs(upgrade.lake) as runs:
+        for run in runs:
+            _fill(run, "memory_version", 0)
 
 
 def add_put_times(upgrade: Upgrade) -> None:

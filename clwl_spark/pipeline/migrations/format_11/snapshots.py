@@ -19,12 +19,13 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import TopologyError
 from clwl_spark.mq.algorithm.resolution import REQUEST
+from clwl_spark.mq.algorithm.rules import EXIT
 from clwl_spark.mq.attributes import ATTRIBUTES
 from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.pipeline.ingest.revisions import Revisions, start_of
 from clwl_spark.pipeline.migrations.format_11.faults import record_fault
 from clwl_spark.pipeline.migrations.format_11.hop_progress import first_whole_day
-from clwl_spark.pipeline.migrations.format_11.runs import has_first_edition
+from clwl_spark.pipeline.migrations.format_11.runs import has_first_edition, release_of
 from clwl_spark.pipeline.migrations.upgrade import Upgrade, require_row_count
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, snapshot_frame, write_topology
 from clwl_spark.planning.plans import Planner, RuleSet
@@ -202,9 +203,7 @@ def _with_outdated_plans(
     lake: Lake, runs: Sequence[Row], heads: Sequence[SnapshotHead]
 ) -> set[str]:
     """Return the snapshots with a stored plan whose result or routes would now be different."""
-    old_runs = [run for run in runs if _release(run) < _CURRENT_PLANS or has_first_edition(run)]
-    # The plans of a workload exit cannot be made again without it.
-    if not old_runs or any(run["exit_function"] for run in runs):
+    if not any(release_of(run) < _CURRENT_PLANS or has_first_edition(run) for run in runs):
         return set()
     planned = {name for (name,) in distinct_rows(lake.read(ROUTE_PLANS.name), c.SNAPSHOT_ID)}
     names = [head.snapshot_id for head in heads if head.snapshot_id in planned]
@@ -215,12 +214,6 @@ def _with_outdated_plans(
     return outdated
 
 
-def _release(run: Row) -> tuple[int, ...]:
-    """Return the major and minor version of the release that made a run."""
-    version = dict(run["versions"] or ()).get("clwl-spark", "")
-    return tuple(map(int, re.findall(r"\d+", version)[:2]))
-
-
 def _plan_again(lake: Lake, snapshot_ids: Sequence[str]) -> set[str]:
     """Make some snapshots' stored plans again, and return the snapshots in which any differs."""
     stored = checkpoint(lake.read(ROUTE_PLANS.name, c.SNAPSHOT_ID, snapshot_ids))
@@ -228,14 +221,22 @@ def _plan_again(lake: Lake, snapshot_ids: Sequence[str]) -> set[str]:
     planner = Planner(topology, RuleSet(lake_semantics(lake)), checkpoint)
     requests = stored.select(c.PLAN_ID, *REQUEST).fillna({c.VIA: Via.LOCAL.value})
     current = planner.plan(requests, list(ObjectType))
+    stored_candidates = lake.read(ROUTE_CANDIDATES.name)
+    # The user's workload exit is not run here. Where it eliminated a route, only the candidates are
+    # compared. The next run has the exit, and applies the rules to them again (`apply_exit`).
+    with_exit = stored_candidates.where(F.col(c.ELIMINATED_BY) == EXIT).select(c.PLAN_ID).distinct()
 
     def summary(plans: DataFrame, candidates: DataFrame) -> DataFrame:
         """Return a row for each plan and route that it can take. A failed put takes none."""
         routes = candidates.where(F.isnull(c.ELIMINATED_BY)).select(*_ROUTE).distinct()
         results = plans.select(c.PLAN_ID, c.REASON).join(routes, c.PLAN_ID, "left")
-        return results.select(c.PLAN_ID, F.xxhash64(c.REASON, *_ROUTE).alias("route"))
+        results = results.select(c.PLAN_ID, F.xxhash64(c.REASON, *_ROUTE).alias("route"))
+        offered = candidates.select(c.PLAN_ID, F.xxhash64(*_ROUTE).alias("route"))
+        return results.join(with_exit, c.PLAN_ID, "left_anti").union(
+            offered.join(with_exit, c.PLAN_ID, "left_semi")
+        )
 
-    before = summary(stored, lake.read(ROUTE_CANDIDATES.name)).distinct()
+    before = summary(stored, stored_candidates).distinct()
     after = summary(current.plans, current.candidates).distinct()
     differing = before.union(after).groupBy(c.PLAN_ID, "route").count().where(F.col("count") == 1)
     changed = stored.join(differing, c.PLAN_ID, "left_semi")

@@ -10,6 +10,7 @@ from clwl_spark.pipeline.migrations.format_11 import (
     hop_progress,
     hop_rows,
     hop_states,
+    messages,
     old_tables,
     rejects,
     runs,
@@ -33,6 +34,7 @@ STEPS: Final = (
     runs.record_first_batch,
     runs.rename_imports,
     runs.record_old_defaults,
+    runs.add_memory_versions,
     runs.add_put_times,
     runs.finish_killed_batch,
     # What earlier formats did not store.
@@ -44,10 +46,12 @@ STEPS: Final = (
     timelines.add_zones,
     acceptances.name_causes,
     rejects.remove_texts,
+    rejects.let_logs_expire,
     # The faults of earlier releases, which must not reach new results.
     snapshots.store_faulty_ones_again,
     timelines.outdate_unchecked_changes,
     timelines.outdate_ignored_events,
+    messages.outdate_misread_ones,
     faults.record_lost_hosts,
     faults.record_forwarded_puts,
     refresh_derived,

@@ -9,10 +9,11 @@ import pyarrow as pa
 
 from clwl_spark.pipeline.events.periods import snapshot_periods, stored_events
 from clwl_spark.pipeline.events.timelines import plan_timeline
+from clwl_spark.pipeline.migrations.format_11.runs import was_routed_before_1_4
 from clwl_spark.pipeline.migrations.upgrade import Upgrade
 from clwl_spark.pipeline.snapshots.clocks import OTHER_QMGRS
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CAPTURE_TIMES, EVENT_MARKS, RUNS, SNAPSHOTS, TIMELINE_GAPS
+from clwl_spark.tables import CAPTURE_TIMES, EVENT_MARKS, SNAPSHOTS, TIMELINE_GAPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.topology import TIME_ZONE, ZONES
 
@@ -52,8 +53,7 @@ def outdate_ignored_events(upgrade: Upgrade) -> None:
     if not len(events.times):
         return
     lake.create([EVENT_MARKS])  # Without this table, no timeline counts as out of date.
-    runs = lake.in_memory(RUNS.name, names=["channel_handles"])
-    if not runs["channel_handles"].null_count:  # Release 1.4 was the first to write it.
+    if not was_routed_before_1_4(lake):
         return
     with_timeline = {step.root for step in lake.steps().values()}
     ignored = [
