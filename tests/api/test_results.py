@@ -10,7 +10,7 @@ import pandas as pd
 import pytest
 
 from clwl_spark import api
-from clwl_spark.api import CheckResult, Result, answers, happened
+from clwl_spark.api import CheckResult, Result
 from clwl_spark.api.arguments import as_paths, as_text
 from clwl_spark.errors import GateError, UsageError
 from clwl_spark.settings import parse_duration
@@ -71,12 +71,6 @@ def test_a_failed_check_is_false_and_raises_its_text():
     assert not failed
     with pytest.raises(GateError, match="too few"):
         failed.raise_if_failed()
-
-
-def test_the_earlier_names_are_the_same_classes():
-    assert (answers.Explained, answers.Moved, answers.Traced, happened.Happened) == (
-        api.ExplainResult, api.WhatIfResult, api.TraceResult, api.IncidentResult,
-    )  # fmt: skip
 
 
 def test_unknown_options_and_wrong_types_are_usage_errors():

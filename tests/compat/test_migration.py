@@ -24,8 +24,9 @@ from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.migrations import runner
 from clwl_spark.pipeline.migrations.format_11 import hop_rows
 from clwl_spark.pipeline.migrations.replaced import remove_replaced
+from clwl_spark.store.format import FORMAT
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.properties import FORMAT, read_property, write_property
+from clwl_spark.store.properties import read_property, write_property
 
 pytestmark = [pytest.mark.full, pytest.mark.usefixtures("spark")]
 

@@ -389,7 +389,7 @@ def test_p15_a_key_is_forgotten_after_the_time_to_live_not_at_it(gap, expected):
     sent = [
         message("L", "Q", n, bind="ON_OPEN", open_id=1, put_time=NOON + n * gap) for n in (0, 1)
     ]
-    assert bound(sent, *hosts("A", "B")) == expected
+    assert bound(sent, *hosts("A", "B"), binding_ttl=timedelta(hours=24)) == expected
 
 
 def test_p15_bound_messages_renew_the_key():

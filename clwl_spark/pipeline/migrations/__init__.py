@@ -10,5 +10,5 @@ lake, and a reader fails. Read `runner.py` first.
 
 To add a step, write a function that takes an `Upgrade`, and list it in its migration's `STEPS`. A
 killed migration starts again from its first step, so a step must select only what it has not done.
-To add a format, raise `FORMAT` in `store/properties.py`, and list its steps in `MIGRATIONS`.
+To add a format, raise `FORMAT` in `store/format.py`, and list its steps in `MIGRATIONS`.
 """

@@ -12,14 +12,9 @@ from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.pipeline.migrations.upgrade import Upgrade
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
+from clwl_spark.store.format import FORMAT, FORMAT_PROPERTY
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.properties import (
-    FORMAT,
-    FORMAT_PROPERTY,
-    has_history,
-    read_property,
-    write_property,
-)
+from clwl_spark.store.properties import read_property, write_property
 from clwl_spark.tables import RUNS
 
 MIGRATIONS: Final = {11: "clwl_spark.pipeline.migrations.format_11.steps"}
@@ -37,7 +32,7 @@ def lake_format(lake: Lake) -> int:
     lake.known_properties.clear()  # Another process may have upgraded the lake since.
     stored = read_property(lake, FORMAT_PROPERTY)
     if stored is None:
-        if not has_history(lake):
+        if not lake.has_history():
             return FORMAT
         # A new lake's first writer stores the format before any row, perhaps only just now.
         lake.look_again()

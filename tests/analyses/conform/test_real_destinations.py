@@ -153,7 +153,7 @@ def test_a_file_is_compared_as_far_as_it_is_routed_and_until_it_is_unloaded(spar
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
         ingest(lake, tmp_path / "scripts")
         lake.load(file, keep_columns="real_destination=Host")
-        lake.route()
+        lake.route(hops=0)
         first_hops = lake.conform()
         assert (first_hops.compared, first_hops.not_compared[0]["n"]) == (PUTS, PUTS)
 

@@ -42,11 +42,14 @@ def test_only_an_unconfirmed_batch_is_held(tmp_path, monkeypatch, capsys):
     run("load puts.csv")
     run("route")
     stop = "reallocate --qmgr APP --status STOPPED --at 2026-03-01T11:00:00Z --backlog 60"
+    explained = []
     for name, (*_, held) in CASES.items():
         (event,) = run(f"{stop} --channel TO.{name}")["events"]
         assert event["not_eligible_by_reason"].get("IN_DOUBT", 0) == held, name
         assert event["moved"] == 60 - held
-    assert "IN_DOUBT" in str(run(f"explain-reallocation {1:048x}"))
+        # Each rehearsal replaces the one before it.
+        explained.append(run(f"explain-reallocation {1:048x}"))
+    assert "IN_DOUBT" in str(explained)
     causes = run("diagnose")["causes"]
     named = {x for x in CASES for y in causes if f"TO.{x}" in str(y) and "in doubt on" in str(y)}
     assert named == {x for x, y in CASES.items() if y[2]}

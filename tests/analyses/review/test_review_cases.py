@@ -238,7 +238,7 @@ def test_a_host_that_was_not_captured_keeps_the_queues_that_others_show():
     lake.ingest("in", "a")
     for file in (Path("in/more.mqsc"), *Path("in").glob("Z1S1*")):
         file.unlink()
-    lake.ingest("in", "b")
+    lake.ingest("in", "b", retire="Z1S1")
     assert lake.what_if(to="b", snapshot="a", puts={("Z1A1", "Q"): 1}).to_json()["new_harm"] == []
 
 

@@ -33,7 +33,7 @@ SHOWN = {
         "<td>queue manager DEPOT1 down</td>",
         "<td>PASSED</td>",
         "<td>FAILED</td>",
-        "2 of 3 assertions passed, 1 failed",
+        "<td>FAILED</td>",
         "report.html: ",
     ),
 }

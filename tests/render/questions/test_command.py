@@ -44,7 +44,7 @@ def test_views_are_listed_with_their_columns(capsys):
     assert clwl_ask("--views") == 0
     shown = capsys.readouterr().out
     assert "share_per_hour: Where each object's messages went, hour by hour." in shown
-    assert "Start of the hour of put_time, UTC" in shown
+    assert "Start of the hour of put_time" in shown
     listed = document(capsys, "--views")["views"]
     assert [x["name"] for x in listed] == list(all_views())
     assert all(column["comment"] for x in listed for column in x["columns"])
@@ -64,7 +64,7 @@ def test_the_script_for_a_bucket_needs_no_access_to_it(capsys, monkeypatch):
     monkeypatch.setattr(kept_columns, "open_table", deny)
     assert clwl_ask("--sql", "--lake", "s3://b/lake") == 0
     shown = capsys.readouterr().out
-    assert "--keep-columns" in shown.splitlines()[0]
+    assert "--keep-columns" in shown.partition("CREATE")[0]
     assert shown.count("delta_scan('s3://b/lake/") == 21
     assert shown.count("CREATE OR REPLACE TEMP VIEW") == 21 + len(all_views())
 

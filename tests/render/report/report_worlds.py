@@ -74,8 +74,7 @@ def seen(name: str = "APP1") -> Conformity:
     ends = {"reason": 0, "dest_qmgr": name, "channel": name, "xmitq": None}
     first = Disagreement(
         name, 6, "2026-09-14T08:00:05Z", name, ends, {**ends, "dest_qmgr": "SRV2"}, "WEIGHT",
-        f"CLWLWGHT of {name} is 25, not 50", 40, 40, 1,
-        [{"cause": "WEIGHT", "told": name, "fits": 40, "of": 40, "also": [name]}],
+        f"CLWLWGHT of {name} is 25, not 50", 40, 40,
         f"on {name}: DISPLAY CLUSQMGR(*)", candidates=[{"dest_qmgr": name, "why": name}],
     )  # fmt: skip
     own, other = {"compared": 40, "agree": 30}, {"compared": 60, "agree": 60}

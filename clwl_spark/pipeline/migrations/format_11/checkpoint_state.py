@@ -16,6 +16,7 @@ from clwl_spark.pipeline.ledger.runs import DONE, RUNNING, newest_run
 from clwl_spark.pipeline.ledger.state import PAYLOAD, VERSION, state_rows
 from clwl_spark.pipeline.migrations.upgrade import Upgrade
 from clwl_spark.routing.state import unpack_bucket_state
+from clwl_spark.spark.embedded import reads_stream_state
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.store.delta_log import Offsets
 from clwl_spark.store.lake import Lake
@@ -35,7 +36,7 @@ def copy_into_tables(upgrade: Upgrade) -> None:
     run = newest_run(lake)
     if run is None or run["memory_version"] is not None or run["messages_version"] is not None:
         return
-    if lake.is_embedded:
+    if not reads_stream_state(lake.spark):
         raise EngineError(
             f"lake {lake.root} keeps its routing state in a Spark checkpoint, which the embedded "
             f"engine cannot read. Run `{upgrade.context.command_line('upgrade')} --engine spark`"
