@@ -27,11 +27,11 @@ def test_history_moves_a_binding_that_the_change_rules_out(lake):
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
-        (NEW_PAIR_HOST, [16, 8, 30 + 16]),
+        (NEW_PAIR_HOST, [16, 8, 60 + 16]),
     ],
 )
 def test_many_recorded_opens_follow_new_hosts_and_weights(lake, change, expected):
-    """The counts are of first hops, so WEST also has the 30 of the application's handle."""
+    """WEST also has the 60 messages of the two handles that are bound to it."""
     result = lake.what_if(change, NOT_EAST, method="replay").to_json()
     found = Counter({row["dest_qmgr"]: row["after"] for row in result["by_queue_manager"]})
     assert [found["EAST"], found["NORTH"], found["WEST"]] == pytest.approx(expected, abs=1)

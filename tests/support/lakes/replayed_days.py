@@ -31,7 +31,7 @@ def fill(lake, folder, captures, puts, events=(), hops=8):
         capture.ingest(lake, folder)
     load(lake, folder, puts, events)
     if hops is not None:
-        lake.route(hops=hops or None)
+        lake.route(hops=hops)
 
 
 def build_outage_day(spark, folder):
