@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.full, pytest.mark.usefixtures("spark")]
 @pytest.mark.slow
 def test_a_users_own_monday_is_left_alone(tmp_path):
     with cw.lake(tmp_path / "lake", create=True) as lake:
-        lake.ingest(FILES / "monday/dumps", "monday")
+        lake.ingest(FILES / "monday/dumps", "monday", valid_from="2026-10-05T06:00:00Z")
         with pytest.raises(LakeStateError):
             lake.demo(tutorial=tmp_path)
 
