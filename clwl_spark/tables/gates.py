@@ -37,7 +37,12 @@ GATE_RESULTS: Final = Table(
         text("engine", "pandas, sqlite or spark"),
         Column("seconds", "double", "Time taken"),
         Column(JUDGED_AT, "timestamp", "When the validation ran"),
-        Column(SNAPSHOT_LOADED_AT, "timestamp", "loaded_at of the snapshot", optional=True),
+        Column(
+            SNAPSHOT_LOADED_AT,
+            "timestamp",
+            "loaded_at of the snapshot that was checked; null = none, or unknown",
+            optional=True,
+        ),
         text(
             DIGEST,
             "SHA-256 of the content, the gates and the release; only in a row that has a report",

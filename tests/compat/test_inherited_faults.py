@@ -18,6 +18,7 @@ from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.reading import find_doubts
 from clwl_spark.pipeline.account.tolerance import read_tolerance
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
 from clwl_spark.tables import STATUS_EVENTS
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
@@ -178,6 +179,22 @@ def test_the_plans_of_a_workload_exit_are_checked_too(spark, tmp_path, preferred
     lake.route(exit_function=exit_function)
     outcomes = lake.table("outcomes").where("day(put_time) = 2").collect()
     assert {outcome.dest_qmgr for outcome in outcomes} == hosts
+
+
+@pytest.mark.parametrize("is_stored_again", [False, True])
+def test_a_validation_without_a_version_covers_only_earlier_content(
+    spark, tmp_path, is_stored_again
+):
+    lake = routed_lake(spark, tmp_path)
+    changes = {"snapshot_loaded_at": "NULL"}
+    if is_stored_again:
+        changes["judged_at"] = "judged_at - INTERVAL '1 day'"
+    DeltaTable(tmp_path / "lake" / "gate_results").update(changes)
+    as_release(tmp_path / "lake", "1.1.0")
+    results = lake.tables.count("gate_results")
+    lake.upgrade()
+    assert bool(unchecked_snapshots(lake.tables)) == is_stored_again
+    assert lake.tables.count("gate_results") == results
 
 
 @pytest.mark.parametrize("fault", ["padded", "text ID"])

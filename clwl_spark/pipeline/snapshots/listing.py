@@ -30,7 +30,7 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import EVENT_MARKS, GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.gates import JUDGED_AT, SNAPSHOT_LOADED_AT
+from clwl_spark.tables.gates import SNAPSHOT_LOADED_AT
 from clwl_spark.tables.runs import OMITTED_HASH, OMITTED_SNAPSHOTS
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tables.topology import ADDED, CHANGE, REMOVED
@@ -197,7 +197,7 @@ def checked_snapshots(lake: TableSource) -> set[str]:
         # A validation in which a gate could not run does not count, nor one of a dropped snapshot.
         if validation["has_error_any"] or snapshot_id not in loaded_at:
             continue
-        if _has_checked_version(validation, loaded_at[snapshot_id]):
+        if validation[SNAPSHOT_LOADED_AT] == loaded_at[snapshot_id]:
             checked.add(snapshot_id)
 
     # The copy that serves the puts before the first capture has that capture's content.
@@ -209,20 +209,11 @@ def checked_snapshots(lake: TableSource) -> set[str]:
 
 def _read_validations(lake: TableSource) -> list[Row]:
     """Return a row per validation and snapshot. `has_error_any` means that a gate did not run."""
-    keys = ["validation_id", c.SNAPSHOT_ID, JUDGED_AT, SNAPSHOT_LOADED_AT]
+    keys = ["validation_id", c.SNAPSHOT_ID, SNAPSHOT_LOADED_AT]
     results = lake.in_memory(GATE_RESULTS.name, "scope", ["topology"], names=(*keys, "verdict"))
     results = results.append_column("has_error", pc.equal(results["verdict"], "ERROR"))
     validations = results.group_by(keys).aggregate([("has_error", "any")])
     return list(validations.to_pylist())
-
-
-def _has_checked_version(validation: Row, loaded_at: datetime | None) -> bool:
-    """Return whether a validation saw the content that its snapshot has had since `loaded_at`."""
-    checked_version = validation[SNAPSHOT_LOADED_AT]
-    if checked_version == loaded_at:
-        return True
-    # Without the version that was checked, the time of the validation decides.
-    return checked_version is None and validation[JUDGED_AT] >= loaded_at
 
 
 def automatic_steps(lake: TableSource) -> dict[str, str]:

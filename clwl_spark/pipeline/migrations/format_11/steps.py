@@ -16,6 +16,7 @@ from clwl_spark.pipeline.migrations.format_11 import (
     runs,
     snapshots,
     timelines,
+    validations,
 )
 from clwl_spark.pipeline.migrations.upgrade import Upgrade
 from clwl_spark.pipeline.views.frames import update_stored_views
@@ -36,6 +37,7 @@ STEPS: Final = (
     runs.record_old_defaults,
     runs.add_memory_versions,
     runs.add_put_times,
+    validations.add_checked_versions,
     runs.finish_killed_batch,
     # What earlier formats did not store.
     hop_states.merge_states,
