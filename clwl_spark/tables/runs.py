@@ -76,7 +76,7 @@ RUNS: Final = Table(
         Column(
             "edition",
             "int",
-            "Edition of the semantics that the run followed",
+            "Unused, because the semantics have only one edition",
             optional=True,
         ),
         text("router_id", "Identifies the checkpoint that belongs to this lake"),

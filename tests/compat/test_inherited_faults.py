@@ -56,7 +56,8 @@ def as_release(folder, version):
     shutil.rmtree(folder / "_clwl_properties")
     versions = f"map(['clwl-spark'], ['{version}'])"
     handles = "'kept'" if version >= "1.4" else "NULL"
-    DeltaTable(folder / "runs").update({"versions": versions, "channel_handles": handles})
+    cells = {"versions": versions, "channel_handles": handles, "edition": "2"}
+    DeltaTable(folder / "runs").update(cells)
 
 
 def doubts(lake, *kinds):

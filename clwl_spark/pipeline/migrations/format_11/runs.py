@@ -63,8 +63,11 @@ _OLD_DEFAULTS: Final = {"binding_ttl": "1d"}
 
 
 def has_first_edition(run: Row) -> bool:
-    """Return whether a run followed edition 1 of the semantics. Its column came with edition 2."""
-    return run["edition"] in (None, 1)
+    """Return whether a run followed edition 1 of the semantics.
+
+    Its column came with edition 2, and is no longer written since release 2.0.
+    """
+    return release_of(run) < (2, 0) and run["edition"] in (None, 1)
 
 
 def release_of(run: Row) -> tuple[int, ...]:
