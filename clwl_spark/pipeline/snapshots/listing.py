@@ -298,8 +298,8 @@ def omits_start_of(row: Mapping[str, Any], names: Sequence[str]) -> bool:
 
     The row stores only their number and hash, so those are compared.
     """
-    omitted_count = row.get(OMITTED_SNAPSHOTS) or 0
-    return omitted_hash(names[:omitted_count]) == row.get(OMITTED_HASH)
+    omitted_count = row[OMITTED_SNAPSHOTS] or 0
+    return omitted_hash(names[:omitted_count]) == row[OMITTED_HASH]
 
 
 def omissible(previous: Mapping[str, Any], names: Sequence[str]) -> int:
@@ -310,7 +310,7 @@ def omissible(previous: Mapping[str, Any], names: Sequence[str]) -> int:
     """
     if not omits_start_of(previous, names):
         return 0
-    omitted_count: int = previous.get(OMITTED_SNAPSHOTS) or 0
+    omitted_count: int = previous[OMITTED_SNAPSHOTS] or 0
     agreements = map(eq, previous[_LISTED] or (), names[omitted_count:])
     agreeing_count: int = sum(takewhile(bool, agreements))  # Up to the first name that differs.
     most_omissible = max(len(names) - ALWAYS_LISTED, 0)
@@ -416,7 +416,7 @@ def _omitted_by_catalog(lake: Lake, run: Mapping[str, Any]) -> Sequence[str] | N
 
     They are taken from the current snapshots. The result is None if those no longer match.
     """
-    if not run.get(OMITTED_SNAPSHOTS):
+    if not run[OMITTED_SNAPSHOTS]:
         return ()
     names = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
     return names[: run[OMITTED_SNAPSHOTS]] if omits_start_of(run, names) else None
