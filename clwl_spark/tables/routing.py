@@ -183,7 +183,8 @@ ROUTE_PLANS: Final = Table(
         ),
         text(
             c.FAILED_STEP,
-            f"Step that failed, if reason is not 0: {', '.join(v.FailedStep)}",
+            f"Step that failed, if reason is not 0: {', '.join(v.FailedStep)}; null = none, "
+            "or unknown",
             optional=True,
         ),
         text(
