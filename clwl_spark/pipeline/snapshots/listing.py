@@ -299,7 +299,7 @@ def omits_start_of(row: Mapping[str, Any], names: Sequence[str]) -> bool:
     The row stores only their number and hash, so those are compared.
     """
     omitted_count = row[OMITTED_SNAPSHOTS] or 0
-    return omitted_hash(names[:omitted_count]) == row[OMITTED_HASH]
+    return bool(omitted_hash(names[:omitted_count]) == row[OMITTED_HASH])
 
 
 def omissible(previous: Mapping[str, Any], names: Sequence[str]) -> int:
