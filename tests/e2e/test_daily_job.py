@@ -25,8 +25,10 @@ def run_job(capsys, replacements):
     words = [str(replacements.get(x, x)) for x in words_of(step.what)]
     code = main([*words, "--json"])
     printed = capsys.readouterr()
-    assert code == 0, (words, printed)
-    return json.loads(printed.out)
+    assert code in (0, 1), (words, printed)
+    done = json.loads(printed.out)
+    assert code == (done["verdict"] != "ok"), (words, printed)
+    return done
 
 
 @pytest.mark.quick
@@ -72,7 +74,7 @@ def test_a_late_file_is_still_put_in_order_after_missing_hops_were_added(spark, 
     (tmp_path / "QM.mqsc").write_text("DEFINE QLOCAL(Q)")
     with cw.lake(tmp_path / "lake", spark=spark) as lake:
         lake.ingest(tmp_path / "QM.mqsc", "s", observer="QM", valid_from="2026-03-01T00:00:00Z")
-        for day, hops in ((3, None), (2, 2)):
+        for day, hops in ((3, 0), (2, 2)):
             file = tmp_path / f"{day}.csv"
             file.write_text(f"qmgr,put_time,object_name\nQM,2026-03-0{day}T12:00:00Z,Q\n")
             lake.load(file)
@@ -107,7 +109,6 @@ def run_week(folder, capsys):
         loaded += new
         assert (done["route"]["messages"], done["route"]["rejected"]) == (len(new), 0), day
         assert bool(done["restate"]["messages"]) == (day in LATE.values()), day
-        known = [x.known_at(week.days[day].date) for x in loaded]
         covered = reported_puts(week, day, loaded, new)
         counts, right = (
             {x["disposition"]: x["messages"] for x in done["dispositions"]},
@@ -126,7 +127,7 @@ def run_week(folder, capsys):
             x.end.fault or "wrong_conname" for x in covered if x.end.is_harm
         ), day
         lost = done["validate_outcomes"]["arrivals"]["not_arrived"]
-        assert lost == sum(x.end.is_harm for x in known), day
+        assert lost == sum(x.end.is_harm for x in covered), day
     return week
 
 

@@ -115,7 +115,9 @@ def unreported_changes(lake: Lake) -> Changes:
         return _last_reported(reports, runs)
 
     changed_times = [entry["since"] for entry in new_entries]
-    since = min([*changed_times, *_first_puts(new_runs)], default=None)
+    # A restatement has written an entry, because it routes more puts than it changes.
+    first_routed = _first_puts([run for run in new_runs if not run[RESTATES]])
+    since = min([*changed_times, *first_routed], default=None)
     # Doubts that were found after the last job are new. The first report is not from a job but from
     # `open_journal`, and a lake's first job treats no doubt as new.
     last_job = last_report["recorded_at"] if len(reports) > 1 else None
