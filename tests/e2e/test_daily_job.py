@@ -83,14 +83,18 @@ def test_a_late_file_is_still_put_in_order_after_missing_hops_were_added(spark, 
         assert [x.put_seq for x in lake.table("hops").orderBy("put_time").collect()] == [1, 2]
 
 
+def start_of_bucket(time):
+    return time.replace(minute=time.minute // 10 * 10, second=0, microsecond=0)
+
+
 def reported_puts(week, day, loaded, new):
-    """Return the puts of a job's verdict. It goes back to restated days and to waits that ended."""
+    """Return the puts of a job's verdict. It goes back to late puts and to waits that ended."""
     today = week.days[day].date
     yesterday = today - timedelta(days=1)
-    starts = [put.time.replace(hour=0, minute=0) for put in new]
+    starts = [put.time for put in new]
     released = [put for put in loaded if put.known_at(yesterday) != put.known_at(today)]
-    starts += [put.time.replace(minute=put.time.minute // 10 * 10) for put in released]
-    since = min(starts).replace(second=0, microsecond=0)
+    starts += [start_of_bucket(put.time) for put in released]
+    since = min(starts)
     return [put.known_at(today) for put in loaded if put.time >= since]
 
 

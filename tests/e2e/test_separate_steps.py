@@ -117,6 +117,29 @@ def test_tables_give_the_jobs_results_and_the_last_step_fails_a_bad_day(lake, sp
         assert stored[name] == expected[name], name
 
 
+@pytest.mark.core
+def test_old_dumps_that_are_ingested_again_without_their_name_keep_their_time(lake):
+    dumps = write_dumps(0)
+    lake.ingest(dumps, "monday")
+    lake.ingest(dumps)
+    assert len({row["valid_from"] for row in lake.tables.rows("snapshots")}) == 1
+
+
+@pytest.mark.core
+def test_a_late_row_does_not_bring_back_the_failures_of_the_evening_before(lake):
+    def job(day, *puts):
+        rows = pd.DataFrame(puts, columns=["put_time", "object_name"]).assign(qmgr="SHOP")
+        period = at(day, 12).date()
+        return lake.daily(records=rows, feed="f", period=period, time_zone="America/New_York")
+
+    lake.ingest(write_dumps(0), time_zone="America/New_York")
+    # At 02:00 UTC, it is still the day before in New York.
+    assert job(0, (at(1, 2), "TYPO")).verdict == "harm"
+    assert job(1, (at(1, 15), "ORDERS")).verdict == "ok"
+    rerun = job(1, (at(1, 14), "ORDERS"), (at(1, 15), "ORDERS"))
+    assert (rerun.verdict, rerun.progress["arrived"]) == ("ok", 2)
+
+
 def limits(lake):
     return [
         run["hop_limit"] or 0

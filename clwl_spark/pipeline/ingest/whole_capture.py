@@ -136,6 +136,8 @@ def _read_capture(
     if options.kept_status:
         readings = [*options.kept_status.readings, *readings]
     content = read_snapshot(readings, revisions.name)
+    if options.is_named_by_content and not options.valid_from:
+        start = _start_of_repeat(revisions, sources, content, options, start)
 
     # Find the queue managers that are missing, and read again with their last known definitions.
     search = _gap_search(revisions, content.tables, files, start.time, policy)
@@ -152,6 +154,29 @@ def _read_capture(
     to_check = replace(content, rejects=rejects_of_files)
     ingest.require_usable(to_check, sources, earlier_id=None, strict=options.strict)
     return _ParsedCapture(content, start, captures, notes)
+
+
+def _start_of_repeat(
+    revisions: Revisions,
+    sources: Sources,
+    content: SnapshotContent,
+    options: ingest.IngestSettings,
+    start: Start,
+) -> Start:
+    """Return the files' own time if a snapshot of another name has it, with the same content.
+
+    Otherwise return `start`. A repeat that started now would put the old configuration in place of
+    all later captures.
+    """
+    captured = files_time(sources, options.zone)
+    if captured is None or captured.time >= start.time:
+        return start
+    twin = revisions.valid_from(captured.time)
+    if twin is None:
+        return start
+    tables = ingest.with_empty_captures(content, sources).tables
+    is_changed = inspect_tables(revisions.lake, twin.snapshot_id, tables).changed_content
+    return start if is_changed else captured
 
 
 def _store_parsed(

@@ -6,6 +6,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from deltalake import DeltaTable
 from support.lakes.checked import mark_checked
 from support.lakes.damaged_lakes import lose_newest_commit, restore, tables
 from support.lakes.routed import Routed
@@ -58,6 +59,8 @@ def test_repair_restores_tables_that_lost_different_batches(lake: Lake, routed: 
 
 def test_repair_fails_with_other_options_than_the_batch_had(lake: Lake) -> None:
     lose_newest_commit(lake, "outcomes")
+    # A repair uses the recorded value, so only an unknown one can be wrong.
+    DeltaTable(lake.path("runs")).update({"binding_ttl": "NULL"})
     before = tables(lake)
     remedy = r"gave different results .*binding_ttl, exit and message_exit"
     with pytest.raises(LakeStateError, match=remedy):
