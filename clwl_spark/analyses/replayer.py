@@ -76,8 +76,10 @@ class Replayer:
         history.
         """
         # The check needs a shuffle, which is wasted on a lake without duplicates.
-        has_none = rejected_duplicates(lake).isEmpty()
-        duplicates = Duplicates.KEEP if has_none else lake_duplicates(lake)
+        duplicates = Duplicates.KEEP
+        if not rejected_duplicates(lake).isEmpty():
+            is_by_key = lake_duplicates(lake) == Duplicates.REJECT
+            duplicates = Duplicates.REJECT if is_by_key else Duplicates.BY_ID
         router = replace(self.router, options=replace(self.router.options, duplicates=duplicates))
         state = None if midnight is None else _states_at(lake, midnight)
         return replace(self, router=router, state=state)

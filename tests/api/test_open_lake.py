@@ -127,14 +127,13 @@ def test_errors_are_the_package_s(lake, tmp_path):
 @pytest.mark.full
 def test_a_what_if_leaves_out_the_copies_that_the_lake_has_set_aside(spark, tmp_path):
     lake = lake_with(spark, tmp_path)
-
-    def outcomes_after_adding(tables):
-        for name, rows in tables.items():
-            put_rows(lake, name, rows)
-        opened = cw.lake(lake.root, settings={"state_partitions": 1})
-        return opened.what_if("STOP CHANNEL(TO.QM2) ON GATE").to_json()["outcomes"]["before"]
-
-    outcomes = outcomes_after_adding({**WORLD, "messages": PUTS})
-    assert outcomes >= len(PUTS)
     copies = [{**x, "error": "DUPLICATE"} for x in PUTS[:3]]
-    assert outcomes_after_adding({"messages": PUTS[:3], "rejected_messages": copies}) == outcomes
+    for name, rows in {
+        **WORLD,
+        "messages": [*PUTS, *PUTS[:3]],
+        "rejected_messages": copies,
+    }.items():
+        put_rows(lake, name, rows)
+    opened = cw.lake(lake.root, settings={"state_partitions": 1})
+    found = opened.what_if("STOP CHANNEL(TO.QM2) ON GATE")
+    assert f"of {len(PUTS)} outcomes" in found.summary

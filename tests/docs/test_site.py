@@ -77,7 +77,7 @@ def test_the_python_reference_has_each_export_with_its_signature(made):
     methods = [x for x, y in vars(cw.OpenLake).items() if callable(y) and x[0] != "_"]
     assert named(page, methods, "\nOpenLake.{0}(") == []
     assert "OpenLake.diff(before: str, after: str) -> Result[SnapshotDiff]" in page
-    assert "    state: DataFrame | None = None,\n    return_state: bool = False,\n" in page
+    assert "    state: DataFrame = None,\n    return_state: bool = False,\n" in page
 
 
 def test_guides_templates_and_messages_use_the_daily_hop_limit():

@@ -144,7 +144,7 @@ def test_what_is_not_there_or_no_text_is_refused(tmp_path):
     assert problems_of(tmp_path)[0].startswith(f"{tmp_path}:1:1: cannot be read: Is a directory")
     zero = problems_of(Path("/dev/zero"))[0]
     assert zero.startswith("/dev/zero:1:1: cannot be read: it is a pipe or a device")
-    (tmp_path / "binary.yml").write_bytes(bytes(range(1, 32)))  # A first zero would mean UTF-16.
+    (tmp_path / "binary.yml").write_bytes(bytes(reversed(range(32))))  # A first zero means UTF-16.
     assert "binary data" in problems_of(tmp_path)[0]
 
 
