@@ -11,7 +11,7 @@ import pytest
 from compat import release_hops, release_lake
 from compat.test_hop_migration import unpacked as unpacked_hops
 from compat.test_releases import RELEASES, unpacked
-from deltalake import DeltaTable, write_deltalake
+from deltalake import write_deltalake
 from support.kills.writes import killed_after
 from support.lakes.aged import grow_older
 from support.lakes.counted_progress import stored_progress
@@ -89,15 +89,6 @@ def test_a_lake_of_a_later_release_is_neither_read_nor_written(spark, tmp_path):
             with pytest.raises(LakeFormatError, match="later one"):
                 command()
         assert files_of(tmp_path) == files
-
-
-def test_a_lake_from_before_the_first_release_is_refused_and_unchanged(spark, tmp_path):
-    folder = unpacked(RELEASES / "4e7bed54.tar.xz", tmp_path)
-    DeltaTable(folder / "runs").update({"router_id": "'0af'"})
-    files = files_of(folder)
-    with cw.lake(folder, spark=spark) as lake, pytest.raises(LakeFormatError):
-        lake.upgrade()
-    assert files_of(folder) == files
 
 
 def test_a_users_own_tables_are_not_taken_for_an_old_lake(spark, tmp_path):

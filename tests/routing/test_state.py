@@ -83,7 +83,7 @@ def test_the_bucket_of_a_queue_manager_is_the_same_for_ever() -> None:
     assert bucket_for_qmgr("QM1", 0) == "QM1"
 
 
-@pytest.mark.parametrize(("router_id", "buckets"), [("256-0af", 256), ("0-0af", 0)])
+@pytest.mark.parametrize(("router_id", "buckets"), [("256-0af", 256), ("0af", 0), ("0-0af", 0)])
 def test_a_checkpoint_says_how_many_buckets_it_has(router_id: str, buckets: int) -> None:
     now = datetime.now(UTC)
     assert Run("R", 0, (), Algorithm.V9, router_id, now).buckets == buckets

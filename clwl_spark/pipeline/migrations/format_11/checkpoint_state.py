@@ -42,7 +42,9 @@ def copy_into_tables(upgrade: Upgrade) -> None:
             f"engine cannot read. Run `{upgrade.context.command_line('upgrade')} --engine spark`"
         )
 
-    name = f"buckets-{run['router_id']}"
+    # A router ID starts with its number of buckets and a dash, except in the very first lakes.
+    router_id = run["router_id"]
+    name = f"buckets-{router_id}" if "-" in router_id else f"route-{router_id}"
     folder = join_path(lake.checkpoint_root, name)
     offsets = Offsets(folder, lake.backend.session_for(lake.checkpoint_root))
     # A kill can come after the run was marked DONE, but before Spark committed its state.

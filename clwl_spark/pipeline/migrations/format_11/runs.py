@@ -14,7 +14,6 @@ from typing import Any, Final
 import pyarrow as pa
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import LakeFormatError
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, NullOpenId
 from clwl_spark.pipeline.counts.writing import COUNT_TABLES
@@ -94,20 +93,6 @@ def was_routed_before_1_4(lake: Lake) -> bool:
 def _has_other_hops(run: Row) -> bool:
     """Return whether a run routed hops without the handles that receiving channels keep."""
     return bool(run[HOP_LIMIT]) and _channel_handles(run) != "kept"
-
-
-def require_buckets(upgrade: Upgrade) -> None:
-    """Raise `LakeFormatError` if the router ID does not start with its number of buckets.
-
-    Only development builds before release 1.0 wrote such an ID. It cannot be replaced, because the
-    lake's transactions and checkpoints are named after it.
-    """
-    run = newest_run(upgrade.lake)
-    if run is not None and "-" not in run["router_id"]:
-        raise LakeFormatError(
-            f"lake {upgrade.lake.root} was routed by a development build before release 1.0, and "
-            "cannot be upgraded. Keep using release 1.7 for it, or load its inputs into a new lake"
-        )
 
 
 def record_first_batch(upgrade: Upgrade) -> None:

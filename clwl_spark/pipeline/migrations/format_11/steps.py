@@ -29,7 +29,6 @@ def refresh_derived(upgrade: Upgrade) -> None:
 
 
 STEPS: Final = (
-    runs.require_buckets,
     old_tables.add_columns,
     # Routing must be able to continue, so that a killed batch can be finished before rows change.
     checkpoint_state.copy_into_tables,
