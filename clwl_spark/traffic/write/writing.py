@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime, timedelta
 from functools import reduce
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 from pyspark.sql import DataFrame
@@ -278,11 +278,23 @@ def with_load_id(rows: pa.Table, load_id: str) -> pa.Table:
     return rows.set_column(index, loading.LOAD_ID, pa.chunked_array(chunks, pa.string()))
 
 
+class DatedRejects(NamedTuple):
+    """The rejects of a load, and by file name the time of each file's last valid record."""
+
+    rows: Sequence[LoadReject]
+    file_times: Mapping[str, datetime]
+
+    @classmethod
+    def of(cls, rejects: Sequence[LoadReject], files: Sequence[LoadFile]) -> "DatedRejects":
+        """Date rejects by all files of their load, which may be stored in several writes."""
+        return cls(rejects, {file.name: file.times.last for file in files if file.times})
+
+
 def write_load(
     lake: Lake,
     files: Sequence[LoadFile],
     tables: Mapping[str, pa.Table | CountedFrame],
-    rejects: Sequence[LoadReject],
+    rejects: DatedRejects,
     synthetic: SyntheticPuts = _NOT_DERIVED,
     split: Sequence[Row] = (),
 ) -> None:
@@ -304,8 +316,7 @@ def write_load(
 
     _store_closes_of(lake, files)
     _write_loads(lake, load_rows, pending=table_names)
-    file_times = {file.name: file.times.last for file in files if file.times}
-    write_rejects(lake, rejects, file_times, transaction)
+    write_rejects(lake, rejects.rows, rejects.file_times, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):
         _delete_counts(lake, split)
 
