@@ -32,6 +32,8 @@ def stored(lake):
     for table in ("messages", "repeated_puts", "loads", "load_rejects", "load_problems"):
         frame = lake.tables.in_memory(table).to_pandas()
         frame = frame.drop(columns=["loaded_at", "unloaded_at", "transaction_id"], errors="ignore")
+        if table == "load_rejects":  # A file that cannot be read at all has the time of its load.
+            frame["file_time"] = frame["file_time"].where(frame["line"] > 0)
         rows[table] = sorted(map(repr, frame.to_dict("records")))
     return rows
 
