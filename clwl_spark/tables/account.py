@@ -25,6 +25,22 @@ STORED_DOUBTS: Final = Table(
     ),
 )
 
+STORED_COVERAGE: Final = Table(
+    "_clwl_coverage",
+    "One row per period that a source covers, and per hole, as of the last job. Query the view "
+    "coverage instead",
+    (
+        text(c.KIND, "feed, definitions or status"),
+        text(c.SOURCE, "Name of the feed or queue manager; blank = all sources of this kind"),
+        Column("since", "timestamp", "Start of the period"),
+        Column("until", "timestamp", "End of the period, exclusive; null = it has not ended"),
+        Column("is_covered", "boolean", "False = a hole"),
+        text("doubt", "For a hole, the kind of doubt that it gives"),
+        text("reason", "For a hole, what is missing"),
+        text("remedy", "For a hole, what fills it"),
+    ),
+)
+
 JOB_JOURNAL: Final = Table(
     "job_journal",
     "One row per change of stored results outside a run, and per verdict of the daily job. It "

@@ -1,0 +1,21 @@
+"""Derive the periods and holes of all of a lake's sources."""
+
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.coverage.periods import SourcePeriod, join_periods
+
+Deriver = Callable[[Context], Iterable[SourcePeriod]]
+"""Yields the periods of one kind of source, for all time. It reads only small tables."""
+
+DERIVERS: Final[tuple[Deriver, ...]] = (
+    # Feeds:
+    # Definitions and status:
+)
+
+
+def read_coverage(context: Context) -> list[SourcePeriod]:
+    """Return the periods of all sources for all time, by kind, source and start."""
+    whole = context.for_all_time()
+    return join_periods(period for derive in DERIVERS for period in derive(whole))
