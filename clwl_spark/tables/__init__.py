@@ -5,7 +5,7 @@ Source: CONTRACT.md. Columns that the contract does not name are additions of th
 
 from typing import Final
 
-from clwl_spark.tables.account import JOB_JOURNAL, STORED_DOUBTS, TOLERANCES
+from clwl_spark.tables.account import JOB_JOURNAL, STORED_COVERAGE, STORED_DOUBTS, TOLERANCES
 from clwl_spark.tables.administration import (
     ACTIONS,
     APPLICATION_STATUS,
@@ -164,6 +164,7 @@ __all__ = [
     "SNAPSHOT_RESETS",
     "STATUS_EVENTS",
     "STATUS_TABLES",
+    "STORED_COVERAGE",
     "STORED_DOUBTS",
     "SUBSCRIPTIONS",
     "SWITCHED_MESSAGES",
@@ -254,6 +255,7 @@ TABLES: Final[dict[str, Table]] = {
         COUNT_MARKS,
         *HELD_TABLES,
         STORED_DOUBTS,
+        STORED_COVERAGE,
         JOB_JOURNAL,
         TOLERANCES,
         XMITQ_LINKS,
