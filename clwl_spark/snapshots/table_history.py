@@ -2,10 +2,9 @@
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from datetime import UTC, datetime, timedelta, tzinfo
-from itertools import pairwise
-from typing import Final, NamedTuple
+from collections.abc import Collection, Iterable, Iterator
+from datetime import UTC, datetime, tzinfo
+from typing import NamedTuple
 
 import numpy as np
 import pyarrow as pa
@@ -17,7 +16,6 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import InputError
 from clwl_spark.snapshots.from_frames import UserTable
 from clwl_spark.snapshots.table_columns import AS_OF
-from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.snapshots.table_values import InvalidRow, clean_rows
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
@@ -26,8 +24,6 @@ from clwl_spark.tables.timestamps import format_timestamp
 
 _Spelling = str | datetime | None
 """A value of the time column. Several can stand for the same time."""
-_ONE_EXPORT: Final = timedelta(seconds=45)
-"""Times that are closer than this can be those of one export. Polls come a minute apart or more."""
 
 
 class _Group(NamedTuple):
@@ -95,29 +91,7 @@ class TableHistory:
         for time in sorted(times, key=format_timestamp):
             captures[time] = rows.slice(offset, counts[format_timestamp(time)])
             offset += captures[time].num_rows
-        if not self.invalid:
-            self._require_whole_captures(captures)
         return captures
-
-    def _require_whole_captures(self, captures: Mapping[datetime, pa.Table]) -> None:
-        """Raise if each row or queue manager seems to have its own time.
-
-        Each part of such an export would replace the one before, and so end its outages.
-        """
-        table = self._table.table
-        keys = [key for key in table.keys if key != c.SNAPSHOT_ID]
-        for earlier, later in pairwise(sorted(self._groups)):
-            if not (earlier in captures and later in captures):
-                continue
-            is_one_export = later - earlier < _ONE_EXPORT
-            if is_one_export and _are_disjoint(captures[earlier], captures[later], keys):
-                raise InputError(
-                    f"table '{table.name}' has entirely different rows at "
-                    f"{format_timestamp(earlier)} and at {format_timestamp(later)}, but each time "
-                    "must have the whole table; nothing was written. Give all rows of one export "
-                    "the same time, such as its full hour. If the earlier rows really were gone, "
-                    "add a row that has only a time between the two"
-                )
 
     def _texts_at(self, spellings: Collection[_Spelling]) -> pa.Table:
         texts = self._table.texts
@@ -134,13 +108,6 @@ class TableHistory:
                     f"{format_timestamp(time)} were read; nothing was written. Try again when its "
                     "export has finished. If its time column is the current time, leave that out"
                 )
-
-
-def _are_disjoint(earlier: pa.Table, later: pa.Table, columns: list[str]) -> bool:
-    """Return whether two captures both have rows, but none that are equal in some columns."""
-    if not (earlier.num_rows and later.num_rows):
-        return False
-    return set(column_tuples(earlier, *columns)).isdisjoint(column_tuples(later, *columns))
 
 
 def _parse_time(spelling: _Spelling) -> datetime:

@@ -248,21 +248,6 @@ def test_a_deleted_last_time_of_a_table_gets_a_note(ingest):
 
 
 @pytest.mark.core
-def test_an_export_whose_rows_have_their_own_times_is_rejected(lake, ingest):
-    down = status("STOPPED")
-    by_row = down.assign(taken=[at(8), at(8) + timedelta(seconds=2)])
-    with pytest.raises(InputError, match="the whole table"):
-        ingest(tables() | {"channel_status": by_row}, as_of="taken")
-    assert lake.snapshots().empty
-
-    # One outage can follow another, at the next poll or after a stated end.
-    successive = down.assign(taken=[at(7), at(7) + timedelta(minutes=1)])
-    ends = pd.DataFrame({"taken": [at(7.5), at(8) + timedelta(seconds=1)]})
-    ingest(tables() | {"channel_status": pd.concat([successive, by_row, ends])}, as_of="taken")
-    assert states(lake)[24] == (False, "STOPPED")
-
-
-@pytest.mark.core
 @pytest.mark.parametrize(
     "polled", [["RUNNING"] * 3, pytest.param(["RETRYING", "RUNNING"] * 4, marks=pytest.mark.slow)]
 )
