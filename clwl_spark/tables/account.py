@@ -59,6 +59,13 @@ JOB_JOURNAL: Final = Table(
             "If REPORTED: keys of the causes that were not accepted; null = unknown",
             optional=True,
         ),
+        text("load_id", "If REPORTED: the job's FEED@PERIOD; null = it had none", optional=True),
+        text(
+            "problems",
+            "If REPORTED: JSON with the messages that failed or waited, by day, from the day of "
+            "`since` on; null = they were not counted",
+            optional=True,
+        ),
     ),
 )
 
