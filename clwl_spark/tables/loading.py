@@ -314,7 +314,8 @@ STATUS_EVENTS: Final = Table(
         text(c.SOURCE, "Source of the record"),
         text(
             ORIGIN,
-            "What issued it: a channel INSTANCE, a COMMAND, the QMGR, or UNSTATED",
+            "What issued it: a channel INSTANCE, a COMMAND, the QMGR, a monitor's SCRAPE, or "
+            "UNSTATED",
             optional=True,
         ),
     ),

@@ -9,7 +9,7 @@ CHSTATUS"; ibm-messaging/mq-golang (`mqmetric`) and mq-metric-samples (`mq_otel`
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -32,6 +32,7 @@ from clwl_spark.mq.traffic.records import (
     parse_count,
     parse_local_time,
 )
+from clwl_spark.mq.traffic.scraped_status import STATUS_METRICS, status_records
 from clwl_spark.mq.traffic.spans import EPOCH, otlp_attributes, otlp_time
 
 READINGS = "counter_readings"
@@ -98,11 +99,13 @@ _SECONDS: Final = 10**11
 """Smaller timestamps are seconds since 1970, as in OpenMetrics. Larger ones are milliseconds."""
 _MAX_SAMPLE_TEXT: Final = 60
 
-OTHERS: Final = SkippedRecord("metric other than cluster-sender messages or queue puts")
+OTHERS: Final = SkippedRecord(
+    "metric other than channel status, cluster-sender messages or queue puts"
+)
 
 
 def metric_items(text: str) -> Items:
-    """Yield the line and the row or error of each message counter in Prometheus text.
+    """Yield the line and the row or error of each counter and status in Prometheus text.
 
     A sample looks like `ibmmq_channel_messages{channel="TO.QM2",type="CLUSSDR"} 42`. Metrics with
     other names are reported once, as skipped.
@@ -122,11 +125,12 @@ def metric_items(text: str) -> Items:
             continue
         before_labels, _, _ = sample.partition("{")
         name = next(iter(before_labels.split(maxsplit=1)), "")
-        if not _NAME.fullmatch(name):
+        if not (name in STATUS_METRICS or _NAME.fullmatch(name)):
             has_other_metrics = True
             continue
         is_counter = is_counter_by_name.get(name, False)
-        yield line, _parse_sample(sample, headings.before(line), is_counter=is_counter)
+        for item in _parse_sample(sample, headings.before(line), is_counter=is_counter):
+            yield line, item
     if has_other_metrics:
         yield 1, OTHERS
 
@@ -146,8 +150,8 @@ def metric_preamble(text: str) -> str:
     return "".join(f"{line}\n" for line in (*heading, *types.values()))
 
 
-def _parse_sample(line: str, heading: Moment | None, *, is_counter: bool) -> Item:
-    """Convert a Prometheus sample to a message counter row, or say why it is skipped or invalid.
+def _parse_sample(line: str, heading: Moment | None, *, is_counter: bool) -> Sequence[Item]:
+    """Convert a Prometheus sample to rows, or say why it is skipped or invalid.
 
     `heading` is the time in the comment above the sample. It is used if the sample has no timestamp
     of its own.
@@ -156,25 +160,26 @@ def _parse_sample(line: str, heading: Moment | None, *, is_counter: bool) -> Ite
     """
     sample = _SAMPLE.fullmatch(line.strip())
     if sample is None:
-        return InvalidRecord(
-            line.partition("{")[0][:_MAX_SAMPLE_TEXT],
-            "the line is not a valid Prometheus sample: expected NAME{LABELS} VALUE",
-        )
-    name, labels, value, at = sample.groups()
+        why = "the line is not a valid Prometheus sample: expected NAME{LABELS} VALUE"
+        return [InvalidRecord(line.partition("{")[0][:_MAX_SAMPLE_TEXT], why)]
+    name, label_text, value, at = sample.groups()
+    labels = dict(_LABEL.findall(label_text or ""))
     try:
-        counter = identify_counter(name, dict(_LABEL.findall(labels or "")))
-        if counter is None:
+        counter = identify_counter(name, labels)
+        if counter is None and name not in STATUS_METRICS:
             # The metric is for a channel that is not a CLUSSDR.
-            return OTHERS
+            return [OTHERS]
         time = _parse_unix_time(at) if at else heading
         if time is None:
             why = (
                 "the sample has no timestamp: add a line such as '# 2026-09-14T08:00:00Z' above it"
             )
-            return InvalidRecord(f"{name} of {counter.object_name}", why)
-        return metric_reading(counter, time, parse_metric_count(value), is_counter=is_counter)
+            return [InvalidRecord(f"{name} of {counter.object_name}" if counter else name, why)]
+        if counter is None:
+            return status_records(name, labels, parse_metric_count(value), time)
+        return [metric_reading(counter, time, parse_metric_count(value), is_counter=is_counter)]
     except RecordError as error:
-        return InvalidRecord(name, str(error))
+        return [InvalidRecord(name, str(error))]
 
 
 def identify_counter(name: str, labels: Mapping[str, str]) -> Counter | None:
@@ -222,7 +227,7 @@ def parse_metric_count(value: object) -> int:
     except (ValueError, OverflowError):
         pass
     raise RecordError(
-        f"{value!r} is not a valid count of messages: the metric must be a whole number, 0 or more"
+        f"{value!r} is not a valid count or status: the metric must be a whole number, 0 or more"
     )
 
 
@@ -305,7 +310,7 @@ def is_otlp_metrics(document: Document) -> bool:
 
 
 def metric_records(document: Document) -> Iterator[Record | RecordError]:
-    """Yield a row for each OpenTelemetry data point that counts messages, or its error."""
+    """Yield the rows or the error of each OpenTelemetry data point of messages or status."""
     for resource in json_objects(document["resourceMetrics"]):
         shared = otlp_attributes(resource.get("resource", {}))
         for scope in json_objects(resource.get("scopeMetrics", [])):
@@ -333,6 +338,11 @@ def _metric_point_records(
                 counter = identify_counter(name, labels)
                 if counter is not None:
                     yield _point_record(counter, point, form, data.get("aggregationTemporality"))
+                elif name in STATUS_METRICS:
+                    at = _point_time(point, "timeUnixNano")
+                    # The points of one collection are stamped one by one.
+                    at = at.replace(microsecond=0)
+                    yield from status_records(name, labels, _point_value(point), at)
             except RecordError as error:
                 yield error
 
@@ -343,7 +353,7 @@ def _point_record(counter: Counter, point: Document, form: str, temporality: obj
     `form` is "sum" or "gauge". A sum with delta temporality already counts the messages of an
     interval, so it becomes a row of `observed_counts`. Any other point is a counter reading.
     """
-    value = parse_metric_count(point["asInt"] if "asInt" in point else point.get("asDouble"))
+    value = _point_value(point)
     at = _point_time(point, "timeUnixNano")
     if form == "gauge" or not isinstance(temporality, int | str) or temporality not in _DELTA:
         return metric_reading(counter, at, value, is_counter=form == "sum")
@@ -359,6 +369,10 @@ def _point_record(counter: Counter, point: Document, form: str, temporality: obj
             "messages": value,
         },
     )
+
+
+def _point_value(point: Document) -> int:
+    return parse_metric_count(point["asInt"] if "asInt" in point else point.get("asDouble"))
 
 
 def _point_time(point: Document, field: str) -> datetime:

@@ -42,6 +42,7 @@ class Origin(StrEnum):
     COMMAND = "COMMAND"
     QMGR = "QMGR"
     UNSTATED = "UNSTATED"
+    SCRAPE = "SCRAPE"
 
 
 FAILED_PUTS: Final = frozenset({

@@ -41,10 +41,11 @@ class Evidence:
     def __init__(self, lake: Lake, period: Period, events: Events) -> None:
         self._period = period
         self._gaps: list[Gap] = []
-        # The first three are earlier events that the snapshot does not reflect, because its status
-        # is copied from its base, or because its definitions or statuses were taken before it
-        # starts.
+        # The first four are earlier events that the snapshot does not reflect, because it has no
+        # status, its status is copied from its base, or its definitions or statuses were taken
+        # before it starts.
         self._facts = [
+            *_continued_outages(lake, period, events),
             *_inherited_events(lake, period, events),
             *_events_since_definitions(period, events),
             *_events_since_status(lake, period, events),
@@ -102,6 +103,16 @@ class Evidence:
         # An open gap ends with the period. The last period has no end, which LAST stands for.
         end = None if self._period.end == LAST else from_epoch_micros(self._period.end)
         return [gap._replace(until=gap.until or end) for gap in joined(gaps)]
+
+
+def _continued_outages(lake: Lake, period: Period, events: Events) -> list[Row]:
+    """Return the scraped outages that last into a period, where its snapshot has no status."""
+    outages = events.scraped_outages(period.start)
+    if not outages:
+        return []
+    captured = {qmgr for qmgr, *_ in _statuses(lake, period.head.snapshot_id)}
+    start = from_epoch_micros(period.start)
+    return [outage | {AT: start} for outage in outages if outage[c.QMGR] not in captured]
 
 
 def _events_since_definitions(period: Period, events: Events) -> Iterator[Row]:

@@ -27,6 +27,8 @@ from clwl_spark.tables.loading import AT, ORIGIN
 
 CAPTURE: Final = "CAPTURE"
 """The origin of a status of the next capture, which was taken before that snapshot starts."""
+_POLLED: Final = (CAPTURE, Origin.SCRAPE)
+"""The origins of statuses that were seen at some time after they began."""
 
 _RUNNING: Final = "RUNNING"
 _RETRYING: Final = "RETRYING"
@@ -96,8 +98,7 @@ class OutageReader:
         """Link each channel event to the next one of the same channel."""
         latest: dict[tuple[str, str], Row] = {}
         for event in events:
-            # A status from the next capture is not a real event.
-            if is_status_event(event) and event[ORIGIN] != CAPTURE:
+            if is_status_event(event) and event[ORIGIN] not in _POLLED:
                 channel = (event[c.QMGR], event[c.CHANNEL])
                 if channel in latest:
                     self._following[id(latest[channel])] = event
@@ -110,6 +111,8 @@ class OutageReader:
         elif event[ORIGIN] == CAPTURE:
             # This is not a real event, but a status that the next capture shows.
             yield from self._captured(event)
+        elif event[ORIGIN] == Origin.SCRAPE:
+            yield from self._scraped(event)
         elif not event[c.CHANNEL]:  # The queue manager itself starts or ends.
             is_active = event[c.STATUS] == _RUNNING
             yield from self._qmgr_starts(event) if is_active else self._qmgr_ends(event)
@@ -128,7 +131,7 @@ class OutageReader:
         ended just before the new `stop`, and its whole length is noted as a gap.
         """
         # Only a real stop event proves that the channel had started. A captured status does not.
-        if stop[ORIGIN] == CAPTURE:
+        if stop[ORIGIN] in _POLLED:
             return
         for key in self._statuses.affected_keys(stop):
             # A sender that is cut off is only assumed to be down, so this stop can be its first.
@@ -196,6 +199,12 @@ class OutageReader:
             if is_down(self._statuses.status(key)) != shows_down:
                 self._down_since[key] = status[AT]
                 yield _with_status(status, key, status[c.STATUS] if shows_down else DEFAULT_STATUS)
+
+    def _scraped(self, status: Row) -> Iterator[Row]:
+        """Yield a scraped status, if the sender is down or had been."""
+        keys = self._statuses.affected_keys(status)
+        if is_down(status[c.STATUS]) or any(is_down(self._statuses.status(key)) for key in keys):
+            yield from self._reported(status)
 
     def _start_command(self, command: Row) -> Iterator[Row]:
         """Yield the status that a START CHANNEL command gives to each STOPPED instance.

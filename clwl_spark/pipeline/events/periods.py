@@ -20,6 +20,7 @@ from numpy.typing import NDArray
 from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS
 from clwl_spark.pipeline.events.changes import is_status_event
+from clwl_spark.pipeline.events.scrapes import outages_before, scraped_statuses
 from clwl_spark.pipeline.events.start_commands import resolve_starts
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
@@ -50,9 +51,13 @@ class Events:
 
     def __init__(self, lake: Lake) -> None:
         self._tables = {table: lake.in_memory(table) for table in EVENT_TABLES}
+        self._scraped = scraped_statuses(self._tables[STATUS_EVENTS.name])
         # MQ writes the same event for START CHANNEL as for a channel that connects. This sets
         # ORIGIN to say which it is.
-        self._tables[STATUS_EVENTS.name] = resolve_starts(self._tables[STATUS_EVENTS.name])
+        reported = resolve_starts(self._tables[STATUS_EVENTS.name])
+        self._tables[STATUS_EVENTS.name] = pa.concat_tables(
+            [reported, self._scraped], promote_options="default"
+        )
 
         self.times = _times_of(self._tables.values())
         self._hashes = np.concatenate([_hash_events(events) for events in self._tables.values()])
@@ -75,6 +80,12 @@ class Events:
         """Hash the events of a period; 0 if it has none."""
         is_in_period = (self.times >= start) & (self.times < end)
         return int(self._hashes[is_in_period].sum())
+
+    def scraped_outages(self, time: int) -> list[Row]:
+        """Return the senders that are down in their last scrape before a time."""
+        if not self._scraped.num_rows:
+            return []
+        return sorted(outages_before(self._scraped, time).to_pylist(), key=_event_order)
 
     def between(self, start: int, end: int) -> list[Row]:
         """Return a period's events by time, with configuration before status."""
@@ -164,6 +175,9 @@ class Period(NamedTuple):
         since = min(self.inherited_from, self.first_status, *self.defined_at.values())
         # This is 0 if there are no events.
         events_hash = events.digest(since, self.end)
+        for outage in events.scraped_outages(self.start):
+            described = f"{outage[c.QMGR]} {outage[c.CHANNEL]} {outage[c.STATUS]}"
+            events_hash += crc32(described.encode())
         digest = f"{events_hash:x} {self.loaded_at and self.loaded_at.timestamp()}"
         # The next capture counts only if it can date changes, or can settle an event.
         following = self.next

@@ -23,6 +23,7 @@ from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS
 from clwl_spark.paths.network import Network
 from clwl_spark.pipeline.events.periods import Period, snapshot_periods
+from clwl_spark.pipeline.events.scrapes import IS_SCRAPE
 from clwl_spark.pipeline.events.start_commands import resolve_starts
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.rows import Row
@@ -226,7 +227,7 @@ def times_of_lost_events(events: Sequence[Row]) -> Iterator[Silence]:
 
 def find_silences(lake: Lake, span: TimeSpan) -> list[Silence]:
     """Return the silences that overlap a period."""
-    events = lake.in_memory(STATUS_EVENTS.name)
+    events = lake.in_memory(STATUS_EVENTS.name).filter(~IS_SCRAPE)
     failures = lake.in_memory(FAILED_STARTS.name)
     if not (_has_stops_or_qmgr_events(events) or failures.num_rows):
         return []

@@ -14,6 +14,7 @@ import pandas as pd
 import pyarrow as pa
 
 from clwl_spark.mq.traffic.events import Origin
+from clwl_spark.pipeline.events.scrapes import IS_SCRAPE
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ORIGIN
 
@@ -25,8 +26,9 @@ def resolve_starts(events: pa.Table) -> pa.Table:
     """Decide for each Channel Started event whether it reports a command or a connection.
 
     The result has the corrected `origin`. A command is dropped if its channel connects within a
-    minute.
+    minute. Scrapes are dropped too, because they are not events.
     """
+    events = events.filter(~IS_SCRAPE)
     if not events.num_rows:
         return events
     events = events.sort_by(AT)

@@ -29,6 +29,7 @@ from clwl_spark.mq.traffic.read import (
     record_start_pattern,
 )
 from clwl_spark.mq.traffic.records import ACCOUNTING, LocalTime, Record
+from clwl_spark.mq.traffic.scraped_status import without_repeated_scrapes
 from clwl_spark.pipeline.route.engines.workers import workers
 from clwl_spark.tables import STATUS_EVENTS, TABLES
 from clwl_spark.tables import columns as c
@@ -88,7 +89,7 @@ def rows_from_records(
             rows_by_table.setdefault(record.table, []).append((line, row))
 
     if STATUS_EVENTS.name in rows_by_table:
-        events = rows_by_table[STATUS_EVENTS.name]
+        events = list(without_repeated_scrapes(rows_by_table[STATUS_EVENTS.name]))
         rows_by_table[STATUS_EVENTS.name] = _without_redundant_starts(events)
     tables = {name: _build_valid_rows(name, rows, rejects) for name, rows in rows_by_table.items()}
 
