@@ -4,13 +4,13 @@ from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from clwl_spark.tables import TABLES
+from clwl_spark.tables.puts.cells import ReadOptions
 from clwl_spark.text.limits import LimitError
 from clwl_spark.traffic.loaded.ledger import LoadedContents
 from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.read.file_reading import read_new_content
 from clwl_spark.traffic.read.record_files import read_record_files
 from clwl_spark.traffic.records.trace_puts import derive_traced_puts
-from clwl_spark.traffic.tabular.cells import ReadOptions
 from clwl_spark.traffic.tabular.containers import PlainFile
 
 OPTIONS = FileOptions(reading=ReadOptions("QM9", ZoneInfo("UTC")))

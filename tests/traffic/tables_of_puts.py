@@ -4,10 +4,10 @@ from zoneinfo import ZoneInfo
 
 from traffic.loading_laws import FILE, NOTHING
 
+from clwl_spark.tables.puts.cells import ReadOptions
 from clwl_spark.traffic.loaded.ledger import LoadedContents
 from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.read.file_reading import read_new_content
-from clwl_spark.traffic.tabular.cells import ReadOptions
 
 AT = "2026-09-14T08:00:00Z"
 

@@ -14,10 +14,10 @@ from traffic.loading_laws import read
 from clwl_spark.logs import ignore_progress
 from clwl_spark.store.backends import SparkBackend
 from clwl_spark.tables import MESSAGES
+from clwl_spark.tables.puts.cells import ReadOptions, convert_to_messages
 from clwl_spark.traffic.load import load as load_files
 from clwl_spark.traffic.loaded.ledger import LoadedContents
 from clwl_spark.traffic.model import FileOptions
-from clwl_spark.traffic.tabular.cells import ReadOptions, convert_to_messages
 
 pytestmark = pytest.mark.full
 

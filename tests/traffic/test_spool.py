@@ -14,11 +14,11 @@ from hypothesis import strategies as st
 from support.random_cases.seed import CASES
 
 from clwl_spark.tables import MESSAGES
+from clwl_spark.tables.puts.cells import ReadOptions
 from clwl_spark.traffic import spool
 from clwl_spark.traffic.loaded.numbering import LastPut, assign_put_seq
 from clwl_spark.traffic.records.parts import rows_from_records
 from clwl_spark.traffic.records.trace_puts import FILE, derive_traced_puts
-from clwl_spark.traffic.tabular.cells import ReadOptions
 
 START = datetime(2026, 9, 14, 8, tzinfo=UTC)
 WORDS = st.sampled_from(["QM1", "QM2", "QM3", None])

@@ -53,8 +53,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUE_MANAGERS, REPEATED_PUTS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as hop_columns
+from clwl_spark.tables.puts.values import NULL_WORDS
 from clwl_spark.tables.routing import KEPT_VALUES
-from clwl_spark.traffic.tabular.values import NULL_WORDS
 
 REAL_DESTINATION: Final = "real_destination"
 _MAX_DESTINATIONS: Final = 5_000

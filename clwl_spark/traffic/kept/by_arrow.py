@@ -19,6 +19,13 @@ import pyarrow.compute as pc
 from pyspark.errors import PySparkTypeError
 
 from clwl_spark.tables.declare import from_arrow_schema
+from clwl_spark.tables.puts.values import (
+    cells_as_text,
+    cells_matching,
+    clean_cells,
+    decode_cells,
+    is_bytes,
+)
 from clwl_spark.traffic.kept.columns import (
     BIGINT,
     DECIMAL,
@@ -35,13 +42,6 @@ from clwl_spark.traffic.kept.columns import (
 )
 from clwl_spark.traffic.spool import Mask
 from clwl_spark.traffic.tabular.file_table import FileTable
-from clwl_spark.traffic.tabular.values import (
-    cells_as_text,
-    cells_matching,
-    clean_cells,
-    decode_cells,
-    is_bytes,
-)
 
 _ARROW_TYPES: Final[Mapping[str, pa.DataType]] = {
     "tinyint": pa.int8(),

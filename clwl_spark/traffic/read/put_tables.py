@@ -12,8 +12,8 @@ columns of a series, such as COUNT. A file `has_calls` if it has both operations
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -25,6 +25,33 @@ from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import OPERATION
+from clwl_spark.tables.puts.cells import (
+    ConvertedRows,
+    ReadOptions,
+    convert_to_messages,
+    timestamp_reader,
+)
+from clwl_spark.tables.puts.contents import FieldContents, RivalFieldsError
+from clwl_spark.tables.puts.mapping import (
+    COUNT,
+    NEEDED,
+    PER_GROUP,
+    PER_OPEN,
+    PUT_DATE,
+    SERIES,
+    FieldMapping,
+    are_field_names,
+    count_needed_columns,
+    normalize_table_field,
+)
+from clwl_spark.tables.puts.timestamps import (
+    DateOrderError,
+)
+from clwl_spark.tables.puts.values import (
+    cells_as_text,
+    cells_matching,
+    clean_cells,
+)
 from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tables.timestamps import DAY
 from clwl_spark.text import limits
@@ -33,20 +60,12 @@ from clwl_spark.traffic.model import FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.read.closed_handles import CLOSE, close_mask, last_closes, separate_opens
 from clwl_spark.traffic.records.parts import rows_from_records
 from clwl_spark.traffic.spool import (
-    SLICE,
     Longs,
     TableSpool,
     index_slices,
     repeated_keys,
     rows_where,
     with_columns,
-)
-from clwl_spark.traffic.tabular.cells import (
-    ConvertedRows,
-    ReadOptions,
-    convert_column,
-    convert_to_messages,
-    timestamp_reader,
 )
 from clwl_spark.traffic.tabular.file_table import (
     LINES,
@@ -55,205 +74,8 @@ from clwl_spark.traffic.tabular.file_table import (
     UnreadableFileError,
 )
 from clwl_spark.traffic.tabular.json_tables import is_span_table, spans_to_otlp
-from clwl_spark.traffic.tabular.mapping import (
-    COUNT,
-    NEEDED,
-    PER_GROUP,
-    PER_OPEN,
-    PUT_DATE,
-    SERIES,
-    TOPIC_STRING,
-    FieldMapping,
-    are_field_names,
-    count_needed_columns,
-    map_fields,
-    normalize_table_field,
-    rival_fields,
-    suggested_column,
-)
 from clwl_spark.traffic.tabular.own_values import OwnValues
 from clwl_spark.traffic.tabular.series import Series, expand_series, parse_series
-from clwl_spark.traffic.tabular.timestamps import (
-    DATE_AND_TIME,
-    DAY_FRACTION,
-    TIME_OF_DAY,
-    DateOrderError,
-)
-from clwl_spark.traffic.tabular.values import (
-    are_calls,
-    cells_as_text,
-    cells_matching,
-    clean_cells,
-    decode_cells,
-    is_mqi_name,
-)
-
-_SAMPLE: Final = 1_000
-_NAMES: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, TOPIC_STRING)
-
-
-@dataclass(frozen=True, slots=True)
-class FieldContents:
-    """Checks whether the content of a field suits the column that its name suggests.
-
-    It looks at the whole file, so that an appended part is read like the rest.
-
-    Attributes:
-        has_observer: the user names the queue manager of rows that have none.
-    """
-
-    table: FileTable
-    has_observer: bool
-
-    def cells(self, field: str) -> Iterator[pa.Array]:
-        """Yield all values of an input file's field in slices, including rows loaded earlier."""
-        earlier = [self.table.earlier()] if self.table.earlier else []
-        for rows in (*earlier, self.table.rows):
-            if field not in rows.column_names:
-                continue
-            for chunk in rows[field].chunks:
-                for start in range(0, len(chunk), SLICE):
-                    yield decode_cells(chunk[start : start + SLICE])
-
-    def mapping(self, user_mapping: Mapping[str, str]) -> FieldMapping:
-        """Choose the input field for each column of `messages`, by --map, name and content.
-
-        Raises:
-            UnreadableFileError: two fields with different values could be the same column.
-        """
-        chosen = map_fields(self.table.fields, user_mapping, self.fits)
-        unused = [field for field in self.table.fields if field not in chosen.values()]
-        for column, field in chosen.items():
-            if column not in user_mapping:
-                self._require_no_rival(column, field, unused)
-
-        # Names such as MQGET identify the column, whatever its header is.
-        if OPERATION not in {*chosen, *user_mapping}:
-            call_field = next(filter(self._starts_with_call, unused), "")
-            if call_field:
-                chosen[OPERATION] = call_field
-        return chosen
-
-    def _require_no_rival(self, column: str, field: str, unused: list[str]) -> None:
-        """Raise if an unused field could be the same column as `field`, but has other values."""
-        for rival in rival_fields(field, unused):
-            values = self._sample_values(rival)
-            if len(values) and values != self._sample_values(field):
-                raise UnreadableFileError(
-                    f"both '{field}' and '{rival}' could be the column {column}. Choose one "
-                    f"with --map '{column}={field}' or --map '{column}={rival}'"
-                )
-
-    def _starts_with_call(self, field: str) -> bool:
-        """Return whether a field's first value is the name of an MQI call, such as MQPUT."""
-        first = decode_cells(self.table.rows[field][:1].combine_chunks())
-        return any(is_mqi_name(text or "") for text in cells_as_text(first).to_pylist())
-
-    def fits(self, column: str, field: str) -> bool:
-        """Return whether a field's values look like values of a column of `messages`.
-
-        This decides between fields whose names suggest the same column, and confirms vague names.
-        If `column` is PUT_DATE, the question is another: `field` is the time field, and the result
-        is whether it has only a time of day, and so needs a separate date.
-        """
-        texts = self._sample_values(field)
-        if column == c.PUT_SEQ:
-            return self._is_sequence(field)
-        if column == PUT_DATE:
-            return bool(cells_matching(texts, f"{TIME_OF_DAY}|{DAY_FRACTION}").true_count)
-        if column == OPERATION:
-            return are_calls(texts.unique().to_pylist())
-        if column in (c.SCOPE, c.VIA):
-            # The field fits if it has a valid value, or no invalid one because it is empty.
-            values, is_invalid = convert_column(column, texts)
-            return bool(values.null_count < len(values) or not is_invalid.true_count)
-        # With --observer, the user has named the queue manager, so no field is taken for it on the
-        # evidence of its values.
-        if column == c.QMGR and self.has_observer:
-            return False
-        is_valid = self._valid_values(column, field, texts)
-        # At least half of them must be valid.
-        return bool(len(is_valid) and 2 * is_valid.true_count >= len(is_valid))
-
-    def _valid_values(self, column: str, field: str, texts: pa.Array) -> pa.Array:
-        """Return a mask of the values in a field's sample that a column can take."""
-        if column == c.PUT_TIME:
-            # A time of day is enough if another field has the date.
-            has_date = self._has_field_for(PUT_DATE, besides=field)
-            pattern = f"{DATE_AND_TIME}|{TIME_OF_DAY}" if has_date else DATE_AND_TIME
-            return cells_matching(texts, pattern)
-        # Any text can be a name, and the other mapped fields are checked when they are used.
-        if column in _NAMES or column not in MESSAGES.names:
-            return texts.is_valid()
-        if column == c.OBJECT_TYPE:
-            _, is_invalid = convert_column(column, texts)
-            # Numbers do not count as evidence. A field named "type" may be MQMD's MsgType, whose
-            # values 1 and 8 are also the codes of a queue and a topic.
-            return pc.and_not(cells_matching(texts, r"\D"), is_invalid)
-        _, is_invalid = convert_column(column, self._sample_values(field, as_written=True))
-        return pc.invert(is_invalid)
-
-    def _sample_values(self, field: str, *, as_written: bool = False) -> pa.Array:
-        """Return up to 1,000 of a field's first non-null values.
-
-        They are converted to text and cleaned, unless `as_written` is set.
-        """
-        with_values = (cells for cells in self.cells(field) if cells.null_count < len(cells))
-        first = next(with_values, pa.nulls(0))
-        sample = first.drop_null()[:_SAMPLE] if len(first) else first
-        return sample if as_written else clean_cells(cells_as_text(sample)).drop_null()
-
-    def _has_field_for(self, column: str, besides: str = "") -> bool:
-        """Return whether an input field other than `besides` is named like a message column."""
-        others = (field for field in self.table.fields if field != besides)
-        suggestions = filter(None, map(suggested_column, others))
-        return any(suggested == column for suggested, _ in suggestions)
-
-    def _is_sequence(self, field: str) -> bool:
-        """Return whether a field can be put_seq, that is, whether it numbers the puts.
-
-        A field such as "sequence number" can also be MQMD's MsgSeqNumber, which numbers the
-        messages of a group. A put_seq does not repeat within a queue manager.
-        """
-        qmgr_field = map_fields(self.table.fields, {}).get(c.QMGR)
-        rows = self._first_rows_with({field, qmgr_field or field})
-        cells = decode_cells(rows[field][:SLICE].combine_chunks())
-        numbers, is_invalid = convert_column(c.PUT_SEQ, cells)
-        is_mostly_invalid = 2 * is_invalid.true_count > len(numbers)
-        if is_mostly_invalid or self._may_be_msg_seq_number(field, numbers):
-            return False
-
-        # Without a field for the queue manager, all rows count as one's.
-        if qmgr_field:
-            qmgrs = cells_as_text(rows[qmgr_field][:SLICE].combine_chunks())
-        else:
-            qmgrs = pa.nulls(len(numbers))
-        keys = pa.table({c.QMGR: qmgrs.cast(pa.string()).fill_null(""), c.PUT_SEQ: numbers})
-        return not len(repeated_keys(keys))
-
-    def _first_rows_with(self, fields: set[str]) -> pa.Table:
-        """Return the rows from which to decide what these fields of the file mean.
-
-        If the file has grown, these are its earlier rows, so that every load of it maps the fields
-        in the same way. The new rows are used only if no earlier rows have all the fields.
-        """
-        rows = self.table.earlier() if self.table.earlier else self.table.rows
-        has_fields = rows.num_rows > 0 and fields <= set(rows.column_names)
-        return rows if has_fields else self.table.rows
-
-    def _may_be_msg_seq_number(self, field: str, numbers: pa.Array) -> bool:
-        """Return whether a field may be MQMD's MsgSeqNumber, and so must not become put_seq.
-
-        MsgSeqNumber is 1 outside a message group, and counts from 1 within one. So a field is
-        suspect if it is empty or never exceeds 1. It also is if it starts at 1, has "number" in its
-        name, and the table has group IDs.
-        """
-        extremes = pc.min_max(numbers).as_py()
-        if extremes["max"] in (None, 1):
-            return True
-        starts_at_one = extremes["min"] == 1
-        return starts_at_one and self._has_field_for(c.GROUP_ID) and "number" in field.lower()
-
 
 _SMF_FIELDS: Final = frozenset({"date", "time", "lpar", "qmgr"})
 _RULED_LINE: Final = re.compile(r"[-=:+\s]*")
@@ -293,7 +115,12 @@ def map_table_fields(table: FileTable, options: FileOptions) -> FieldMapping:
 
     The queue manager is required only if the user has not named one with --observer.
     """
-    fields = FieldContents(table, options.reading.observer is not None).mapping(options.fields)
+    has_observer = options.reading.observer is not None
+    contents = FieldContents(table.fields, table.rows, table.earlier, has_observer)
+    try:
+        fields = contents.mapping(options.fields)
+    except RivalFieldsError as error:
+        raise UnreadableFileError(str(error)) from error
     _check_required_columns(fields, table.fields, options.reading)
     return fields
 
@@ -403,7 +230,7 @@ class _PutTable:
         self._read_options = options.reading
         self._fields = map_table_fields(table, options)
         file.fields = self._fields
-        contents = FieldContents(table, has_observer=options.reading.observer is not None)
+        contents = FieldContents(table.fields, table.rows, table.earlier)
         self._timestamp_reader = timestamp_reader(self._fields, options.reading, contents.cells)
         self._kept = KeptFields(table, options.kept)
         self._warnings: dict[str, LoadWarning] = {}

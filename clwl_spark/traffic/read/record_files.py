@@ -31,6 +31,7 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import IS_BACKED_OUT
+from clwl_spark.tables.puts.cells import ReadOptions
 from clwl_spark.tables.timestamps import DAY
 from clwl_spark.traffic.compare.overlap import (
     IDENTITY,
@@ -60,7 +61,6 @@ from clwl_spark.traffic.spool import (
     scratch_array,
     table_slices,
 )
-from clwl_spark.traffic.tabular.cells import ReadOptions
 from clwl_spark.traffic.tabular.file_table import replace_surrogates
 
 _LOOKUP_ROWS: Final = 1 << 19

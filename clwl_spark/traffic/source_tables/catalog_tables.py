@@ -33,6 +33,8 @@ from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.loading import LINE
+from clwl_spark.tables.puts.mapping import COLUMNS, COUNT, PUT_DATE
+from clwl_spark.tables.puts.timestamps import NUMERIC_DATE
 from clwl_spark.text import limits
 from clwl_spark.traffic.kept.by_arrow import KeptFields
 from clwl_spark.traffic.loaded.ledger import LoadedContents, NewPart
@@ -50,9 +52,7 @@ from clwl_spark.traffic.source_tables.new_puts import TableReader
 from clwl_spark.traffic.source_tables.tidy_rows import tidy_puts
 from clwl_spark.traffic.tabular.file_table import LINES, FileTable, LoadReject, UnreadableFileError
 from clwl_spark.traffic.tabular.json_tables import is_span_table
-from clwl_spark.traffic.tabular.mapping import COLUMNS, COUNT, PUT_DATE
 from clwl_spark.traffic.tabular.own_values import QUOTED_VALUE
-from clwl_spark.traffic.tabular.timestamps import NUMERIC_DATE
 
 SAMPLE_ROWS: Final = 1_000
 _READING: Final = {**ANY_AGE, "spark.sql.files.ignoreMissingFiles": "false"}

@@ -24,11 +24,11 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LINE
 from clwl_spark.tables.normalize.by_spark import normalize
 from clwl_spark.tables.portable import nullif
+from clwl_spark.tables.puts.cells import is_handle_field
 from clwl_spark.tables.require import cast_to_table
 from clwl_spark.traffic.loaded.ledger import NewPart
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile
 from clwl_spark.traffic.read.put_tables import add_table_puts
-from clwl_spark.traffic.tabular.cells import is_handle_field
 from clwl_spark.traffic.tabular.file_table import FileTable, UnreadableFileError
 
 _TYPES: Final = {column.name: column.type for column in MESSAGES.columns}

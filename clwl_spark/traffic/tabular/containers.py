@@ -16,12 +16,12 @@ from pathlib import Path
 from typing import IO, Final, NamedTuple
 
 from clwl_spark.mq.read.records import PassedOver
+from clwl_spark.tables.puts.mapping import NEEDED, count_needed_columns
 from clwl_spark.text import limits
 from clwl_spark.text.archives import HEAD_BYTES, ArchiveError, detect_container, read_members
 from clwl_spark.text.markers import is_marker
 from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, find_header
 from clwl_spark.traffic.tabular.file_table import LoadReject
-from clwl_spark.traffic.tabular.mapping import NEEDED, count_needed_columns
 
 _OLE: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
 """The start of an .xls file, and of any encrypted workbook."""

@@ -17,9 +17,9 @@ import pyarrow as pa
 import pyarrow.csv
 
 from clwl_spark.mq.traffic.read import Bytes
+from clwl_spark.tables.puts.mapping import NEEDED, count_needed_columns
 from clwl_spark.traffic.spool import TableSpool, end_of_line
 from clwl_spark.traffic.tabular.file_table import LINES, FileTable, UnreadableFileError
-from clwl_spark.traffic.tabular.mapping import NEEDED, count_needed_columns
 
 HEADER_BYTES: Final = 1 << 20
 """The header is within this many bytes of the start."""

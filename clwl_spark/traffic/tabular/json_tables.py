@@ -28,6 +28,7 @@ import pyarrow.json
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.read import Bytes, is_truncated_document
 from clwl_spark.rows import Row
+from clwl_spark.tables.puts.mapping import NEEDED, OUTER, count_needed_columns, suggested_column
 from clwl_spark.text import limits
 from clwl_spark.text.limits import TOO_DEEP
 from clwl_spark.text.parsers import DECODER, is_too_deep, load_json
@@ -39,7 +40,6 @@ from clwl_spark.traffic.tabular.file_table import (
     UnreadableFileError,
     replace_surrogates,
 )
-from clwl_spark.traffic.tabular.mapping import NEEDED, OUTER, count_needed_columns, suggested_column
 
 _DOCUMENT: Final = "resourcespans"
 _ATTRIBUTES: Final = ("spanattributes", "attributes")

@@ -12,8 +12,8 @@ from typing import Final
 import numpy as np
 import pyarrow as pa
 
+from clwl_spark.tables.puts.values import cells_as_text
 from clwl_spark.traffic.spool import Mask
-from clwl_spark.traffic.tabular.values import cells_as_text
 
 QUOTED_VALUE: Final = re.compile(r"""(?<!\w)(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")""")
 """Matches a value that a reject's reason or a warning quotes from a file."""

@@ -15,11 +15,11 @@ import pyarrow.compute as pc
 from clwl_spark.errors import UsageError
 from clwl_spark.settings import parse_duration
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.puts.mapping import COUNT, INTERVAL, PER_GROUP, PER_OPEN
+from clwl_spark.tables.puts.values import parse_integer
 from clwl_spark.tables.timestamps import LAST
 from clwl_spark.text import limits
 from clwl_spark.traffic.spool import Longs, index_slices
-from clwl_spark.traffic.tabular.mapping import COUNT, INTERVAL, PER_GROUP, PER_OPEN
-from clwl_spark.traffic.tabular.values import parse_integer
 
 MESSAGE_ID_BYTES: Final = 24
 _PER_LINE: Final = 1_000_000

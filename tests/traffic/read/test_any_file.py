@@ -23,10 +23,10 @@ from traffic.reader_samples import (
 from traffic.tool_texts import ALL
 
 from clwl_spark.mq.traffic.read import has_mq_records, parse_mq_records
+from clwl_spark.tables.puts.cells import ReadOptions
 from clwl_spark.text.encoding import decode
 from clwl_spark.traffic.loaded.ledger import LoadedContents
 from clwl_spark.traffic.records.parts import rows_from_records
-from clwl_spark.traffic.tabular.cells import ReadOptions
 
 PARTLY = {"activity trace, amqsact"}
 """Its line for an MQPUT1 names no object."""

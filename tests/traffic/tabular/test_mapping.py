@@ -5,7 +5,7 @@ from itertools import permutations
 import pytest
 
 from clwl_spark.errors import UsageError
-from clwl_spark.traffic.tabular.mapping import map_fields, parse_map_options, save_map
+from clwl_spark.tables.puts.mapping import map_fields, parse_map_options, save_map
 
 
 @pytest.mark.parametrize("field", ["put_time", "PUT_TIME", "PutTime", " put-time ", "Put.Time"])

@@ -8,8 +8,8 @@ import pytest
 from traffic.loading_laws import read
 from traffic.reader_samples import TEXTS
 
+from clwl_spark.tables.puts.cells import ReadOptions, convert_to_messages
 from clwl_spark.traffic.loaded.ledger import LoadedContents
-from clwl_spark.traffic.tabular.cells import ReadOptions, convert_to_messages
 from clwl_spark.traffic.tabular.csv_tables import find_header
 
 NAMES = "qmgr;put_time;object_name;put_seq\n"

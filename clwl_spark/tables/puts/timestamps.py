@@ -24,8 +24,8 @@ from dateutil import parser
 
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.tables.cells import convert_cells
+from clwl_spark.tables.puts.values import cells_as_text, cells_matching, clean_cells
 from clwl_spark.tables.timestamps import DAY, HOUR, MINUTE, SECOND
-from clwl_spark.traffic.tabular.values import cells_as_text, cells_matching, clean_cells
 
 NUMERIC_DATE: Final = r"^\D*(?P<date>\d{1,2}[./-]\d{1,2}[./-](?:\d{4}|\d\d))(?:\D|$)"
 """Finds a date whose order of day, month and year has to be decided. Arrow runs it too."""
