@@ -38,6 +38,8 @@ from clwl_spark.tables import (
 from clwl_spark.tables.columns import OPEN_ID, PUT_SEQ, PUT_TIME, QMGR
 from clwl_spark.tables.loading import COPIES, LoadProblem
 from clwl_spark.tables.normalize.spellings import OPERATION
+from clwl_spark.tables.puts.cells import ReadOptions
+from clwl_spark.tables.puts.mapping import FieldMapping
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.traffic.kept.columns import KeptColumn
 from clwl_spark.traffic.loaded.ledger import NewPart, RecordTimes, TimeBounds, derive_load_id
@@ -50,9 +52,7 @@ from clwl_spark.traffic.spool import (
     spool_tables,
     table_slices,
 )
-from clwl_spark.traffic.tabular.cells import ReadOptions
 from clwl_spark.traffic.tabular.file_table import LoadReject, replace_surrogates
-from clwl_spark.traffic.tabular.mapping import FieldMapping
 
 WHEN_WHOLE: Final = "it is taken when it is whole"
 """Ends the reason of a reject that may be completed later. Lakes store it, so keep it."""

@@ -34,10 +34,10 @@ from clwl_spark.pipeline.route.engines.workers import workers
 from clwl_spark.tables import STATUS_EVENTS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import ORIGIN
+from clwl_spark.tables.puts.cells import ReadOptions
 from clwl_spark.text.encoding import decode, encoding_from_bom, is_ebcdic, to_utf8
 from clwl_spark.traffic.records.operations import SCHEMA, operations_table
 from clwl_spark.traffic.spool import memory_map
-from clwl_spark.traffic.tabular.cells import ReadOptions
 from clwl_spark.traffic.tabular.formats import count_line_feeds, is_text
 
 _FROM: Final = "from_time"
