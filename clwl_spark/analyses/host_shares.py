@@ -14,19 +14,16 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.pipeline.counts.held import has_held, held_counts
-from clwl_spark.pipeline.counts.reading import current_tables
+from clwl_spark.pipeline.views.choices import stored_paths
 from clwl_spark.pipeline.views.frames import open_views_over
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.spark.frames import NamedFrames, distinct_rows, frame_from_rows, to_arrow
+from clwl_spark.spark.frames import NamedFrames, distinct_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.lookups import read_referenced
 from clwl_spark.store.zone import lake_zone
-from clwl_spark.tables import PATH_COUNTS, PATHS, ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_PATH_ID, HELD_PATHS
 from clwl_spark.tables.counts import BUCKET, PATH_ID
 from clwl_spark.tables.days import round_down_sql
 from clwl_spark.tables.timestamps import format_timestamp, to_epoch_micros
@@ -164,7 +161,7 @@ def read_host_shares(
     # Build the views in two steps. The first gives the current paths of all queues. Those are
     # narrowed to `names`, so that the second computes shares only for them.
     current = ("current_paths", "current_counts", "channel_turns")
-    with open_views_over(lake, current, _stored_paths(lake)) as whole:
+    with open_views_over(lake, current, stored_paths(lake, _snapshots_before(lake))) as whole:
         frames = {name: _view(whole, name) for name in current}
         paths = frames["current_paths"]
         if sender:
@@ -199,30 +196,6 @@ def _collect_shares(
 
 def _view(views: NamedFrames, name: str) -> DataFrame:
     return views.query(f"SELECT * FROM {name}")  # noqa: S608  (one of our views)
-
-
-def _stored_paths(lake: Lake) -> dict[str, DataFrame]:
-    """Return the period's counts, with its paths and those just before it.
-
-    The keys are the table names that the views read. The held paths and counts are those of the
-    messages that waited. The earlier paths show which choice preceded the period.
-    """
-    paths, counts = current_tables(lake)
-    if has_held(lake):
-        held = held_counts(lake)
-        held_paths = read_referenced(lake, HELD_PATHS, held, HELD_PATH_ID)
-    else:
-        held = frame_from_rows(lake.spark, [], HELD_COUNTS.schema)
-        held_paths = frame_from_rows(lake.spark, [], HELD_PATHS.schema)
-    earlier = _snapshots_before(lake)
-    if earlier:
-        paths = paths.unionByName(lake.read_or_empty(PATHS.name, c.SNAPSHOT_ID, earlier))
-    return {
-        PATHS.name: paths,
-        PATH_COUNTS.name: counts,
-        HELD_PATHS.name: held_paths,
-        "counted_held": held,
-    }
 
 
 def _snapshots_before(lake: Lake) -> list[str]:

@@ -22,6 +22,8 @@ The steps share:
 - `ledger`: what has been routed, what is pending, and the routing state.
 - `counts`: the routed messages by path and time.
 
+`choice_changes` finds the changes that moved messages to other hosts.
+
 `views` has the SQL that analysts query, `maintenance` the work that no daily job needs, and
 `migrations` all that knows an older format of the lake.
 """

@@ -29,6 +29,7 @@ import clwl_spark as cw
 from clwl_spark.analyses.explain.explain import ExplainRequest, explain_with_paths, planning_request
 from clwl_spark.analyses.host_shares import read_host_shares
 from clwl_spark.mq.algorithm.rules import rule_numbers_in_order
+from clwl_spark.pipeline.choice_changes.listing import list_choice_changes
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -116,6 +117,15 @@ def planned_cases():
     primary = {"clwlprty": 5}
     stopped = primary | {"status": "STOPPED"}
     yield from planned_history("BACK", two(**primary), two(**stopped), two(**primary))
+    live = {"A": {"clwlprty": 5}, "B": {"clwlprty": 5}}
+    # The standby's weight decides nothing, and A's only once the rank is back.
+    mistake = {"A": {"clwlprty": 5, "clwlwght": 25}, "DR": {"clwlrank": 1, "clwlwght": 10}}
+    later = {"A": mistake["A"], "DR": {"clwlwght": 10}}
+    yield from planned_history("RANK", live | {"DR": {}}, live | mistake, live | later)
+    yield from planned_history("GONE", two(), two(is_shared=False), two())
+    yield from planned_history("IDLE", two(), two(), two(), two(suspended=True))
+    yield from planned_history("LATE", two(), two(put_enabled=False))
+    yield from planned_history("FLAP", two(**retrying), two(), two(**retrying), two())
     yield from planned_history("TWO", two())
     yield from planned_history("KEEP", two())
     yield from at("S1", queue("KEEP.GW", "KEEP.Q", "KEEP.B", defbind="NOTFIXED"))
@@ -133,8 +143,10 @@ def planned_cases():
 
 
 def planned_puts():
-    for name in ("OUT", "BACK", "TWO", "KEEP", "STRAY", "UP"):
+    for name in ("OUT", "BACK", "TWO", "KEEP", "STRAY", "UP", "RANK", "GONE", "FLAP"):
         yield from puts(f"{name}.APP", f"{name}.IN")
+    yield from puts("IDLE.APP", "IDLE.IN", range(10))
+    yield from puts("LATE.APP", "LATE.IN", range(100, 110))
     for name in ("LAG", "MOVE", "MRU", "MIX"):
         yield from puts(f"{name}.GW", f"{name}.Q")
     yield from puts("MIX.GW", "MIX.OTHER", first_seq=2)
@@ -409,3 +421,74 @@ def test_deciding_rules_lists_a_rule_that_was_never_the_last(spark, tmp_path):
     assert answer["eliminated_messages"].to_dict() == {13: 7, 8: 7}
     assert answer["messages_decided"].to_dict() == {13: 7, 8: 0}
     assert "RETRYING" in answer["example"][8]
+
+
+@pytest.fixture(scope="module")
+def changes(lake):
+    return list_choice_changes(lake, lambda: RuleSet(NEWEST))
+
+
+# Each snapshot has 21 messages.
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        pytest.param(
+            "RANK",
+            [("DR", "CLWLRANK", "S1", "S2", 21), ("A", "CLWLWGHT", "S1", None, 10.5)],
+            marks=pytest.mark.core,
+        ),
+        ("OUT", [("GW", "STATUS", "S1", "S2", 10.5)]),
+        ("BACK", [("GW", "STATUS", "S1", "S2", 21)]),
+        ("TWO", [("GW", "STATUS", "S1", "S2", 3.5)]),
+        ("GONE", [("B", "CLUSTER", "S1", "S2", 10.5)]),
+        ("KEEP", [("GW", "CLUSTER", "S1", "S2", 21)]),
+        ("IDLE", [("B", "SUSPEND", "S3", None, 0)]),
+        ("LATE", [("B", "PUT", "S1", None, 5)]),
+        ("MIX", []),
+        ("UP", []),
+    ],
+)
+def test_a_change_of_choice_has_its_object_times_and_moved_messages(changes, name, expected):
+    found = [
+        (change.qmgr, change.attribute, change.at, change.until, change.messages)
+        for change in changes
+        if f"{name}.Q" in change.queues or f"{name}.IN" in change.queues
+    ]
+    assert found == [
+        (f"{name}.{host}", attribute, STARTS[at], STARTS.get(until), pytest.approx(moved, abs=1))
+        for host, attribute, at, until, moved in expected
+    ]
+
+
+def test_an_outage_after_a_recovery_is_a_change_of_its_own(changes):
+    found = {
+        change.snapshot_id: (change.is_recovery, change.is_undone)
+        for change in changes
+        if "FLAP.Q" in change.queues
+    }
+    assert found == {"S1": (True, False), "S2": (False, True)}
+
+
+def test_each_change_of_expected_shares_has_a_listed_cause(shares, changes):
+    times = {(queue, t) for each in changes for queue in each.queues for t in (each.at, each.until)}
+    previous = {}
+    for stretch in shares.stretches():
+        first = stretch[0]
+        expected = {row.host: round(row.expected_share, 6) for row in stretch if row.expected_share}
+        start, earlier = previous.get(first.chooser, (None, expected))
+        if expected != earlier:
+            assert any(
+                queue == first.object_name and time and start < time <= first.starts_at
+                for queue, time in times
+            ), first
+        previous[first.chooser] = (first.starts_at, expected)
+
+
+def test_a_change_at_the_start_of_a_period_is_listed_and_an_earlier_one_is_not(lake):
+    def attributes(since):
+        period = lake.during(TimeSpan(since, STARTS["S2"]))
+        found = list_choice_changes(period, lambda: RuleSet(NEWEST), names=["RANK.Q"])
+        return [(change.attribute, change.until) for change in found]
+
+    assert attributes(STARTS["S1"]) == [("CLWLRANK", None)]
+    assert attributes(STARTS["S1"] + timedelta(minutes=1)) == []

@@ -2,6 +2,7 @@
 --   to the last choice before it
 -- row: a hop of a path on which a queue manager chooses. A final delivery is not a choice
 -- column path_id: As in current_paths
+-- column sender: Queue manager on which the application put
 -- column chooser: The next eight columns in one value
 -- column object_type: As in host_shares
 -- column object_name: As in host_shares
@@ -28,7 +29,7 @@
 -- column detail: What is wrong
 WITH steps AS (
   SELECT
-    path_id, step, snapshot_id, plan_id, reason, channel, is_local, is_rerouted,
+    path_id, step, qmgr AS sender, snapshot_id, plan_id, reason, channel, is_local, is_rerouted,
     coalesce(at_qmgr, qmgr) AS qmgr,
     greatest(hop, 1) AS hop,
     coalesce(dest_qmgr, '') AS host,
@@ -61,7 +62,7 @@ remote_plans AS (
 ),
 marked AS (
   SELECT
-    s.path_id, s.step, s.object_type, s.object_name, s.object_qmgr, s.qmgr, s.hop,
+    s.path_id, s.step, s.sender, s.object_type, s.object_name, s.object_qmgr, s.qmgr, s.hop,
     coalesce(s.via, p.via, 'LOCAL') AS via, s.at_object_name, s.at_object_qmgr, s.snapshot_id,
     s.plan_id, s.happens, s.host, s.channel, s.reason, s.is_bound, s.is_delayed, s.is_rerouted,
     s.stays_on_gateway,
@@ -114,7 +115,7 @@ weighed AS (
   SELECT *, CASE WHEN is_last THEN coalesce(copies, 1e0) ELSE 0e0 END AS ends FROM paired
 )
 SELECT
-  path_id,
+  path_id, sender,
   concat_ws(
     '|', object_type, object_name, object_qmgr, qmgr, CAST(hop AS STRING), via, at_object_name,
     at_object_qmgr
@@ -129,6 +130,6 @@ SELECT
   min(CASE WHEN is_last THEN detail END) AS detail
 FROM weighed
 GROUP BY
-  path_id, step, object_type, object_name, object_qmgr, qmgr, hop, via, at_object_name,
+  path_id, step, sender, object_type, object_name, object_qmgr, qmgr, hop, via, at_object_name,
   at_object_qmgr, snapshot_id, plan_id, happens, host, channel, reason, is_bound, is_delayed,
   is_rerouted
