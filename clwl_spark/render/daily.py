@@ -9,6 +9,7 @@ from rich.text import Text
 from clwl_spark.checks.gates.new_warnings import NewWarning
 from clwl_spark.checks.gates.results import GateVerdict, Severity, ValidationReport, row_text
 from clwl_spark.paths.model import StoredCause
+from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
 from clwl_spark.pipeline.counts.dispositions import format_amount
 from clwl_spark.pipeline.restate import Restatement
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture
@@ -95,6 +96,14 @@ def new_warning_lines(warnings: Sequence[NewWarning]) -> Iterator[Text]:
         first, *others = warning.rows
         more = f" (and {len(others):,} more)" if others else ""
         yield Text(f"New warning ({warning.gate}): {row_text(first)}{more}", "yellow")
+
+
+def choice_change_lines(changes: Sequence[ChoiceChange], limit: int = 5) -> Iterator[Text]:
+    """Yield a line for each of the first changes that altered the choice of hosts."""
+    for change in changes[:limit]:
+        yield Text(f"Change of choice: {change.sentence}", "yellow")
+    if changes[limit:]:
+        yield Text(f"Use --json to see {counted(len(changes) - limit, 'more change')}", "dim")
 
 
 def capture_lines(captures: Sequence[QmgrCapture]) -> Iterator[str]:

@@ -24,7 +24,7 @@ from clwl_spark.snapshots.views import DEFAULT_OBSERVER, read_topology
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.sizing import sized_for_counts
-from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.text.lists import join_names
@@ -213,7 +213,7 @@ def list_choice_changes(
 
 def _snapshots_of_period(lake: Lake) -> list[SnapshotHead]:
     """Return the snapshot in force before the lake's period, and those that take effect in it."""
-    heads = snapshot_catalog(lake).valid
+    heads = snapshot_catalog(lake).valid if lake.exists(SNAPSHOTS.name) else []
     if lake.span.until:
         until = to_epoch_micros(lake.span.until)
         heads = [head for head in heads if (head.valid_from or 0) < until]

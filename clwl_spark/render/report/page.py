@@ -22,6 +22,7 @@ from clwl_spark.analyses.conform.causes import verdict_summary
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, EXIT, ORDER, PUT_ENABLED, RESUMED
 from clwl_spark.mq.vocabulary import ObjectType, RejectError, reason_text
 from clwl_spark.paths.findings import Finding, Impact, finding_sort_key
+from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
 from clwl_spark.pipeline.ledger.run_record import own_opens_notes
 from clwl_spark.render import conform
 from clwl_spark.render.report.data import (
@@ -29,7 +30,6 @@ from clwl_spark.render.report.data import (
     Deviation,
     FailedPuts,
     ReportData,
-    TrafficShift,
 )
 from clwl_spark.render.terminal import printable
 from clwl_spark.render.wording import (
@@ -56,7 +56,7 @@ class SurpriseKind(StrEnum):
     LATE = "LATE"
 
 
-_OnPut = Deviation | TrafficShift | ChannelFinding | FailedPuts
+_OnPut = Deviation | ChannelFinding | FailedPuts
 _Found = TypeVar("_Found", ChannelFinding, FailedPuts)
 
 
@@ -110,8 +110,7 @@ def _all_findings(data: ReportData) -> Iterator[Finding]:
         yield _out_of_order_finding(qmgr, messages)
     for deviation in data.deviations:
         yield _with_via_option(_deviation_finding(deviation), deviation, data)
-    for move in data.moves:
-        yield _with_via_option(_traffic_shift_finding(move), move, data)
+    yield from map(_moved_finding, data.moves)
     yield from (of_record(_channel_down_finding, channel) for channel in data.held)
     yield from (of_record(_avoided_channel_finding, channel) for channel in data.avoided)
     yield from (of_record(_idle_channel_finding, channel) for channel in data.idle)
@@ -229,18 +228,15 @@ def _deviation_finding(deviation: Deviation) -> Finding:
     )
 
 
-def _traffic_shift_finding(move: TrafficShift) -> Finding:
-    """Return a report finding that messages changed route after a configuration change."""
-    name = display_name(move.object_name)
+def _moved_finding(change: ChoiceChange) -> Finding:
+    """Build the finding that a changed definition or status sent messages to other hosts."""
+    command = f"clwl diff {quote(change.previous_id)} {quote(change.snapshot_id)}"
     return _surprise(
         SurpriseKind.MOVED,
-        name,
-        move.moved,
-        f"Under snapshot {display_name(move.snapshot_id)}, {format_count(move.moved)} of "
-        f"{counted(move.messages, 'message')} that {display_name(move.qmgr)} put to {name} changed "
-        f"route. The share of {route_over_channel(move.dest_qmgr, move.channel)} went from "
-        f"{format_share(move.before)} to {format_share(move.after)}.",
-        _explain_command(move, snapshot_id=move.snapshot_id),
+        display_name(change.queues[0]),
+        change.messages,
+        printable(change.sentence),
+        command if command.isprintable() else "",
     )
 
 
@@ -298,7 +294,7 @@ def _request_text(usage: ChannelFinding) -> str:
 
 
 def _explain_command(
-    finding: Deviation | TrafficShift | ChannelFinding | FailedPuts,
+    finding: Deviation | ChannelFinding | FailedPuts,
     object_qmgr: str = "",
     snapshot_id: str = "",
 ) -> str:

@@ -27,13 +27,11 @@ from clwl_spark.render.report.data import (
     Funnel,
     ObjectShares,
     ReportedShare,
-    SnapshotUse,
-    TrafficShift,
 )
 from clwl_spark.rules.marking import keep_most_recently_used
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import with_clwlmruc
-from clwl_spark.spark.frames import distinct_rows, frame_from_rows, greatest_by
+from clwl_spark.spark.frames import distinct_rows, greatest_by
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
     BALANCE_HISTORY,
@@ -405,8 +403,6 @@ MIN_DEVIATION: Final = 0.05
 """Shares are reported as deviating if at least this part of the messages is misplaced."""
 MIN_MESSAGES: Final = 10
 """Fewer messages give no finding, because an unfinished round skews their shares."""
-MIN_SHIFT: Final = 0.1
-"""Traffic has moved if at least this part of it takes a different route than before."""
 
 _ROUTE: Final = (*PAIR, c.DEST_QMGR, c.CHANNEL)
 _TOTAL: Final = "total"
@@ -415,9 +411,6 @@ _WAYS: Final = "ways"
 _OFF: Final = "off"
 _SHARE: Final = "share"
 _WORST: Final = "worst"
-_AT: Final = "at"
-_BEFORE: Final = "before"
-_AFTER: Final = "after"
 
 
 def actual_and_expected_shares(aggregate: OutcomeSums, expected: DataFrame) -> DataFrame:
@@ -504,88 +497,6 @@ def find_deviations(route_shares: DataFrame) -> tuple[Deviation, ...]:
         )
         for row in rows
     )  # fmt: skip
-
-
-def find_traffic_shifts(
-    aggregate: OutcomeSums, used: Sequence[SnapshotUse]
-) -> tuple[TrafficShift, ...]:
-    """Return the senders and objects whose messages changed routes with a new snapshot.
-
-    `used` has the snapshots in order of validity.
-    """
-    if len(used) <= 1:
-        return ()
-    compared = _shares_before_and_after(aggregate, used)
-    # The sum of the routes' gains is the share of the messages that moved. `at` is the index of the
-    # later snapshot in `used`.
-    gain = F.col(_AFTER) - F.col(_BEFORE)
-    zero = F.lit(0.0)
-    rows = (
-        compared.groupBy(_AT, *PAIR)
-        .agg(
-            _object_type(),
-            F.max(_TOTAL).alias(_TOTAL),
-            F.sum(F.greatest(gain, zero)).alias(_OFF),
-            _most_changed_route(_BEFORE, _AFTER, gain).alias(_WORST),
-            F.sum(_BEFORE).alias(_BEFORE),
-        )
-        # A pair must have traffic under both snapshots. Traffic that starts or ends has not moved.
-        .where(F.col(_TOTAL).isNotNull() & (F.col(_BEFORE) > 0) & (F.col(_OFF) >= MIN_SHIFT))
-        .orderBy(F.desc(F.col(_OFF) * F.col(_TOTAL)), _AT, *PAIR)
-        .limit(TOP_FINDINGS)
-        .collect()
-    )
-    return tuple(
-        TrafficShift(
-            used[row[_AT]].snapshot_id, row[c.QMGR], row[c.OBJECT_NAME], row[_TOTAL],
-            round(row[_OFF] * row[_TOTAL]), **row[_WORST].asDict(), object_type=row[c.OBJECT_TYPE],
-        )
-        for row in rows
-    )  # fmt: skip
-
-
-def _shares_before_and_after(aggregate: OutcomeSums, used: Sequence[SnapshotUse]) -> DataFrame:
-    """Return each route's share under a snapshot and under the one before it.
-
-    Grain: one row per index of the later snapshot in `used`, sender, object, destination and
-    channel: (at, `_ROUTE`, object_type, before, after, total); total is null where the later one
-    has too few messages for the sender and object.
-    """
-    session = aggregate.rows.sparkSession
-    order = frame_from_rows(
-        session,
-        [(snapshot.snapshot_id, at) for at, snapshot in enumerate(used)],
-        f"{c.SNAPSHOT_ID} string, {_AT} int",
-    )
-    arrived = aggregate.rows.where((F.col(c.REASON) == 0) & F.col(c.DEST_QMGR).isNotNull())
-    under = (
-        arrived.groupBy(c.SNAPSHOT_ID, *_ROUTE)
-        .agg(_object_type(), F.sum(COUNT).alias(COUNT))
-        .withColumn(_TOTAL, F.sum(COUNT).over(Window.partitionBy(c.SNAPSHOT_ID, *PAIR)))
-        .where(F.col(_TOTAL) >= MIN_MESSAGES)
-        .join(F.broadcast(order), c.SNAPSHOT_ID)
-        .withColumn(_SHARE, F.col(COUNT) / F.col(_TOTAL))
-    )
-    zero = F.lit(0.0)
-    no_total = F.lit(None).cast("bigint")
-    # Each snapshot is compared twice: with the one before it, and with the one after it.
-    as_later = under.select(
-        _AT, *_ROUTE, c.OBJECT_TYPE, zero.alias(_BEFORE), F.col(_SHARE).alias(_AFTER), _TOTAL
-    )
-    as_earlier = under.select(
-        (F.col(_AT) + 1).alias(_AT),
-        *_ROUTE,
-        c.OBJECT_TYPE,
-        F.col(_SHARE).alias(_BEFORE),
-        zero.alias(_AFTER),
-        no_total.alias(_TOTAL),
-    )
-    routes = as_later.unionByName(as_earlier).groupBy(_AT, *_ROUTE)
-    return routes.agg(
-        _object_type(),
-        *(F.sum(column).alias(column) for column in (_BEFORE, _AFTER)),
-        F.max(_TOTAL).alias(_TOTAL),
-    )
 
 
 def _object_shares(

@@ -1,7 +1,7 @@
 """Write the HTML report: the explorer's documents about the routed messages, in one file."""
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -10,6 +10,7 @@ from clwl_spark.filesystem.locations import Location
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
 from clwl_spark.paths.findings import Finding
 from clwl_spark.pipeline.account.skipped_snapshots import skipped_text, watching_skipped
+from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.dispositions import format_amount
 from clwl_spark.render.estate import Inventory, map_estate
@@ -78,8 +79,12 @@ class ReportResult:
         }
 
 
-def write_report(context: Context, folder: Location) -> ReportResult:
+def write_report(
+    context: Context, folder: Location, moves: Sequence[ChoiceChange] | None = None
+) -> ReportResult:
     """Write report.html into a folder, which is created if necessary.
+
+    `moves` are the changes of choice, if the caller has listed them already.
 
     Raises:
         MissingLakeError: the lake has neither outcomes nor messages.
@@ -88,7 +93,7 @@ def write_report(context: Context, folder: Location) -> ReportResult:
     started = time.monotonic()
     warning = _skipped_snapshots_warning(context)
     # Read the routed messages, and check their causes against the latest snapshot.
-    data = read_report(context.lake, route_options(context.settings))
+    data = read_report(context.lake, route_options(context.settings), moves)
     head = data.head
     findings = route_findings(data)
     history = read_history(context, data.endings, data.paths)

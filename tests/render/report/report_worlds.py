@@ -3,6 +3,7 @@
 from datetime import UTC, datetime, timedelta
 
 from clwl_spark.analyses.conform.model import Conformity, Disagreement
+from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
 from clwl_spark.render.report.data import (
     ChannelFinding,
     Deviation,
@@ -14,7 +15,6 @@ from clwl_spark.render.report.data import (
     ReportedShare,
     ReportHead,
     SnapshotUse,
-    TrafficShift,
 )
 
 FIRST = datetime(2026, 9, 14, 8, tzinfo=UTC)
@@ -49,8 +49,13 @@ def parcels() -> ReportData:
                 "SHOP1", "PARCEL.IN", 1_400, 300, "DEPOT1", "FREIGHT.DEPOT1", 0.714, 0.5
             ),
         ),
-        (TrafficShift("noon", "SHOP1", "PARCEL.IN", 900, 450, "DEPOT2", "FREIGHT.DEPOT2",
-                      0.25, 0.75),),
+        (
+            ChoiceChange(
+                FIRST + 2 * HOUR, None, False, "noon", "monday", "cluster_channels", "DEPOT2",
+                "FREIGHT.DEPOT2", "CHANNEL(FREIGHT.DEPOT2)", (), "clwlwght", "CLWLWGHT",
+                "CLWLWGHT(25)", "CLWLWGHT(75)", 450, ("PARCEL.IN",), ("DEPOT2",), ("DEPOT1",),
+            ),
+        ),
         (ChannelFinding("SHOP1", "HUB2", "RETAIL.HUB2", "INACTIVE", "TARIFF", 220),),
         (
             ChannelFinding(

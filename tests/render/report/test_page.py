@@ -55,7 +55,7 @@ def test_surprises_come_by_messages_and_say_what_to_ask():
     told = {x.messages: x for x in found}
     assert told[1_700].object == "FREIGHT.DEPOT1.SAT"
     assert re.search(r"FREIGHT\.DEPOT1\.SAT .* is RETRYING .*\(rule 8\)", told[1_700].summary)
-    assert told[450].confirm == "clwl explain --from SHOP1 --object PARCEL.IN --snapshot noon"
+    assert told[450].confirm == "clwl diff monday noon"
     assert re.search(r"50\.0% was expected.* 300 of 1,400 messages", told[300].summary)
     assert told[25].summary.startswith("All 25 messages put on SHOP2 to PARCEL.BOOK failed with")
     assert "2085 MQRC_UNKNOWN_OBJECT_NAME" in told[25].summary

@@ -98,7 +98,7 @@ def test_surprises_of_a_lake(routed, monkeypatch):
         "All 7 messages put on GATE to NOWHERE failed with 2085"
         in found[SurpriseKind.FAILS].summary
     )
-    assert "TO.QM1 went from 50.0% to 100.0%" in found[SurpriseKind.MOVED].summary
+    assert "QLOCAL(Q) on QM2" in found[SurpriseKind.MOVED].summary
     assert found[SurpriseKind.MOVED].messages == 10
     assert found[SurpriseKind.DEVIATES].messages == 10
     assert "QM1 over TO.QM1 received 66.7%" in found[SurpriseKind.DEVIATES].summary
