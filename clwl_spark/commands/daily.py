@@ -402,6 +402,7 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
     yield from tolerated_lines(result.puts.tolerated)
     yield from _empty_folder_lines(result.load)
     yield from text.new_warning_lines(result.new_warnings)
+    yield from text.choice_change_lines(result.choice_changes)
     period = result.puts.period
     if times := [*filter(None, (period.first_put, period.last_put))]:
         old = "" if result.route and result.route.messages else " No puts are new in this run."

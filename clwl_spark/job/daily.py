@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from clwl_spark.checks.gates.new_warnings import find_new_warnings
 from clwl_spark.job.alert import alert_of_error, alert_of_job
+from clwl_spark.job.choice_changes import choice_changes_of_job
 from clwl_spark.job.load import load_records
 from clwl_spark.job.outcome_gates import validate_job_outcomes
 from clwl_spark.job.report import write_daily_report
@@ -115,11 +116,12 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         verdict_period = settings.scope.judged(covered)
         snapshot_id = result.ingest.snapshot_id if result.ingest else None
         summary = summarize(current, verdict_period, changes, snapshot_id)
+        choice_changes = choice_changes_of_job(current, verdict_period, changes.found_after)
     gate_period = TimeSpan.parse(settings.scope.checked(covered).since, None)
     with _step(context, "validate outcomes") as current:
         gates = validate_job_outcomes(current, settings, gate_period, result.load)
     with _step(context, "report") as current:
-        page = write_daily_report(current, gate_period, settings.report)
+        page = write_daily_report(current, gate_period, settings.report, choice_changes)
 
     # If --since cuts off some of the changes, the result gets no `changes`. `mark_reported` then
     # records nothing, so the next job still reports them.
@@ -131,6 +133,7 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         causes=summary.causes,
         outages=summary.outages,
         failures=summary.failures,
+        choice_changes=choice_changes,
         unused_names=read_tolerance(context.lake).unmatched,
         report=page,
         changes=None if omits_changes else changes,

@@ -1,12 +1,15 @@
 """The daily job's step `report`: write the HTML report, if the user has asked for one."""
 
+from collections.abc import Sequence
+
 from clwl_spark.filesystem.locations import Location
+from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
 from clwl_spark.pipeline.context import Context
 from clwl_spark.time_options import TimeSpan
 
 
 def write_daily_report(
-    context: Context, period: TimeSpan, folder: Location | None
+    context: Context, period: TimeSpan, folder: Location | None, moves: Sequence[ChoiceChange]
 ) -> Location | None:
     """Write the period's report into the folder, and return its file; None without a folder."""
     if not folder:
@@ -14,4 +17,4 @@ def write_daily_report(
     # The report stands on most of the analyses, which a job without one never loads.
     from clwl_spark.render.report.write import write_report  # noqa: PLC0415
 
-    return write_report(context.during(period), folder).file
+    return write_report(context.during(period), folder, moves).file

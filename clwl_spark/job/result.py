@@ -15,6 +15,7 @@ from clwl_spark.job.load import LoadResult
 from clwl_spark.job.restate import RestateResult
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.account.model import Account
+from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
 from clwl_spark.pipeline.ingest.ingest import IngestSummary
 from clwl_spark.pipeline.ledger.journal import Changes
 from clwl_spark.pipeline.ledger.run_record import RunSummary
@@ -34,6 +35,7 @@ class DailyResult:
         changes: what the verdict reports; None if --since leaves some changes out.
         load_error: why nothing could be loaded. It is raised after the other steps have run.
         new_warnings: the warnings of gates that the previous job did not have.
+        choice_changes: the changes that altered the choice of hosts, also those that were undone.
         failures: the messages that do not arrive, by fault; the new ones first.
         unused_names: the values of --accept that have matched no queue manager and no failure.
     """
@@ -52,6 +54,7 @@ class DailyResult:
     fail_on: Verdict | None = Verdict.UNKNOWN
     load_error: InputError | None = None
     new_warnings: Sequence[NewWarning] = ()
+    choice_changes: Sequence[ChoiceChange] = ()
     failures: Sequence[Failure] = ()
     unused_names: Sequence[str] = ()
 
@@ -102,6 +105,7 @@ class DailyResult:
             "outages": self.outages.to_json()["rows"] if self.outages else [],
             **{name: step.to_json() if step else None for name, step in steps.items()},
             "new_warnings": [warning._asdict() for warning in self.new_warnings],
+            "choice_changes": [change.to_json() for change in self.choice_changes],
             "omits_changes": self.omits_changes,
             "report": self.report and str(self.report),
         }
