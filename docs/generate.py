@@ -45,6 +45,7 @@ MAIN_VIEWS: Final = (
     "host_shares",
     "final_dispositions",
     "dispositions_per_hour",
+    "host_load",
     "channel_load",
     "doubts",
 )

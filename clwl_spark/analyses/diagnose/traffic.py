@@ -84,18 +84,20 @@ def count_puts(
     if not lake.exists(MESSAGES.name):
         return Counter()
     # The stored counts are cheaper to read, where they can stand for the messages.
-    messages = _from_counts(lake, paths) or _from_messages(lake)
+    messages = weighted_from_counts(lake, paths) or weighted_from_messages(lake)
     messages = messages.withColumn(_PART, F.lit("all"))
     collect = by_class(paths.network.snapshot, paths.rule_set) if paths else to_arrow
     return _count_parts(messages, collect, by_persistence=by_persistence)["all"]
 
 
-def _from_messages(lake: TableSource) -> DataFrame:
+def weighted_from_messages(lake: TableSource) -> DataFrame:
     """Return the valid messages with the weight 1, and each rejected duplicate with -1."""
     return _with_duplicates(lake, _valid(lake.read(MESSAGES.name)))
 
 
-def _from_counts(lake: TableSource, paths: Paths | None) -> DataFrame | None:
+def weighted_from_counts(
+    lake: TableSource, paths: Paths | None, *, by_hour: bool = False
+) -> DataFrame | None:
     """Return the lake's valid messages as weighted rows, read cheaply from its stored counts.
 
     The result is None if the counts cannot be used, and the caller must then read `messages`. For
@@ -103,8 +105,10 @@ def _from_counts(lake: TableSource, paths: Paths | None) -> DataFrame | None:
     into one class. That is wrong for another snapshot, which may define some of those names.
     """
     # A workload exit can treat each name differently, so classes of names cannot be used with one.
-    puts = counted_puts(Lake.of(lake)) if paths and not paths.rule_set.exit_function else None
-    if not paths or puts is None:
+    if not paths or paths.rule_set.exit_function:
+        return None
+    puts = counted_puts(Lake.of(lake), by_hour=by_hour)
+    if puts is None:
         return None
     snapshot = paths.network.snapshot
     routed = puts.routed
@@ -256,7 +260,7 @@ def _current_counts(lake: Lake, paths: Paths) -> DataFrame | None:
 
     They also cannot be used if the lake's routing results are out of date.
     """
-    counts = _from_counts(lake, paths)
+    counts = weighted_from_counts(lake, paths)
     # If a snapshot was added after routing, one count can mix messages from before and after its
     # start, and so cannot be assigned to either side.
     if counts and stale_causes(replace(lake, span=ALL_TIME)):
@@ -288,7 +292,7 @@ def _part(is_own: Column, is_routed: Column) -> Column:
 
 def _messages_with_part(lake: Lake, is_own: Column, is_routed: Column) -> DataFrame:
     """Read the messages with their `part`. `is_routed` selects the outcomes of the snapshot."""
-    messages = _from_messages(lake)
+    messages = weighted_from_messages(lake)
     if not lake.exists(OUTCOMES.name):
         return messages.withColumn(_PART, _part(is_own, F.lit(False)))
     # Each queue manager's messages are routed in order.

@@ -95,7 +95,7 @@ def mixed_shares(
     messages = [stream.messages for stream in streams]
     period, is_whole = _period_counts(messages, choices // _MIN_PERIODS)
     order = _interleave(period)
-    kernel = _Simulation(streams, mruc, order, by_factor)
+    kernel = _PeriodicSimulation(streams, mruc, order, by_factor)
     counts, is_cycle = _count_until_repeat(kernel, _phases(len(order), choices))
     return MixShares(_counts_to_shares(streams, counts), is_exact=is_cycle and is_whole)
 
@@ -121,7 +121,9 @@ def _phases(period_length: int, choices: int) -> list[_Phase]:
     ]
 
 
-def _count_until_repeat(kernel: "_Simulation", phases: Sequence[_Phase]) -> tuple[Longs, bool]:
+def _count_until_repeat(
+    kernel: "_PeriodicSimulation", phases: Sequence[_Phase]
+) -> tuple[Longs, bool]:
     """Run the simulation until its state repeats; return each route's count, and whether it did.
 
     If it repeats, the counts are those of one cycle, and give exact shares. Otherwise they are
@@ -181,49 +183,34 @@ def _counts_to_shares(streams: Sequence[RequestStream], counts: Longs) -> list[l
     return shares
 
 
-class _Simulation:
-    """Runs the routing kernel over repeated periods of puts, and keeps its history."""
+class Simulation:
+    """Runs the routing kernel on some streams of puts, starting from an empty history."""
 
-    def __init__(
-        self,
-        streams: Sequence[RequestStream],
-        mruc: int,
-        order: NDArray[np.int32],
-        by_factor: bool,  # noqa: FBT001
-    ) -> None:
-        """Convert the streams to the kernel's arrays, and start from an empty history.
-
-        `order` has the index of the stream of each message in one period.
-        """
+    def __init__(self, streams: Sequence[RequestStream], mruc: int, *, by_factor: bool) -> None:
         all_routes = [route for stream in streams for route in stream.routes]
-        keys: dict[ChannelKey, int] = {}
+        self._keys: dict[ChannelKey, int] = {}
         for route in all_routes:
-            keys.setdefault(route.key, len(keys))
+            self._keys.setdefault(route.key, len(self._keys))
         sizes = [len(stream.routes) for stream in streams]
 
         self.routes = len(all_routes)
-        self._order = order
-        self._history = _empty_history(len(keys))
+        self._history = _empty_history(len(self._keys))
         self._choices = Choices(
             choice_start=np.arange(len(streams) + 1, dtype=np.int32),
             route_start=np.concatenate([[0], np.cumsum(sizes)]).astype(np.int32),
-            channel=np.array([keys[route.key] for route in all_routes], dtype=np.int32),
+            channel=np.array([self._keys[route.key] for route in all_routes], dtype=np.int32),
             weight=np.array([route.clwlwght for route in all_routes], dtype=np.int64),
             is_local=np.array([route.is_local for route in all_routes], dtype=np.bool_),
             mruc=np.full(len(streams), mruc, dtype=np.int64),
             by_factor=by_factor,
         )
-        self._groups = _competing_channels(streams, keys)
-        self._factor_groups = _competing_by_factor(streams, keys, by_factor=by_factor)
-        # A gap between two factors that is larger than this cannot close in one period.
-        self._farthest = _largest_growth(self._choices, order) + 1
 
-    def play(self, periods: int) -> Longs:
-        """Workload-balance the mix of puts `periods` more times; return the messages per route."""
-        size = len(self._order) * periods
+    def choose(self, order: NDArray[np.int32]) -> Longs:
+        """Return each message's route among those of all streams. `order` has each one's stream."""
+        size = len(order)
         # No message is bound (NO_KEY), so each one makes a choice of its own.
         puts = Puts(
-            np.tile(self._order, periods),
+            order,
             np.zeros(size, dtype=np.int32),  # All are under one snapshot.
             np.full(size, NO_KEY, dtype=np.int32),
             np.zeros(size, dtype=np.int64),  # Put times matter only to bindings.
@@ -232,6 +219,30 @@ class _Simulation:
         chosen = np.full(size, NOT_CHOSEN, dtype=np.int64)
         is_bound = np.zeros(size, dtype=np.bool_)
         choose_in_order(puts, self._choices, self._history, 0, chosen, is_bound)
+        return chosen
+
+
+class _PeriodicSimulation(Simulation):
+    """Repeats one period of puts, and detects when the history repeats too."""
+
+    def __init__(
+        self,
+        streams: Sequence[RequestStream],
+        mruc: int,
+        order: NDArray[np.int32],
+        by_factor: bool,  # noqa: FBT001
+    ) -> None:
+        """`order` has the index of the stream of each message in one period."""
+        super().__init__(streams, mruc, by_factor=by_factor)
+        self._order = order
+        self._groups = _competing_channels(streams, self._keys)
+        self._factor_groups = _competing_by_factor(streams, self._keys, by_factor=by_factor)
+        # A gap between two factors that is larger than this cannot close in one period.
+        self._farthest = _largest_growth(self._choices, order) + 1
+
+    def play(self, periods: int) -> Longs:
+        """Workload-balance the mix of puts `periods` more times; return the messages per route."""
+        chosen = self.choose(np.tile(self._order, periods))
         return np.bincount(chosen, minlength=self.routes).astype(np.int64)
 
     def state(self) -> tuple[tuple[int, ...], Longs]:

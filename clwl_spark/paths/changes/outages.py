@@ -319,6 +319,68 @@ def paths_during(base: Paths, puts: Mapping[OutageCase, Iterable[Put]]) -> dict[
     return {outages: case.paths for outages, case in cases.items()}
 
 
+def steps_during(
+    base: Paths, steps: Mapping[Put, Step], cases: Sequence[OutageCase]
+) -> Iterator[tuple[OutageCase, dict[Put, Step]]]:
+    """Yield each case in order, with those of some `steps` that it alters, and any new later ones.
+
+    The steps on a queue manager that is down are left as they are, because no message gets there.
+    """
+    puts_by_name: dict[str, set[Put]] = defaultdict(set)
+    for put, step in steps.items():
+        for name in _names_at(step):
+            puts_by_name[name].add(put)
+
+    altered: dict[OutageCase, dict[Put, Step]] = {}
+    to_plan: dict[OutageCase, list[Put]] = {}
+    for number, case in enumerate(cases, 1):
+        during = _CasePaths(base, case)
+        altered[case] = {}
+        to_plan[case] = []
+        for put in set().union(*(puts_by_name[name] for name in during.affected_names)):
+            step = steps[put]
+            if put.qmgr in during.down:
+                continue
+            if base.rule_set.exit_function or not during.is_absorbed(step):
+                to_plan[case].append(put)
+            elif worsened := during.worsened_statuses(put.qmgr, step.hop.candidates):
+                altered[case][put] = _without_routes(step, worsened)
+
+        pairs = sum(len(altered[case]) + len(to_plan[case]) for case in altered)
+        if pairs < _PAIRS_AT_ONCE and number < len(cases):
+            continue
+        planned = paths_during(base, {case: puts for case, puts in to_plan.items() if puts})
+        for done, changes in altered.items():
+            found = planned[done].steps if done in planned else {}
+            yield (
+                done,
+                {put: new for put, new in found.items() if new is not steps.get(put)} | changes,
+            )
+        altered = {}
+        to_plan = {}
+
+
+def _without_routes(step: Step, lost: Collection[tuple[str, str]]) -> Step:
+    """Divide the messages of some (queue manager, channel) among a step's other routes.
+
+    This needs no planning, and is right if the step absorbs the loss.
+    """
+    kept = [
+        branch
+        for branch in step.hop.branches
+        if not branch.route or (branch.route[c.DEST_QMGR], branch.route[c.CHANNEL]) not in lost
+    ]
+    total = sum(branch.share for branch in kept)
+    branches = {id(branch): branch._replace(share=branch.share / total) for branch in kept}
+    transfers = []
+    for transfer in step.transfers:
+        if transfer.branch is None:
+            transfers.append(transfer)
+        elif branch := branches.get(id(transfer.branch)):
+            transfers.append(transfer._replace(share=transfer.share / total, branch=branch))
+    return Step(replace(step.hop, branches=list(branches.values())), transfers, step.doubts)
+
+
 def flow_changes_during(
     base: Paths,
     flows: Mapping[Put, Flow],
@@ -420,10 +482,14 @@ def _component_names(flows: Iterable[Flow]) -> Iterator[str]:
     """Yield the names of the channels and queue managers that traced puts use or choose among."""
     for flow in flows:
         for step in flow.steps:
-            for candidate in step.hop.candidates:
-                yield candidate[c.CHANNEL]
-            for crossing in step.crossings:
-                yield from (crossing.link.qmgr, crossing.link.channel, crossing.link.dest)
+            yield from _names_at(step)
+
+
+def _names_at(step: Step) -> Iterator[str]:
+    for candidate in step.hop.candidates:
+        yield candidate[c.CHANNEL]
+    for crossing in step.crossings:
+        yield from (crossing.link.qmgr, crossing.link.channel, crossing.link.dest)
 
 
 def single_points_of_failure(paths: Paths, puts: Iterable[Put]) -> dict[Put, list[Outage]]:
