@@ -65,8 +65,8 @@ def test_the_script_for_a_bucket_needs_no_access_to_it(capsys, monkeypatch):
     assert clwl_ask("--sql", "--lake", "s3://b/lake") == 0
     shown = capsys.readouterr().out
     assert "--keep-columns" in shown.partition("CREATE")[0]
-    assert shown.count("delta_scan('s3://b/lake/") == 21
-    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 21 + len(all_views())
+    assert shown.count("delta_scan('s3://b/lake/") == 22
+    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 22 + len(all_views())
 
 
 @pytest.mark.parametrize(
