@@ -130,6 +130,7 @@ class ValidationReport:
         skipped: the gates that lacked an input. They have no result, and `notes` has the reasons.
         period: the puts that were checked; None for a snapshot.
         arrivals: how those puts end; None unless the outcomes were checked.
+        doubts: why those endings may be wrong, for a batch without a lake.
     """
 
     validation_id: str
@@ -147,6 +148,7 @@ class ValidationReport:
     skipped: tuple[str, ...] = ()
     period: CoveredPeriod | None = None
     arrivals: Arrivals | None = None
+    doubts: tuple[str, ...] = ()
 
     def without(self, gate: str, why: str) -> "ValidationReport":
         """Return this report with a gate as not evaluated, if it passed."""

@@ -3,7 +3,8 @@
 A put ON_OPEN without an open_id is routed as a separate open, and so avoids a host that has failed.
 A handle that was opened earlier would still send there. A *use* is the messages of one sender that
 meet one plan, at their first hop or at a gateway. A route is *lost* if a new open could take it
-within HANDLE_AGE before a use, but no longer does.
+within HANDLE_AGE before a use, but no longer does. So is one that a new open would take if its
+channel were not down since before that time, or since before the first snapshot.
 
 Planning earlier snapshots is costly, so it is done only for the uses whose hosts show some trouble.
 
@@ -20,6 +21,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import (
+    DEFAULT_STATUS,
     TIER_OF_WAITING,
     Bind,
     DefBind,
@@ -28,18 +30,23 @@ from clwl_spark.mq.vocabulary import (
     Persistence,
     RouteSource,
 )
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, replan_with_statuses
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.counts.reading import Counts
+from clwl_spark.pipeline.events.outages import is_down
 from clwl_spark.pipeline.ledger.stated_handles import are_handles_stated
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.links.legs import Leg, evaluate_legs
 from clwl_spark.routing.plans.snapshot_paths import SnapshotPaths
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
+    CHANNEL_STATUS,
     CLUSTER_CHANNELS,
     HOPS,
     MESSAGES,
@@ -98,14 +105,21 @@ class _Use(NamedTuple):
 
     def may_be_bound_to(self, lost: "_LostRoute") -> bool:
         """Return whether a route was lost before these puts, but not longer than HANDLE_AGE."""
+        if lost.is_standing:
+            # A channel's handle is modelled from the first snapshot on, and so avoids that route.
+            return not self.is_forwarded
         return self.first_put - HANDLE_AGE < lost.lost_at <= self.first_put
 
 
 class _LostRoute(NamedTuple):
-    """A row of `PutPlan.routes`, and the time from which no new open takes it."""
+    """A row of `PutPlan.routes`, and the time from which no new open takes it.
+
+    `is_standing` means that its channel was down already at that time.
+    """
 
     route: Row
     lost_at: int
+    is_standing: bool = False
 
 
 def unstated_handles(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -113,12 +127,25 @@ def unstated_handles(inquiry: Inquiry) -> Iterator[Doubt]:
     lake = inquiry.whole_lake
     if not (lake.exists(HOPS.name) and lake.exists(SNAPSHOTS.name)) or are_handles_stated(lake):
         return
-    history = _History(SnapshotPaths(lake, inquiry.context.rule_set()), _periods_in_force(lake))
-    if len(history.periods) < 2:  # noqa: PLR2004
-        return
-    uses = [use for use in _read_uses(inquiry) if use.request.snapshot_id in history.periods]
+    if may_have_lost_routes(lake):
+        yield from handle_doubts(inquiry.counts, lake, inquiry.context.rule_set())
+
+
+def may_have_lost_routes(source: TableSource) -> bool:
+    """Return whether there are several snapshots, or a cluster channel is down in the only one."""
+    names = list(_periods_in_force(source))
+    if len(names) != 1:
+        return bool(names)
+    statuses = source.in_memory(CHANNEL_STATUS.name, c.SNAPSHOT_ID, names, names=[c.STATUS])
+    return any(map(is_down, statuses[c.STATUS].unique().to_pylist()))
+
+
+def handle_doubts(counts: Counts, lake: Lake, rule_set: RuleSet) -> Iterator[Doubt]:
+    """Yield the doubts about some counted messages. `lake` has the snapshots of all time."""
+    history = _History(SnapshotPaths(lake, rule_set), _periods_in_force(lake))
+    uses = [use for use in _read_uses(counts) if use.request.snapshot_id in history.periods]
     suspects = _with_troubled_hosts(lake, history, _not_opened_by_a_channel(uses))
-    suspects = _without_stated_handles(inquiry.lake, suspects)
+    suspects = _without_stated_handles(counts.lake, suspects)
     if not suspects:
         return
 
@@ -141,11 +168,15 @@ def _as_doubt(stranded: Sequence[tuple[_Use, _LostRoute]]) -> Doubt:
     first_use, first_lost = min(stranded, key=lambda pair: (pair[0].first_put, pair[1].lost_at))
     qmgr, queue = first_use.target
     messages = sum({id(use): use.messages for use, _ in stranded}.values())
-    last_put = max(min(use.last_put, lost.lost_at + HANDLE_AGE) for use, lost in stranded)
+    last_put = max(
+        use.last_put if lost.is_standing else min(use.last_put, lost.lost_at + HANDLE_AGE)
+        for use, lost in stranded
+    )
     time = format_timestamp(from_epoch_micros(first_lost.lost_at), "seconds")
+    when = "its channel failed" if first_lost.is_standing else time
     detail = (
         f"the puts to {queue} on {qmgr} do not show whether their handle stays open. A handle that "
-        f"{first_use.plan[c.QMGR]} bound to {first_lost.route[c.DEST_QMGR]} before {time} would "
+        f"{first_use.plan[c.QMGR]} bound to {first_lost.route[c.DEST_QMGR]} before {when} would "
         f"keep sending there, and its messages (up to {messages:,}) would not arrive"
     )
     since = from_epoch_micros(first_use.first_put)
@@ -153,7 +184,7 @@ def _as_doubt(stranded: Sequence[tuple[_Use, _LostRoute]]) -> Doubt:
     return Doubt(DoubtKind.UNSTATED_HANDLES, detail, _REMEDY, since, until, qmgr, queue, messages)
 
 
-def _periods_in_force(lake: Lake) -> dict[str, range]:
+def _periods_in_force(lake: TableSource) -> dict[str, range]:
     """Return the microseconds in which each valid snapshot is in force, in order."""
     refs = snapshot_catalog(lake).refs
     bounds = pairwise([*(ref.valid_from for ref in refs), LAST])
@@ -189,12 +220,12 @@ class _History:
         return plans
 
 
-def _read_uses(inquiry: Inquiry) -> list[_Use]:
+def _read_uses(counts: Counts) -> list[_Use]:
     """Return the period's successful puts to queues, except where MQ has recorded their route."""
     is_forwarded = F.col(HOP) > 1
     is_recorded = F.col(c.ROUTE_SOURCE).eqNullSafe(RouteSource.RECORDED.value)
-    hops = inquiry.counts.hops.where(
-        F.col(HAPPENS)
+    hops = counts.hops.where(
+        F.coalesce(HAPPENS, F.lit(True))  # The hops of `cw.route` lack the column.
         & (F.col(c.REASON) == 0)
         & (F.col(c.OBJECT_TYPE) == ObjectType.QUEUE.value)
         & F.isnull(CLASS_ID)  # A dynamic queue has one host.
@@ -207,7 +238,7 @@ def _read_uses(inquiry: Inquiry) -> list[_Use]:
     rows = sums.collect()
     plan_ids = {plan_id for row in rows for plan_id in row[:2] if plan_id is not None}
     names = [c.PLAN_ID, *REQUEST, c.BIND_DEFAULT, c.RESOLVED_OBJECT, c.RESOLVED_QMGR]
-    stored = inquiry.lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, sorted(plan_ids), names=names)
+    stored = counts.lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, sorted(plan_ids), names=names)
     plans = {plan[c.PLAN_ID]: plan for plan in stored.to_pylist()}
     return [
         _Use(plans[plan_id], plans[first_plan_id], *others)
@@ -231,8 +262,6 @@ def _with_troubled_hosts(lake: Lake, history: _History, uses: Sequence[_Use]) ->
         return []
     since = min(use.first_put for use in uses) - HANDLE_AGE
     snapshots = history.during(since, max(use.last_put for use in uses))
-    if len(snapshots) == 1:
-        return []
 
     plan_ids = sorted({use.plan[c.PLAN_ID] for use in uses})
     names = [c.PLAN_ID, c.ELIMINATED_BY, c.STATUS_TIER, c.PUT_ENABLED, c.SUSPENDED]
@@ -323,7 +352,9 @@ def _stranding_routes(history: _History, uses: Sequence[_Use]) -> Iterator[tuple
     # which messages would be waiting, unless the channel starts again.
     taken: dict[Request, dict[tuple[str, str], _LostRoute]] = defaultdict(dict)
     waiting: dict[Request, list[tuple[_Use, _LostRoute]]] = defaultdict(list)
-    for name in history.during(since, until):
+    snapshots = history.during(since, until)
+    taken.update(_standing_outages(history, snapshots[0], requests))
+    for name in snapshots:
         if not uses_by_snapshot and not any(waiting.values()):
             break
         plans = history.plans(name, requests)
@@ -348,6 +379,23 @@ def _stranding_routes(history: _History, uses: Sequence[_Use]) -> Iterator[tuple
                     yield use, lost
     for still_waiting in waiting.values():
         yield from still_waiting
+
+
+def _standing_outages(
+    history: _History, name: str, requests: Collection[Request]
+) -> Iterator[tuple[Request, dict[tuple[str, str], _LostRoute]]]:
+    """Yield the routes that each request would take if a snapshot had no channel down."""
+    recovered = {
+        request: (plan, {_key(row): DEFAULT_STATUS for row in plan.candidates if _is_down(row)})
+        for request, plan in history.plans(name, requests).items()
+        if any(map(_is_down, plan.candidates))
+    }
+    paths = history.paths(name)
+    healthy = replan_with_statuses(list(recovered.values()), paths.network.snapshot, paths.rule_set)
+    start = history.periods[name].start
+    for request, plan in zip(recovered, healthy, strict=True):
+        routes = [route for route in plan.routes if route[EXPECTED_SHARE] > 0]
+        yield request, {_key(route): _LostRoute(route, start, is_standing=True) for route in routes}
 
 
 def _key(route: Row) -> tuple[str, str]:

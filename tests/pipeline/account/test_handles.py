@@ -80,6 +80,8 @@ def test_only_puts_that_a_kept_handle_would_strand_are_in_doubt(spark, tmp_path)
             queue("H1", "DEMOTED") | {"clwlprty": 0 if has_failed else 1},
             queue("UP", "LOCAL", put_enabled=not has_failed),
             queue("H2", "LOCAL"),
+            queue("H1", "SPARE", clwlprty=0),
+            queue("H2", "SPARE", clwlprty=1),
         ]
 
     senders = ["DOWN", "UP", "BRIEF", "STANDING"]
@@ -92,6 +94,7 @@ def test_only_puts_that_a_kept_handle_would_strand_are_in_doubt(spark, tmp_path)
         *(puts(sender) for sender in senders),
         *(puts("DOWN", name) for name in ("SOLE", "FREE")),
         *(puts("UP", name) for name in ("DISABLED", "DELETED", "DEMOTED", "LOCAL")),
+        puts("STANDING", "SPARE"),
         puts("DOWN", "NOT.FIXED", bind="NOT_FIXED"),
         puts("DOWN", "TIED", bind="ON_OPEN"),
         puts("DOWN", "WITH.ID", open_id=range(100)),
@@ -101,6 +104,7 @@ def test_only_puts_that_a_kept_handle_would_strand_are_in_doubt(spark, tmp_path)
     with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
         daily(lake, tables, pd.concat(records).astype({"open_id": "Int64"}))
         assert in_doubt(lake) == {
+            ("STANDING", "ORDERS"): 100,
             ("DOWN", "ORDERS"): 76,
             ("DOWN", "TIED"): 76,
             ("DOWN", "LATER"): 100,
@@ -156,13 +160,28 @@ def test_the_setting_settles_the_doubt_and_is_remembered(spark, tmp_path, stated
         lake.route()
 
 
-def test_an_outage_keeps_the_doubt_for_a_week(spark, tmp_path):
+def test_an_outage_keeps_the_doubt_for_as_long_as_it_lasts(spark, tmp_path):
     with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
         daily(lake, outage(), puts(count=10))
-        for day, is_in_doubt in (("2026-12-08", True), ("2026-12-15", False)):
+        for day in ("2026-12-08", "2026-12-15"):
             result = daily(lake, (), puts(start=f"{day}T08:00Z"), day)
             kinds = [doubt["kind"] for doubt in result.to_json()["doubts"]]
-            assert ("UNSTATED_HANDLES" in kinds) == is_in_doubt
+            assert "UNSTATED_HANDLES" in kinds
+
+
+@pytest.mark.parametrize(
+    ("columns", "options", "verdict"),
+    [
+        ({}, {}, "unknown"),
+        ({"bind": "NOT_FIXED"}, {}, "ok"),
+        ({}, {"null_open_id": "own"}, "ok"),
+    ],
+)
+def test_a_batch_without_a_lake_has_the_doubt_too(spark, columns, options, verdict):
+    tables = {name: x.drop(columns="at") for name, x in estate(START, ["APP"], ["APP"]).items()}
+    topology = cw.topology(tables, spark=spark)
+    hops = cw.route(puts(**columns), topology, **options)
+    assert cw.check(hops, topology, messages=puts(**columns), **options).verdict == verdict
 
 
 def test_a_stated_handle_is_still_bound_after_a_weekend_and_after_a_month(spark, tmp_path):
