@@ -19,8 +19,9 @@ from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.tables.puts.mapping import NEEDED, count_needed_columns
 from clwl_spark.text import limits
 from clwl_spark.text.archives import HEAD_BYTES, ArchiveError, detect_container, read_members
+from clwl_spark.text.csv_rows import HEADER_BYTES
 from clwl_spark.text.markers import is_marker
-from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, find_header
+from clwl_spark.traffic.tabular.csv_tables import find_header
 from clwl_spark.traffic.tabular.file_table import LoadReject
 
 _OLE: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"

@@ -1,62 +1,24 @@
-"""Read CSV with any of the usual separators as a table of text cells.
+"""Read a CSV file of puts as a table of text cells."""
 
-Arrow reads each block in which every line is one row. Other blocks are read record by record,
-because Arrow does not report line numbers and lets an unclosed quote swallow the rows after it.
-"""
-
-import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
-from functools import cache
-from itertools import islice
-from typing import Final, cast
+from collections.abc import Mapping
 
-import numpy as np
 import pyarrow as pa
-import pyarrow.csv
 
 from clwl_spark.mq.traffic.read import Bytes
 from clwl_spark.tables.puts.mapping import NEEDED, count_needed_columns
-from clwl_spark.traffic.spool import TableSpool, end_of_line
+from clwl_spark.text.csv_rows import (
+    HEADER_BYTES,
+    MAX_CELLS,
+    UNCLOSED,
+    CsvReader,
+    Header,
+    choose_header,
+    fit_to_rows,
+    lines_with_cells,
+)
+from clwl_spark.traffic.spool import TableSpool
 from clwl_spark.traffic.tabular.file_table import LINES, FileTable, UnreadableFileError
-
-HEADER_BYTES: Final = 1 << 20
-"""The header is within this many bytes of the start."""
-MAX_CELLS: Final = 16_384
-"""Excel's number of columns. Cells beyond it are not split."""
-LINE: Final = re.compile(rb"(?P<text>[^\r\n]*)(?:\r\n?|\n|\Z)")
-NO_CELLS: Final = re.compile(r'[\s,;|]*+|"?sep=."?\s*|```\w*\s*', re.IGNORECASE)
-"""A line without values, Excel's hint of the separator, or a Markdown fence."""
-# An atomic group, because Python before 3.11.5 mismatches a possessive quantifier on a group.
-QUOTED: Final = r' *+"((?>(?:[^"]++|"")*))" *+'
-_SEPARATORS: Final = ",;\t|"
-_HEADER_LINES: Final = 30
-
-
-@dataclass(frozen=True, slots=True)
-class Header:
-    """A line that may name the fields.
-
-    Attributes:
-        text: the line without its end.
-        line: its number, from 1.
-        end: the offset of the next line.
-    """
-
-    text: str
-    line: int = 1
-    end: int = 0
-
-    @property
-    def separator(self) -> str:
-        """The CSV separator that occurs most often in the header: comma, semicolon, tab or bar."""
-        return max(_SEPARATORS, key=self.text.count)
-
-    @property
-    def cells(self) -> list[str]:
-        """The CSV header line's cells, including blank ones."""
-        return _cells_of(self.text, self.separator)
 
 
 def read_csv_table(
@@ -85,76 +47,26 @@ def read_csv_table(
     sample = [line.text for line in lines_with_cells(head, start)]
     names = _field_names(header, sample)
     table.first_line = first_line
-    table.rows = _CsvReader(text, header.separator, names, table).rows(start)
+    schema = pa.schema([*((name, pa.string()) for name in names), (LINES, pa.int64())])
+    reader = CsvReader(text, header.separator, schema, table.reject)
+    spool = TableSpool(schema)
+    for rows in reader.blocks(start, first_line):
+        spool.write(rows)
+    table.rows = spool.table()
+    if reader.unclosed:
+        why = (
+            f"{UNCLOSED} in {len(reader.unclosed):,} line(s); it is read as part of the value. "
+            "Check those lines for a missing closing quote"
+        )
+        table.warnings.append((reader.unclosed[0], why))
     return table
 
 
-def _cells_of(line: str, separator: str) -> list[str]:
-    cells, _ = split_csv_record(line, separator)
-    return cells
-
-
-def split_csv_record(record: str, separator: str) -> tuple[list[str], bool]:
-    """Split a CSV record into cells, and also return whether one has an unclosed quote.
-
-    Such a quote stays in the cell as an ordinary character. The csv module cannot do that, and it
-    limits the size of a cell.
-    """
-    if '"' not in record:
-        return record.split(separator, MAX_CELLS), False
-    cells = []
-    has_open_quote = False
-    # The added separator lets the last cell match like the others.
-    matches = _cell_pattern(separator).finditer(record + separator)
-    for match in islice(matches, MAX_CELLS + 1):
-        quoted, plain = match.groups()
-        if quoted is None:
-            cells.append(plain)
-            has_open_quote |= plain.lstrip(" ").startswith('"') and plain.count('"') % 2 == 1
-        else:
-            cells.append(quoted.replace('""', '"'))
-    return cells, has_open_quote
-
-
-@cache
-def _cell_pattern(separator: str) -> re.Pattern[str]:
-    """Compile a pattern that matches one quoted or plain CSV cell and its separator."""
-    mark = re.escape(separator)
-    return re.compile(f"{QUOTED}{mark}|([^{mark}]*+){mark}")
-
-
-def lines_with_cells(text: bytes, start: int = 0) -> Iterator[Header]:
-    """Yield the first 30 CSV lines with values after an offset, as candidates for the header."""
-    lines = (
-        Header(match["text"].decode(errors="replace"), number, match.end())
-        for number, match in enumerate(LINE.finditer(text, start), 1)
-    )
-    with_cells = (line for line in lines if not NO_CELLS.fullmatch(line.text))
-    return islice(with_cells, _HEADER_LINES)
-
-
 def find_header(text: bytes, user_mapping: Mapping[str, str] | None = None) -> Header:
-    """Find a CSV file's header, which is usually its first line with values.
-
-    A later line is chosen if it names the fields that a put needs, and has more values than each
-    line above it. Those lines are then titles. The second condition keeps a row from being mistaken
-    for the header when the real header has unknown names.
-    """
-    lines = [*lines_with_cells(text)]
-    widest = 0
-    for line in lines:
-        names = [cell.strip() for cell in line.cells if cell.strip()]
-        if len(names) > widest and count_needed_columns(names, user_mapping or {}) == len(NEEDED):
-            return line
-        widest = max(widest, len(names))
-    return lines[0] if lines else Header("")
-
-
-BLOCK_BYTES: Final = 4 << 20
-_LONGEST_RECORD: Final = 128 << 20
-"""How far a closing quote is looked for. MQ's largest message has 100 MB."""
-_TIME_LIKE: Final = re.compile(r"\d[:.]\d\d|\d{8}")
-_UNCLOSED: Final = "a quote is opened but not closed"
+    """Find a CSV file's header: the line that names the fields that a put needs."""
+    return choose_header(
+        text, lambda names: count_needed_columns(names, user_mapping or {}) == len(NEEDED)
+    )
 
 
 def _field_names(header: Header, sample: list[str]) -> list[str]:
@@ -165,8 +77,7 @@ def _field_names(header: Header, sample: list[str]) -> list[str]:
         raise UnreadableFileError(
             "the first line is not a header row: add a line with the field names"
         )
-    rows = [_cells_of(line, header.separator) for line in sample]
-    names = _fit_to_rows(names, rows)
+    names = fit_to_rows(names, header.separator, sample)
 
     # A blank or repeated name gets the number of its column.
     counts = Counter(names)
@@ -178,175 +89,3 @@ def _field_names(header: Header, sample: list[str]) -> list[str]:
             "the header has duplicate field names: give each field a different name", header.line
         )
     return names
-
-
-def _fit_to_rows(names: list[str], rows: list[list[str]]) -> list[str]:
-    """Adjust a header's names to the rows' width, if they differ only by blank cells.
-
-    Blank names are added or dropped at the end. `rows` is a sample of the first rows.
-
-    Some tools end each row with a separator but not the header, or the other way round. This is
-    accepted only if all rows agree. In a single row, it suggests that the cells have shifted.
-    """
-    widths = {len(row) for row in rows}
-    if len(widths) != 1:
-        return names
-    width = widths.pop()
-    extra_names = names[width:]
-    extra_cells = [cell for row in rows for cell in row[len(names) :]]
-    if "".join(extra_names + extra_cells).strip():
-        return names
-    padded = names + [""] * width
-    return padded[:width]
-
-
-class _CsvReader:
-    """Reads the rows below a CSV header, and adds rejects and warnings to `table`."""
-
-    def __init__(self, text: Bytes, separator: str, names: list[str], table: FileTable) -> None:
-        self._text = text
-        self._separator = separator
-        self._names = names
-        self._table = table
-        self._line = table.first_line
-        text_fields = [(name, pa.string()) for name in names]
-        self._schema = pa.schema([*text_fields, (LINES, pa.int64())])
-        self._unclosed: list[int] = []  # The lines that are accepted despite an unclosed quote.
-        self._whole_record = _record_pattern(separator, len(names))
-
-    def rows(self, start: int) -> pa.Table:
-        """Read the CSV rows from byte `start` on into an Arrow table of text with line numbers."""
-        spool = TableSpool(self._schema)
-        while start < len(self._text):
-            stop = end_of_line(self._text, start + BLOCK_BYTES)
-            rows = self._read_with_arrow(self._text[start:stop])
-            if rows is None:
-                # A record with line breaks can run past the end of the block, so `stop` may move.
-                rows, stop = self._read_by_record(start, stop)
-            spool.write(rows)
-            start = stop
-        if self._unclosed:
-            why = (
-                f"{_UNCLOSED} in {len(self._unclosed):,} line(s); it is read as part of the value. "
-                "Check those lines for a missing closing quote"
-            )
-            self._table.warnings.append((self._unclosed[0], why))
-        return spool.table()
-
-    def _read_with_arrow(self, block: bytes) -> pa.Table | None:
-        """Parse a chunk of CSV quickly with Arrow; None unless each line is one valid row."""
-        if block.isspace():
-            self._line += _line_count(block)
-            return self._schema.empty_table()
-        if b'"' in block and self._has_quotes_that_arrow_misreads(block):
-            return None
-        try:
-            rows = pa.csv.read_csv(
-                pa.BufferReader(block),
-                pa.csv.ReadOptions(
-                    use_threads=False, column_names=self._names, block_size=len(block) + 1
-                ),
-                pa.csv.ParseOptions(delimiter=self._separator, newlines_in_values=True),
-                pa.csv.ConvertOptions(
-                    column_types=self._schema, strings_can_be_null=True, null_values=[""]
-                ),
-            )
-        except pa.ArrowInvalid:
-            return None
-        # Blank lines, or line breaks inside quotes, would make the line numbers wrong.
-        if rows.num_rows != _line_count(block):
-            return None
-        line_numbers = self._line + np.arange(rows.num_rows)
-        self._line += rows.num_rows
-        return rows.append_column(LINES, pa.array(line_numbers))
-
-    def _has_quotes_that_arrow_misreads(self, block: bytes) -> bool:
-        """Return whether a block has quotes that only the slower, Python reader handles.
-
-        Arrow does not recognize a quote after a separator and a blank. And a quote that is open in
-        the last line may start a value that continues in the next block.
-        """
-        is_padded = f'{self._separator} "'.encode() in block
-        content = block.rstrip(b"\r\n")
-        last_break = max(content.rfind(b"\n"), content.rfind(b"\r"))
-        last_line = content[last_break + 1 :].decode(errors="replace")
-        _, has_open_quote = split_csv_record(last_line, self._separator)
-        return is_padded or has_open_quote
-
-    def _read_by_record(self, offset: int, stop: int) -> tuple[pa.Table, int]:
-        """Parse a chunk of CSV in Python, rejecting bad rows; return rows and the end offset."""
-        rows: list[list[str]] = []
-        lines: list[int] = []
-        while offset < stop:
-            match, cells, has_open_quote = self._read_record(offset)
-            # A quote that is open at the very end may belong to a value that is still written.
-            is_unfinished = has_open_quote and match.end("text") == match.end()
-            if len(cells) == len(self._names) and not is_unfinished:
-                rows.append(cells)
-                lines.append(self._line)
-                if has_open_quote:
-                    self._unclosed.append(self._line)
-            else:
-                self._reject(match["text"], len(cells), has_open_quote=has_open_quote)
-            self._line += _line_count(match.group())
-            offset = match.end()
-        return self._as_table(rows, lines), offset
-
-    def _as_table(self, rows: list[list[str]], lines: list[int]) -> pa.Table:
-        """Convert rows of cells and their line numbers to Arrow. An empty cell becomes null."""
-        columns = [[row[index] or None for row in rows] for index in range(len(self._names))]
-        return pa.table([*columns, lines], schema=self._schema)
-
-    def _read_record(self, offset: int) -> tuple[re.Match[bytes], list[str], bool]:
-        """Return the record at an offset, its cells, and whether a quote in it stays open."""
-        match = cast("re.Match[bytes]", LINE.match(self._text, offset))  # It matches any text.
-        record = match["text"].decode(errors="replace")
-        cells, has_open_quote = split_csv_record(record, self._separator)
-        # An open quote may start a value that continues on the following lines.
-        multiline_match = has_open_quote and self._match_multiline_record(offset)
-        if not multiline_match:
-            return match, cells, has_open_quote
-        record = multiline_match["text"].decode(errors="replace")
-        cells, has_open_quote = split_csv_record(record, self._separator)
-        return multiline_match, cells, has_open_quote
-
-    def _reject(self, text: bytes, cell_count: int, *, has_open_quote: bool) -> None:
-        """Reject a record that is not a valid row, unless it has no values at all."""
-        record = text.decode(errors="replace")
-        if not NO_CELLS.fullmatch(record):
-            why = f"the row has {cell_count} fields, but the header has {len(self._names)}"
-            self._table.reject(self._line, record, _UNCLOSED if has_open_quote else why)
-
-    def _match_multiline_record(self, offset: int) -> re.Match[bytes] | None:
-        """Match a CSV record with quoted line breaks; None if its lines look like separate rows.
-
-        Two stray quotes in different rows would otherwise join those rows into one.
-        """
-        match = self._whole_record.match(self._text, offset, offset + _LONGEST_RECORD)
-        if not match:
-            return None
-        first_line, *other_lines = match["text"].splitlines()
-        are_separate_rows = self._is_row(first_line) and any(map(self._is_row, other_lines))
-        return None if are_separate_rows else match
-
-    def _is_row(self, line: bytes) -> bool:
-        """Return whether a CSV line has the header's number of cells and something like a time."""
-        text = line.decode(errors="replace")
-        is_full = len(_cells_of(text, self._separator)) == len(self._names)
-        return is_full and bool(_TIME_LIKE.search(text))
-
-
-def _record_pattern(separator: str, cell_count: int) -> re.Pattern[bytes]:
-    """Compile a pattern for a record with this many cells, whose quoted cells may span lines."""
-    mark = re.escape(separator)
-    cell = rf'(?>{QUOTED}|(?! *+")[^{mark}\r\n]*+)'
-    record = rf"(?P<text>{cell}(?:{mark}{cell}){{{cell_count - 1}}})(?:\r\n?|\n|\Z)"
-    return re.compile(record.encode())
-
-
-def _line_count(text: bytes) -> int:
-    """Count the lines, with any line ending, including an unterminated last one."""
-    ends = text.count(b"\n")
-    if b"\r" in text:
-        ends += text.count(b"\r") - text.count(b"\r\n")
-    return ends + (not text.endswith((b"\n", b"\r")))

@@ -15,9 +15,10 @@ from clwl_spark.errors import is_full_disk
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.read import Bytes, RejectedRecord
 from clwl_spark.tables.cells import with_valid_utf8
+from clwl_spark.text.csv_rows import HEADER_BYTES
 from clwl_spark.text.encoding import encoding_from_bom, to_utf8
 from clwl_spark.traffic.spool import SLICE, end_of_line, mapped_bytes, spool_tables
-from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, find_header, read_csv_table
+from clwl_spark.traffic.tabular.csv_tables import find_header, read_csv_table
 from clwl_spark.traffic.tabular.file_table import FileTable, UnreadableFileError
 from clwl_spark.traffic.tabular.json_tables import BETWEEN, read_json_table
 

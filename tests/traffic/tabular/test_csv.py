@@ -3,8 +3,7 @@
 import pytest
 from traffic.tables_of_puts import AT, column, rejected, table
 
-from clwl_spark.text import limits
-from clwl_spark.traffic.tabular import csv_tables
+from clwl_spark.text import csv_rows, limits
 
 HEAD = "qmgr,put_time,object_name,note\n"
 
@@ -15,7 +14,7 @@ def put(name, note="ok"):
 
 @pytest.fixture(autouse=True, params=[1, 70, 1 << 20])
 def block_size(request, monkeypatch):
-    monkeypatch.setattr(csv_tables, "BLOCK_BYTES", request.param)
+    monkeypatch.setattr(csv_rows, "BLOCK_BYTES", request.param)
 
 
 @pytest.mark.parametrize("later", ["ok", '"late', '"quoted, whole"', 'a 5"', '"two\nlines"'])

@@ -10,8 +10,9 @@ import pytest
 from support.random_cases.seed import SEED
 from traffic.tables_of_puts import table
 
+from clwl_spark.text import csv_rows
 from clwl_spark.traffic import spool
-from clwl_spark.traffic.tabular import csv_tables, json_tables
+from clwl_spark.traffic.tabular import json_tables
 
 NAMES = {
     "qmgr": ["QMGR", "Queue Manager", "QMgrName"],
@@ -107,7 +108,7 @@ def test_a_messy_table_gives_the_puts_of_its_clean_twin(monkeypatch, save, case)
     assert clean.rows["messages"].num_rows == len(puts)
     if rng.random() < 0.5:
         monkeypatch.setattr(spool, "SLICE", 5)
-        monkeypatch.setattr(csv_tables, "BLOCK_BYTES", rng.randint(1, 400))
+        monkeypatch.setattr(csv_rows, "BLOCK_BYTES", rng.randint(1, 400))
         monkeypatch.setattr(json_tables, "BLOCK_BYTES", rng.randint(300, 900))
         monkeypatch.setattr(json_tables, "WINDOW_BYTES", rng.randint(20, 400))
         monkeypatch.setattr(json_tables, "WHOLE_BYTES", 600)
