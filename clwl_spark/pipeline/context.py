@@ -137,7 +137,7 @@ class Context:
         results are dropped. Nothing is kept for a lake whose versions only Spark can read.
         """
         versions = table_states(self.source, tables) if self.is_long_lived else None
-        if versions is None:
+        if versions is None or self.lake.leaves_out_puts:
             return compute()
         # These tables are filtered by the context's period, so each period has its own result.
         if TIMED_TABLES.intersection(tables):

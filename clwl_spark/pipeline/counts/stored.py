@@ -37,8 +37,8 @@ class StoredCounts(NamedTuple):
 def stored_counts(lake: Lake) -> StoredCounts | None:
     """Return the counts of a lake's period; None if it has no valid ones."""
     mark = read_mark(lake, COUNT_MARKS)
-    # The lake has never been counted.
-    if not mark.versions:
+    # The lake has never been counted, or the counts include puts that this reader leaves out.
+    if not mark.versions or lake.leaves_out_puts:
         return None
     period = TimeRanges.during(lake.span)
     # Read the counts before checking what is outdated, so that the check notices every commit that
