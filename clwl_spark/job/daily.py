@@ -13,6 +13,7 @@ from dataclasses import replace
 from clwl_spark.checks.gates.new_warnings import find_new_warnings
 from clwl_spark.job.alert import alert_of_error, alert_of_job
 from clwl_spark.job.choice_changes import choice_changes_of_job
+from clwl_spark.job.judged_puts import JudgedPuts, choose_puts, count_problems
 from clwl_spark.job.load import load_records
 from clwl_spark.job.outcome_gates import validate_job_outcomes
 from clwl_spark.job.report import write_daily_report
@@ -20,19 +21,20 @@ from clwl_spark.job.restate import restate_and_compact
 from clwl_spark.job.result import DailyResult
 from clwl_spark.job.route import route_new_puts
 from clwl_spark.job.settings import JobSettings
-from clwl_spark.job.summary import summarize, with_delivered_puts
+from clwl_spark.job.summary import summarize
 from clwl_spark.job.topology import confirm_topology, ingest_topology
 from clwl_spark.job.validate import validate_new_snapshots
 from clwl_spark.job.verdict import with_failed_steps
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.tolerance import read_tolerance
 from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.ledger.journal import record_reported, unreported_changes
+from clwl_spark.pipeline.ledger.journal import Changes, record_reported, unreported_changes
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.parallel import jobs_named
+from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import MESSAGES
-from clwl_spark.time_options import TimeSpan
+from clwl_spark.traffic.loaded.feed_period import FeedPeriod
 
 
 def run_daily_job(context: Context, settings: JobSettings) -> DailyResult:
@@ -59,7 +61,9 @@ def _run_steps(context: Context, settings: JobSettings) -> DailyResult:
         result = _store_input(context, settings)
         if context.lake.exists(MESSAGES.name):
             result = _update_results(context, settings, result)
-            result = _check_results(context, settings, result)
+            # The keys of the puts that the verdict leaves out are kept for all of these steps.
+            with releasing():
+                result = _check_results(context, settings, result)
     result = with_failed_steps(result)
 
     # Report the warnings of gates that the previous job did not have.
@@ -106,38 +110,56 @@ def _update_results(context: Context, settings: JobSettings, result: DailyResult
 
 
 def _check_results(context: Context, settings: JobSettings, result: DailyResult) -> DailyResult:
-    """Sum up the changed results, run the gates on them, and write the report."""
+    """Sum up the job's puts and the changed results, run the gates, and write the report."""
+    context.lake.look_again()
+    with queries_released(context.source.spark):
+        changes, judged = _puts_to_judge(context, settings, result)
+
     # The summary comes before the gates, which read its stored doubts.
     with _step(context, "summary") as current:
-        changes = unreported_changes(current.lake)
-        # A feed that is delivered again counts with all of its puts, even the unchanged ones.
-        covered = with_delivered_puts(changes, result.load)
-        # --since decides the period of the verdict, and that of the gates and the report.
-        verdict_period = settings.scope.judged(covered)
         snapshot_id = result.ingest.snapshot_id if result.ingest else None
-        summary = summarize(current, verdict_period, changes, snapshot_id)
-        choice_changes = choice_changes_of_job(current, verdict_period, changes.found_after)
-    gate_period = TimeSpan.parse(settings.scope.checked(covered).since, None)
-    with _step(context, "validate outcomes") as current:
-        gates = validate_job_outcomes(current, settings, gate_period, result.load)
-    with _step(context, "report") as current:
-        page = write_daily_report(current, gate_period, settings.report, choice_changes)
-
-    # If --since cuts off some of the changes, the result gets no `changes`. `mark_reported` then
-    # records nothing, so the next job still reports them.
-    omits_changes = changes.since and verdict_period.since and changes.since < verdict_period.since
-    return replace(
+        summary = summarize(current, judged, changes, snapshot_id)
+        moves = choice_changes_of_job(current, judged.span, changes.found_after)
+        problems = judged.problems
+        if problems is None and changes.since and summary.has_problems:
+            problems = count_problems(current.lake, changes)
+    result = replace(
         result,
         puts=summary.account,
-        validate_outcomes=gates,
         causes=summary.causes,
         outages=summary.outages,
         failures=summary.failures,
-        choice_changes=choice_changes,
+        choice_changes=moves,
         unused_names=read_tolerance(context.lake).unmatched,
-        report=page,
-        changes=None if omits_changes else changes,
+        # If --since cuts off some changes, nothing is recorded, so the next job reports them.
+        changes=None if judged.omits_changes else replace(changes, problems=problems),
     )
+    if result.load_error and not judged.times and not settings.scope.is_whole_lake:
+        return result  # The gates and the report would be about other jobs' puts.
+
+    checked = context if settings.scope.is_whole_lake else judged.select(context)
+    with _step(checked, "validate outcomes") as current:
+        gates = validate_job_outcomes(current, settings, result.load)
+    with _step(checked, "report") as current:
+        page = write_daily_report(current, settings.report, result.choice_changes)
+    return replace(result, validate_outcomes=gates, report=page)
+
+
+def _puts_to_judge(
+    context: Context, settings: JobSettings, result: DailyResult
+) -> tuple[Changes, JudgedPuts]:
+    """Return what has changed since the last verdict, and the puts that this one covers."""
+    feed = settings.records.feed if settings.records else None
+    changes = unreported_changes(
+        context.lake, feed.load_id if feed else None, may_repeat=not result.load_error
+    )
+    # A job without input that repeats the last verdict takes over its feed.
+    judged = choose_puts(context.lake, changes, FeedPeriod.of_load(changes.delivery))
+    if not settings.scope.span:
+        return changes, judged
+    stated = TimeRanges.during(settings.scope.stated_period(judged.span if judged.times else None))
+    omits_changes = bool(judged.times & ~stated)
+    return changes, JudgedPuts(stated, problems=judged.problems, omits_changes=omits_changes)
 
 
 def mark_reported(context: Context, result: DailyResult) -> None:

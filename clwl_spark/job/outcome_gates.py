@@ -11,14 +11,14 @@ from clwl_spark.time_options import TimeSpan
 
 
 def validate_job_outcomes(
-    context: Context, settings: JobSettings, period: TimeSpan, load: LoadResult | None
+    context: Context, settings: JobSettings, load: LoadResult | None
 ) -> ValidationReport:
-    """Run the gates on the results of `period`, and on the job's own puts if it has others too.
+    """Run the gates on the context's puts, and on the job's own puts if it has others too.
 
-    The period has other days if the job has corrected them, or runs an earlier day again. Their
-    messages would dilute a share that the user's gate demands, and hide a bad day.
+    It has other days if the job has corrected them. Their messages
+    would dilute a share that the user's gate demands, and hide a bad day.
     """
-    request = replace(settings.gates, outcomes=True, span=period)
+    request = replace(settings.gates, outcomes=True, span=context.lake.span)
     report = validate(context, request)
     has_stated_period = bool(settings.scope.span) or not settings.scope.includes_changes
     if report.failed or report.broken or has_stated_period or not request.project.suites:

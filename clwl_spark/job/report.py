@@ -5,16 +5,15 @@ from collections.abc import Sequence
 from clwl_spark.filesystem.locations import Location
 from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
 from clwl_spark.pipeline.context import Context
-from clwl_spark.time_options import TimeSpan
 
 
 def write_daily_report(
-    context: Context, period: TimeSpan, folder: Location | None, moves: Sequence[ChoiceChange]
+    context: Context, folder: Location | None, moves: Sequence[ChoiceChange]
 ) -> Location | None:
-    """Write the period's report into the folder, and return its file; None without a folder."""
+    """Write the report on the context's puts, and return its file; None without a folder."""
     if not folder:
         return None
     # The report stands on most of the analyses, which a job without one never loads.
     from clwl_spark.render.report.write import write_report  # noqa: PLC0415
 
-    return write_report(context.during(period), folder, moves).file
+    return write_report(context, folder, moves).file

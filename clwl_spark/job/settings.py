@@ -1,8 +1,4 @@
-"""What the daily job is given.
-
-`Changes` are the results that have changed since the last job's verdict. Their `since` is the
-earliest put time among them, and None if no put has a result.
-"""
+"""What the daily job is given."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -13,7 +9,6 @@ from clwl_spark.job.load import Records
 from clwl_spark.job.topology_tables import TableOptions
 from clwl_spark.job.validate import GateRequest
 from clwl_spark.paths.verdicts import Verdict
-from clwl_spark.pipeline.ledger.journal import Changes
 from clwl_spark.pipeline.time_zone import CallZones
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -30,25 +25,18 @@ class Scope:
     span: TimeSpan = ALL_TIME
     includes_changes: bool = False
 
-    def checked(self, changes: Changes) -> TimeSpan:
-        """Return the put times that the gates and the report cover.
+    @property
+    def is_whole_lake(self) -> bool:
+        """Whether the gates and the report cover all puts, whichever the verdict does."""
+        return not (self.span or self.includes_changes)
 
-        They are those of --since. By default and with an age, they reach back at least to the
-        earliest put whose result has changed.
-        """
-        if not (self.includes_changes and changes.since):
+    def stated_period(self, changed: TimeSpan | None) -> TimeSpan:
+        """Return the period of a time or an age. An age reaches back to the `changed` puts."""
+        if not self.includes_changes or changed is None:
             return self.span
-        if self.span.since and self.span.since < changes.since:
-            return self.span
-        return changes.span
-
-    def judged(self, changes: Changes) -> TimeSpan:
-        """Return the put times that the verdict covers.
-
-        If --since has a time or an age, those are the same as for the gates and the report.
-        Otherwise they begin with the earliest put whose result has changed.
-        """
-        return self.checked(changes) if self.span else changes.span
+        if self.span.since and changed.since:
+            return TimeSpan(min(self.span.since, changed.since))
+        return ALL_TIME
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""The step `summary`: the account of the puts that the job has changed, and its causes.
+"""The step `summary`: the account of the puts that the job judges, and its causes.
 
 An *account* says how the puts of a period end, and has the doubts about that. Its `dispositions`
 are the counts, and None if no path was followed to its end. An *inquiry* is the period that is
@@ -7,27 +7,32 @@ read, with a cache. `Changes` are the results that have changed since the last j
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from datetime import datetime
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from clwl_spark.job.failures import Failure, list_failures
-from clwl_spark.job.load import LoadResult
+from clwl_spark.job.judged_puts import JudgedPuts
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.model import Put
-from clwl_spark.pipeline.account.doubt import DoubtKind
+from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, by_urgency
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.missing_puts import check_volumes
 from clwl_spark.pipeline.account.model import Account
-from clwl_spark.pipeline.account.reading import LAKE_FINDERS, read_account
+from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
 from clwl_spark.pipeline.account.tolerance import store_first_causes
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, DoubtCheck, Inputs, refresh
 from clwl_spark.pipeline.events.periods import snapshot_periods
 from clwl_spark.pipeline.ledger.journal import Changes
 from clwl_spark.store.sizing import sized_for_counts
+from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import OBSERVED_ROUTES
+from clwl_spark.tables.loading import FEED_LABEL
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import TimeSpan
+from clwl_spark.traffic.loaded.feed_period import FeedPeriod
 
 if TYPE_CHECKING:
     from clwl_spark.render.questions.asking import QueryAnswer
@@ -43,24 +48,32 @@ class Summary(NamedTuple):
     outages: QueryAnswer | None
     failures: Sequence[Failure]
 
+    @property
+    def has_problems(self) -> bool:
+        """Whether any message is late, or is not simply delivered."""
+        counts = self.account.dispositions
+        if counts is None:
+            return False
+        has_others = counts.totals.keys() - {Disposition.DELIVERED}
+        return bool(has_others or counts.problems or counts.delays.messages)
+
 
 def summarize(
-    context: Context, judged: TimeSpan, changes: Changes, ingested: str | None
+    context: Context, judged: JudgedPuts, changes: Changes, ingested: str | None
 ) -> Summary:
-    """Read the account of the `judged` period, and store its doubts.
+    """Read the account of the `judged` puts, and store its doubts.
 
     Args:
         ingested: the name of the snapshot that the job has stored.
     """
     # Without a routed put there is no period. `only_runs` then limits the account to the job's own
     # runs, whose rejects are all that is left to report.
-    has_period = bool(judged or changes.since)
-    inquiry = Inquiry(context.during(judged), changes.runs, only_runs=not has_period)
+    inquiry = Inquiry(judged.select(context), changes.runs, only_runs=not judged.times)
     # Compare the number of puts with earlier weeks, to notice missing ones.
     inquiry = check_volumes(inquiry, expects_puts=True)
     # Spark is tuned for the size of the tables that the account reads.
     with sized_for_counts(inquiry.lake, OBSERVED_ROUTES):
-        account = _account_of_job(inquiry, changes, ingested)
+        account = _account_of_job(inquiry, judged, changes, ingested)
         failed = inquiry.failures if account.dispositions else []
         # A name that is new in --accept covers only the causes that it has in this job.
         store_first_causes(inquiry.lake, failed, _accepted_opens(account))
@@ -70,19 +83,6 @@ def summarize(
         answers = _explain(inquiry, account, has_failures=bool(failed))
     failures = list_failures(failed, account)
     return Summary(account, answers.get("causes"), answers.get("outages"), failures)
-
-
-def with_delivered_puts(changes: Changes, load: LoadResult | None) -> Changes:
-    """Return the changes, extended back to the first put that a feed has delivered to this job.
-
-    A feed delivers all puts of a period, and those that the lake has already change nothing. The
-    verdict must cover them anyway, or the rerun of a bad day would pass with another day's verdict.
-    """
-    if not (load and load.summary.feed and load.summary.first and changes.since):
-        return changes
-    # MQ's records among the files can be older than the period.
-    first_put = max(load.summary.first, load.summary.feed.period.start)
-    return replace(changes, since=min(changes.since, first_put))
 
 
 def _accepted_opens(account: Account) -> list[Put]:
@@ -110,8 +110,10 @@ def _explain(inquiry: Inquiry, account: Account, *, has_failures: bool) -> dict[
     return answer_from_account(inquiry, account, questions, _MAX_CAUSES)
 
 
-def _account_of_job(inquiry: Inquiry, changes: Changes, ingested: str | None) -> Account:
-    """Return the account of the job's period, and store its doubts.
+def _account_of_job(
+    inquiry: Inquiry, judged: JudgedPuts, changes: Changes, ingested: str | None
+) -> Account:
+    """Return the account of the job's puts, and store the doubts about all that it has changed.
 
     Doubts about other times are added if they have appeared since the previous job, so that some
     verdict reports them. `ingested` is the name of the snapshot that the job has stored.
@@ -121,22 +123,80 @@ def _account_of_job(inquiry: Inquiry, changes: Changes, ingested: str | None) ->
         account = read_account(inquiry, LAKE_FINDERS, counts=False)
     else:
         account = read_account(inquiry)
+
+    earlier = inquiry.stored_doubts
+    wider = _inquiry_of_changes(inquiry, changes)
+    doubts = account.doubts if wider is inquiry else find_doubts(wider, is_stored=True)
     # Storing the doubts returns all of the lake's, each with the time when it was first found.
-    check = DoubtCheck(inquiry, account.doubts, _unjudged_before(inquiry, ingested))
-    found_at = refresh(Inputs(inquiry.lake, doubts=check), Derived.DOUBTS).doubts
-    # `found_after` is the time of the previous job. A lake's first job has none, and adds no doubts
-    # about other times.
-    if not changes.found_after:
-        return account
-    known_keys = {doubt.key for doubt in account.doubts}
-    new_doubts = [doubt for doubt, time in found_at.items() if time > changes.found_after]
-    return account.with_doubts(
-        [
-            doubt
-            for doubt in new_doubts
-            if doubt.key not in known_keys and not doubt.span.overlaps(inquiry.span)
-        ]
+    check = DoubtCheck(wider, doubts, _unjudged_before(wider, ingested))
+    found_at = refresh(Inputs(inquiry.whole_lake, doubts=check), Derived.DOUBTS).doubts
+
+    feed = FeedPeriod.of_load(changes.delivery)
+    own_doubts = [
+        doubt
+        for doubt in account.doubts
+        if inquiry.only_runs or TimeRanges.during(doubt.span) & judged.times
+    ]
+    own_keys = {doubt.key for doubt in own_doubts}
+    new_doubts = [
+        doubt
+        for doubt, time in found_at.items()
+        if doubt.key not in own_keys
+        and not TimeRanges.during(doubt.span) & judged.times
+        and _is_new(doubt, time, earlier, changes)
+    ]
+    all_doubts = [doubt for doubt in (*own_doubts, *new_doubts) if _concerns(doubt, feed, changes)]
+    return replace(account, doubts=by_urgency(all_doubts))
+
+
+def _inquiry_of_changes(inquiry: Inquiry, changes: Changes) -> Inquiry:
+    """Return an inquiry about all puts that may have other doubts now; `inquiry` if it has them."""
+    judged = inquiry.span
+    span = judged
+    if changes.changed_since and not inquiry.only_runs:
+        changed = TimeRanges.during(judged) | TimeRanges.during(changes.span)
+        has_later_puts = judged.until and (changes.newest_put or judged.until) >= judged.until
+        span = TimeSpan(changed.hull.since, None if has_later_puts else judged.until)
+    if span == judged and not inquiry.lake.leaves_out_puts:
+        return inquiry
+    context = inquiry.context.for_all_time().during(span)
+    return Inquiry(context, inquiry.runs, volume_doubts=inquiry.volume_doubts)
+
+
+def _is_new(
+    doubt: Doubt, found_at: datetime, earlier: Mapping[Doubt, datetime], changes: Changes
+) -> bool:
+    """Return whether no verdict has reported a doubt. `earlier` are those from before this job."""
+    # Other feeds' jobs do not report a doubt about this one. A lake's first job has no such time.
+    last_job = changes.feed_found_after if _feed_of(doubt) else changes.found_after
+    if last_job is None or found_at <= last_job:
+        return False
+    # A doubt's start depends on the period in which it was looked for, and moves as a hole fills.
+    return not any(
+        time <= last_job and old.key[:3] == doubt.key[:3] and doubt.span & old.span == doubt.span
+        for old, time in earlier.items()
     )
+
+
+def _concerns(doubt: Doubt, feed: FeedPeriod | None, changes: Changes) -> bool:
+    """Return whether a doubt belongs in the verdict of a feed's job, or in that of another job."""
+    owner = _feed_of(doubt)
+    if not (feed and owner):
+        return True
+    if owner == feed.feed:
+        # A backfill has not reached the later days yet.
+        is_later = doubt.since is not None and doubt.since >= feed.end
+        return not (doubt.kind == DoubtKind.FEED_GAP and is_later)
+    # A feed that has no jobs of its own is only loaded, so no other verdict would report it.
+    deliveries = filter(None, map(FeedPeriod.of_load, changes.known_deliveries))
+    return all(delivery.feed != owner for delivery in deliveries)
+
+
+def _feed_of(doubt: Doubt) -> str:
+    """Return the name of the feed whose input a doubt is about; blank if it is not about one."""
+    if doubt.kind == DoubtKind.FEED_GAP:
+        return doubt.subject.partition("@")[0]
+    return doubt.subject.removeprefix(FEED_LABEL) if doubt.subject.startswith(FEED_LABEL) else ""
 
 
 def _unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:

@@ -5,15 +5,17 @@ made, and a job adds a row only after it has given its verdict. So a retry still
 job changed.
 
 The journal has two kinds of *entry*. CHANGED says from which put time on results were changed.
-REPORTED, a *report*, says which batches and put times a job's verdict covered.
+REPORTED, a *report*, says which batches and which *delivery* (a feed's period) a job's verdict
+covered, and how many messages had each problem then.
 
 A *restatement* is a run that routes a past period again. Its row of `runs` has RESTATES set.
 """
 
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+import json
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 
@@ -21,11 +23,13 @@ from clwl_spark.pipeline.ledger.progress import BATCH
 from clwl_spark.pipeline.ledger.runs import DONE
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.store.time_ranges import END, NEVER, TimeRanges
+from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import JOB_JOURNAL, RUNS
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME, RESTATES
-from clwl_spark.tables.timestamps import FIRST, from_epoch_micros
+from clwl_spark.tables.timestamps import FIRST, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _CHANGED: Final = "CHANGED"
@@ -44,16 +48,37 @@ _RUN_COLUMNS: Final = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Changes:
-    """What a job's verdict has to cover.
+class Problem(NamedTuple):
+    """The messages of one day and delivery that fail, wait or are late in the same way.
 
     Attributes:
-        since: the earliest put whose result has changed; None if no put has a result.
+        day: the date of the puts in the lake's zone, in ISO 8601.
+        delivery: the load ID of a feed's period; blank for all other puts.
+        result: the disposition and the reason code.
+    """
+
+    day: str
+    delivery: str
+    result: str
+
+
+@dataclass(frozen=True, slots=True)
+class Changes:
+    """What a job's verdict has to consider.
+
+    Attributes:
+        since: the earliest put that is new or may have another result; None = there is none.
         runs: the rows of `runs` that are part of the change.
         found_after: a doubt that was found later is new; None in a lake's first job.
         is_repeated: nothing has changed, so these are the changes of the last job.
         known_causes: the keys of the causes in the verdict before these changes; None = unknown.
+        delivery: the load ID of the job's feed and period; None = it has none.
+        changed_since: the earliest put whose stored result may have been replaced.
+        newest_put: that of the whole lake.
+        feed_found_after: as `found_after`, for a doubt about the job's feed.
+        known_deliveries: the deliveries that have had a verdict.
+        known_problems: the number of messages with each problem at the time of the last verdict.
+        problems: their number now, from the day of `since` on; None = they were not counted.
     """
 
     since: datetime | None
@@ -61,10 +86,29 @@ class Changes:
     found_after: datetime | None = None
     is_repeated: bool = False
     known_causes: Collection[str] | None = None
+    delivery: str | None = None
+    changed_since: datetime | None = None
+    newest_put: datetime | None = None
+    feed_found_after: datetime | None = None
+    known_deliveries: Collection[str] = ()
+    known_problems: Mapping[Problem, int] = field(default_factory=dict)
+    problems: Mapping[Problem, int] | None = None
+
+    @property
+    def routed_times(self) -> TimeRanges:
+        """The period from the first new put to the last."""
+        runs = [run for run in self.runs if run["outcomes"] and not run[RESTATES]]
+        if not runs:
+            return NEVER
+        start = to_epoch_micros(min(_first_puts(runs)))
+        last_puts = [run[NEWEST_PUT_TIME] for run in runs]
+        # Without a feed, nothing states where the newest puts end. More of them may be missing.
+        is_open = None in last_puts or (not self.delivery and max(last_puts) == self.newest_put)
+        return TimeRanges.of([(start, END if is_open else to_epoch_micros(max(last_puts)) + 1)])
 
     @property
     def span(self) -> TimeSpan:
-        """The put times that the verdict has to cover."""
+        """The put times that are new, or may have other results."""
         return ALL_TIME if self.since == _BEGINNING else TimeSpan(self.since)
 
 
@@ -93,59 +137,99 @@ def record_changed(lake: Lake, times: TimeRanges) -> None:
     Nothing is written if the lake has no journal, because then no daily job has run on it.
     """
     if times and _entries(lake):
-        # The ranges are sorted, and the verdict covers everything from the first one on.
+        # The ranges are sorted, and the job compares everything from the first one on.
         start, _ = times.ranges[0]
         _append(lake, {c.KIND: _CHANGED, "since": from_epoch_micros(start)})
 
 
-def unreported_changes(lake: Lake) -> Changes:
+def unreported_changes(
+    lake: Lake, delivery: str | None = None, *, may_repeat: bool = True
+) -> Changes:
     """Return what has changed since the last verdict, or else what that verdict covered.
 
     The journal must have been opened, so that it has a report.
+
+    Args:
+        delivery: the load ID of the job's feed and period. Another one's verdict is not repeated.
+        may_repeat: False if the job's input shows that it is not a rerun of the last job.
     """
     entries = _entries(lake)
-    reports = [entry for entry in entries if entry[c.KIND] == _REPORTED]
-    last_report = reports[-1]
-    reported_batch = max(report["last_batch"] for report in reports)
     runs = _finished_runs(lake)
+    changes = _changes_after(lake, entries, runs, delivery)
+    last_report = entries[-1]
+    if changes.runs or changes.changed_since or not may_repeat:
+        return changes
+    if delivery and delivery != last_report[LOAD_ID]:
+        return changes
 
+    if len(entries) == 1:  # This report is written by `open_journal`, and not by a job.
+        batches = range(last_report["first_batch"], last_report["last_batch"] + 1)
+        last_runs = [run for run in runs if run[BATCH] in batches]
+        since = last_report["since"]
+        changed_since = since if any(run[RESTATES] for run in last_runs) else None
+        return replace(
+            changes, since=since, runs=last_runs, changed_since=changed_since, is_repeated=True
+        )
+    # A rerun sees the journal as the last job did, and so gives the same verdict.
+    repeated = _changes_after(lake, entries[:-1], runs, last_report[LOAD_ID])
+    if last_report["since"] and not (repeated.runs or repeated.changed_since or repeated.delivery):
+        # The lake's first job has covered the runs from before the journal.
+        repeated = replace(repeated, since=last_report["since"], changed_since=last_report["since"])
+    # A lake's first job counts no doubt as new, but its rerun counts those that were found since.
+    found_after = repeated.found_after or last_report["recorded_at"]
+    return replace(repeated, found_after=found_after, is_repeated=True)
+
+
+def _changes_after(
+    lake: Lake, entries: Sequence[Row], runs: Sequence[Row], delivery: str | None
+) -> Changes:
+    """Return the changes after the last report among some `entries`. `runs` are all of them."""
+    reports = [entry for entry in entries if entry[c.KIND] == _REPORTED]
+    reported_batch = max(report["last_batch"] for report in reports)
     new_runs = [run for run in runs if run[BATCH] > reported_batch]
-    new_entries = entries[entries.index(last_report) + 1 :]
-    if not new_runs and not new_entries:
-        return _last_reported(reports, runs)
-
+    new_entries = entries[entries.index(reports[-1]) + 1 :]
     changed_times = [entry["since"] for entry in new_entries]
     # A restatement has written an entry, because it routes more puts than it changes.
     first_routed = _first_puts([run for run in new_runs if not run[RESTATES]])
-    since = min([*changed_times, *first_routed], default=None)
-    # Doubts that were found after the last job are new. The first report is not from a job but from
-    # `open_journal`, and a lake's first job treats no doubt as new.
-    last_job = last_report["recorded_at"] if len(reports) > 1 else None
-    return Changes(since, new_runs, found_after=last_job, known_causes=last_report["causes"])
 
-
-def _last_reported(reports: Sequence[Row], runs: Sequence[Row]) -> Changes:
-    """Return the changes that the last verdict covered, so that a rerun gives the same verdict.
-
-    `reports` are the journal's reports, and `runs` the finished runs, both oldest first.
-    """
-    last_report = reports[-1]
-    # The first report is written by `open_journal`, and not by a job.
-    is_from_a_job = len(reports) > 1
-    batches = range(last_report["first_batch"], last_report["last_batch"] + 1)
-    found_after = last_report["found_after"]
-    # A doubt counts as new if it was found after `found_after`. A lake's first job has no such
-    # time, so its rerun uses the time of that job's report.
-    if is_from_a_job and not found_after:
-        found_after = last_report["recorded_at"]
+    # The first report is not from a job but from `open_journal`.
+    jobs = reports[1:]
+    feed = _feed_of(delivery)
+    jobs_of_feed = [job for job in jobs if _feed_of(job[LOAD_ID]) == feed] or jobs
     return Changes(
-        since=last_report["since"],
-        runs=[run for run in runs if run[BATCH] in batches],
-        found_after=found_after,
-        is_repeated=True,
-        # The repeated verdict is compared with the one before it, as it was the first time.
-        known_causes=reports[-2]["causes"] if is_from_a_job else None,
+        since=min([*changed_times, *first_routed], default=None),
+        runs=new_runs,
+        found_after=jobs[-1]["recorded_at"] if jobs else None,
+        known_causes=jobs_of_feed[-1]["causes"] if jobs else None,
+        delivery=delivery,
+        changed_since=min(changed_times, default=None),
+        newest_put=max(filter(None, (run[NEWEST_PUT_TIME] for run in runs)), default=None),
+        feed_found_after=jobs_of_feed[-1]["recorded_at"] if jobs else None,
+        known_deliveries={job[LOAD_ID] for job in jobs if job[LOAD_ID]},
+        known_problems=_reported_problems(lake, jobs),
     )
+
+
+def _feed_of(delivery: str | None) -> str:
+    return (delivery or "").partition("@")[0]
+
+
+def _reported_problems(lake: Lake, reports: Sequence[Row]) -> dict[Problem, int]:
+    """Return the number of messages with each problem, as the latest report on its day has it."""
+    zone = lake_zone(lake)
+    problems = {}
+    replaced_from = "9999-99-99"
+    for report in reversed(reports):
+        if report["problems"] is None:
+            continue
+        for *key, messages in json.loads(report["problems"]):
+            problem = Problem(*key)
+            if problem.day < replaced_from:
+                problems[problem] = messages
+        if report["since"] == _BEGINNING:
+            break
+        replaced_from = min(replaced_from, report["since"].astimezone(zone).date().isoformat())
+    return problems
 
 
 def record_reported(lake: Lake, changes: Changes, causes: Collection[str] | None = None) -> None:
@@ -162,7 +246,11 @@ def record_reported(lake: Lake, changes: Changes, causes: Collection[str] | None
         "last_batch": max(batches, default=-1),
         "found_after": changes.found_after,
         "causes": None if causes is None else sorted(causes),
+        LOAD_ID: changes.delivery,
     }
+    if changes.problems is not None and changes.since:
+        rows = [[*problem, messages] for problem, messages in sorted(changes.problems.items())]
+        entry["problems"] = json.dumps(rows)
     _append(lake, entry)
 
 
