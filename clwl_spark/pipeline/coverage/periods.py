@@ -34,12 +34,14 @@ class Hole:
         reason: a clause without a full stop, which names the source.
         remedy: sentences without the last full stop.
         subject: the feed, table, file or snapshot that it concerns; may be blank.
+        needed_from: the periods from this later time on are in doubt too.
     """
 
     kind: HoleKind
     reason: str
     remedy: str
     subject: str = ""
+    needed_from: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
