@@ -14,6 +14,7 @@ from clwl_spark.checks.references import (
     stranded_findings,
 )
 from clwl_spark.checks.sample_puts import sample_puts
+from clwl_spark.checks.standbys import NO_STANDBYS, Standbys
 from clwl_spark.checks.starvation import starvation_findings
 from clwl_spark.checks.usage import FlowUsage, History, Shares, impact_if_used
 from clwl_spark.paths.engine import Paths
@@ -28,6 +29,7 @@ def follow_usage(
     traffic: Mapping[Put, float],
     asked: Put | None = None,
     history: History | None = None,
+    standbys: Standbys = NO_STANDBYS,
 ) -> FlowUsage:
     """Return the hop-by-hop paths of recorded puts, and sample puts to each queue and topic."""
     history = history or History()
@@ -40,7 +42,7 @@ def follow_usage(
     puts = [*traffic, *sample_puts(paths.network)]
     if asked:
         puts.append(asked)
-    return FlowUsage(paths, paths.flows(puts), traffic, asked, history)
+    return FlowUsage(paths, paths.flows(puts), traffic, asked, history, standbys)
 
 
 def snapshot_findings(usage: FlowUsage) -> list[Finding]:

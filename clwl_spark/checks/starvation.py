@@ -121,6 +121,8 @@ def _setting_findings(usage: FlowUsage, hops: _Hops) -> Iterator[Finding]:
         for host, setting in _starving_settings(hop, is_asked=is_asked).items():
             if (host, setting.column) in stale or (setting.owner.qmgr, setting.column) in stale:
                 continue  # The stale record is reported instead.
+            if usage.standbys.has(_resolved_name(hop), host):
+                continue
             # The host would otherwise get an even share.
             shares[setting] += [(put, share / host_count) for put, share in puts]
             starved[setting].add(f"{_resolved_name(hop)} on {host}")

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from clwl_spark.checks.standbys import NO_STANDBYS, Standbys
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import (
     AffectedFlow,
@@ -53,6 +54,7 @@ class FlowUsage:
     traffic: Mapping[Put, float]
     asked: Put | None = None
     history: History = field(default_factory=History)
+    standbys: Standbys = NO_STANDBYS
 
     @property
     def network(self) -> Network:

@@ -9,6 +9,8 @@ JUDGED_AT: Final = "judged_at"
 SNAPSHOT_LOADED_AT: Final = "snapshot_loaded_at"
 DIGEST: Final = "digest"
 REPORT: Final = "report"
+ASSERTION_SUITE: Final = "assertions"
+"""The suite, and the engine, of the gates that come from a file of assertions."""
 _VALIDATION = key("validation_id", "ID of the validation run")
 _GATE = key("gate", "Gate ID")
 _SEVERITY = word("severity", ("error", "warn"), "Severity of a failure: error or warn")

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
+from fnmatch import fnmatchcase
 from fractions import Fraction
 from typing import Annotated, Final, Literal, Protocol
 
@@ -17,6 +18,11 @@ ObjectName = Annotated[str, StringConstraints(pattern=_NAME, max_length=NAME_LEN
 """Name of a queue, queue manager or cluster."""
 
 ChannelName = Annotated[str, StringConstraints(pattern=_NAME, max_length=CHANNEL_NAME_LENGTH)]
+NamePattern = Annotated[
+    str, StringConstraints(pattern=r"^[A-Za-z0-9._/%*]+$", max_length=NAME_LENGTH)
+]
+"""A name in which an asterisk matches any characters."""
+
 TopicString = Annotated[str, StringConstraints(min_length=1)]
 
 
@@ -89,25 +95,68 @@ class PutClause(FrozenModel):
 
     Attributes:
         object_name: a queue name, or a topic string if `is_topic`.
+        sender: only a share can have a pattern here, or be blank for all senders.
         reply_to: ReplyToQ and ReplyToQMgr, which may be blank, if the reply must arrive too.
     """
 
     object_name: TopicString
-    sender: ObjectName
+    sender: NamePattern | Literal[""]
     object_qmgr: ObjectName | Literal[""] = ""
     is_topic: bool = False
     reply_to: tuple[ObjectName, ObjectName | Literal[""]] | None = None
 
 
 class ShareFact(FrozenModel):
-    """Share of the sender's messages that go to a queue manager, over a channel, or both."""
+    """Share of a put's messages that go to a queue manager, over a channel, or both.
+
+    With `up_to`, the share must equal some value from `figure` to `up_to`.
+    """
 
     kind: Literal["share"] = "share"
     request: PutClause
-    to: ObjectName | None = None
-    over: ChannelName | None = None
+    to: NamePattern | None = None
+    over: NamePattern | None = None
     comparison: ComparisonOperator
     figure: ShareFigure
+    up_to: ShareFigure | None = None
+
+
+class StandbyFact(FrozenModel):
+    """The instances get no messages while another host of their queue can be used."""
+
+    kind: Literal["standby"] = "standby"
+    queue: NamePattern
+    host: NamePattern
+
+
+class LoadFact(FrozenModel):
+    """The most messages in an hour for each matching host, or over each matching channel.
+
+    Attributes:
+        queue: the queues whose messages are added up; None for all.
+        host: the queue manager that gets them, or that the channel leads to.
+        sender: the channel's sending end; None adds up all of them.
+    """
+
+    kind: Literal["load"] = "load"
+    queue: NamePattern | None = None
+    host: NamePattern | None = None
+    channel: NamePattern | None = None
+    sender: NamePattern | None = None
+    comparison: ComparisonOperator
+    count: Annotated[int, Field(ge=0)]
+
+    def covers_queue(self, queue: str, host: str) -> bool:
+        return not self.channel and matches(self.queue, queue) and matches(self.host, host)
+
+    def covers_channel(self, channel: str, sender: str, dest: str) -> bool:
+        has_ends = matches(self.sender, sender) and matches(self.host, dest)
+        return bool(self.channel) and matches(self.channel, channel) and has_ends
+
+
+def matches(pattern: str | None, name: str | None) -> bool:
+    """Return whether a name fits a pattern. A missing pattern fits everything."""
+    return not pattern or fnmatchcase(name or "", pattern)
 
 
 class CountFact(FrozenModel):
@@ -166,7 +215,7 @@ class SeparateFact(FrozenModel):
     other: PutClause
 
 
-Fact = (
+PutFact = (
     ShareFact
     | CountFact
     | ReasonIs
@@ -176,10 +225,22 @@ Fact = (
     | GoesToFact
     | SeparateFact
 )
+Fact = PutFact | StandbyFact | LoadFact
+
+
+def is_about_traffic(fact: Fact) -> bool:
+    """Return whether a fact depends on who puts how much, and not on one named put."""
+    if isinstance(fact, ShareFact):
+        put = fact.request
+        names = (put.sender, fact.to, fact.over, None if put.is_topic else put.object_name)
+        return not put.sender or any("*" in name for name in names if name)
+    return isinstance(fact, StandbyFact | LoadFact)
 
 
 def put_clauses(fact: Fact) -> tuple[PutClause, ...]:
-    """Return the put that an assertion tests, or both puts of `separate(...)`."""
+    """Return the one put that an assertion tests, if any, or both puts of `separate(...)`."""
+    if isinstance(fact, StandbyFact | LoadFact) or is_about_traffic(fact):
+        return ()
     return (fact.request, fact.other) if isinstance(fact, SeparateFact) else (fact.request,)
 
 
@@ -232,6 +293,12 @@ class Statement(FrozenModel):
     fact: Fact
     is_negated: bool = False
     conditions: tuple[Condition, ...] = ()
+    traffic_factor: Annotated[float, Field(gt=0)] = 1.0
+
+    @property
+    def is_hypothetical(self) -> bool:
+        """Whether it assumes an outage or more traffic, so that real messages cannot show it."""
+        return bool(self.conditions) or self.traffic_factor != 1
 
 
 class Assertion(FrozenModel):
@@ -278,7 +345,7 @@ KEYWORDS: Final = frozenset(
 )
 """Names that must be quoted, in any letter case."""
 
-_BARE: Final = re.compile(r"[A-Za-z0-9._/%]+")
+_BARE: Final = re.compile(r"[A-Za-z0-9._/%*]+")
 
 
 def statement_text(statement: Statement) -> str:
@@ -287,11 +354,16 @@ def statement_text(statement: Statement) -> str:
     if statement.is_negated:
         is_about_path = isinstance(statement.fact, CrossesFact | GoesToFact)
         text = f"{'never' if is_about_path else 'not'} {text}"
-    if statement.conditions:
-        text += " when " + " and ".join(
-            condition_text(condition) for condition in statement.conditions
-        )
+    conditions = [condition_text(condition) for condition in statement.conditions]
+    if statement.traffic_factor != 1:
+        conditions.append(factor_text(statement.traffic_factor))
+    if conditions:
+        text += " when " + " and ".join(conditions)
     return text
+
+
+def factor_text(factor: float) -> str:
+    return f"traffic times {factor:f}".rstrip("0").rstrip(".")
 
 
 def condition_text(condition: Condition) -> str:
@@ -316,12 +388,23 @@ def case_text(case: CaseClauses) -> str:
 
 def _fact_text(fact: Fact) -> str:
     """Format an assertion without its `not` and `when`, such as `hops(ORDERS from APP1) <= 1`."""
+    if isinstance(fact, StandbyFact):
+        return f"standby({_quote_if_needed(fact.queue)} on {_quote_if_needed(fact.host)})"
+    if isinstance(fact, LoadFact):
+        return f"load({_loaded_text(fact)}) {fact.comparison} {fact.count} per hour"
+    return _put_fact_text(fact)
+
+
+def _put_fact_text(fact: PutFact) -> str:
     put = _put_text(fact.request)
     match fact:
         case ShareFact():
             to = f" to {_quote_if_needed(fact.to)}" if fact.to else ""
             over = f" over {_quote_if_needed(fact.over)}" if fact.over else ""
-            return f"share({put}{to}{over}) {fact.comparison} {fact.figure}"
+            bound = f"{fact.comparison} {fact.figure}"
+            if fact.up_to:
+                bound = f"between {fact.figure} and {fact.up_to}"
+            return f"share({put}{to}{over}) {bound}"
         case CountFact():
             return f"{fact.kind}({put}) {fact.comparison} {fact.count}"
         case ReasonIs():
@@ -334,16 +417,25 @@ def _fact_text(fact: Fact) -> str:
             return f"goes to queue manager {_quote_if_needed(fact.qmgr)} ({put})"
 
 
+def _loaded_text(fact: LoadFact) -> str:
+    host = _quote_if_needed(fact.host) if fact.host else ""
+    if fact.channel:
+        to = f" to {host}" if host else ""
+        on = f" on {_quote_if_needed(fact.sender)}" if fact.sender else ""
+        return f"channel {_quote_if_needed(fact.channel)}{to}{on}"
+    return f"{_quote_if_needed(fact.queue)} on {host}" if fact.queue else f"queue manager {host}"
+
+
 def _put_text(request: PutClause) -> str:
     """Format a put in the syntax of assertions, such as `ORDERS at QM9 from APP1`."""
-    sender = f"from {_quote_if_needed(request.sender)}"
+    sender = f" from {_quote_if_needed(request.sender)}" if request.sender else ""
     if request.reply_to:
         names = (_quote_if_needed(name) for name in request.reply_to if name)
         sender += f" reply to {' at '.join(names)}"
     if request.is_topic:
-        return f"topic {_quoted(request.object_name)} {sender}"
+        return f"topic {_quoted(request.object_name)}{sender}"
     at = f" at {_quote_if_needed(request.object_qmgr)}" if request.object_qmgr else ""
-    return f"{_quote_if_needed(request.object_name)}{at} {sender}"
+    return f"{_quote_if_needed(request.object_name)}{at}{sender}"
 
 
 def _quote_if_needed(name: str) -> str:

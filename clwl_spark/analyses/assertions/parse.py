@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 from functools import cache
+from math import prod
 from typing import Any, Final, Literal
 
 from lark import Lark, Token, Transformer
@@ -20,6 +21,7 @@ ParsedFact = tuple[model.Fact, bool]
 
 _OBJECT: Final = TypeAdapter[str](model.ObjectName)
 _CHANNEL: Final = TypeAdapter[str](model.ChannelName)
+_PATTERN: Final = TypeAdapter[str](model.NamePattern)
 _TOPIC: Final = TypeAdapter[str](model.TopicString)
 _FIGURE: Final = TypeAdapter[str](model.ShareFigure)
 _CHARACTERS: Final = "characters (letters, digits, '.', '_', '/' and '%')"
@@ -46,21 +48,59 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         negation, (fact, is_never), conditions = parts
         # `not` and `never` cancel each other.
         is_negated = (negation is not None) != is_never
-        return model.Statement(fact=fact, is_negated=is_negated, conditions=conditions or ())
+        if negation and isinstance(fact, model.StandbyFact | model.LoadFact):
+            raise OutOfRangeError(negation, f"{fact.kind}(...) without `not`")
+        conditions = conditions or ()
+        return model.Statement(
+            fact=fact,
+            is_negated=is_negated,
+            conditions=tuple(part for part in conditions if not isinstance(part, float)),
+            traffic_factor=prod(part for part in conditions if isinstance(part, float)),
+        )
 
     def share(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse an assertion such as `share(...) <= 40%`, rejecting a share above 100%."""
         request, (to, over), comparison, token = parts
-        figure = re.sub(r"\s", "", token)
-        try:
-            _FIGURE.validate_python(figure)
-        except ValidationError:
-            meant = f"; perhaps {figure}%" if figure.isdigit() else ""
-            raise OutOfRangeError(token, f"a share of at most 1 (100%){meant}") from None
         sign = model.ComparisonOperator(comparison)
         return model.ShareFact(
-            request=request, to=to, over=over, comparison=sign, figure=figure
+            request=request, to=to, over=over, comparison=sign, figure=_share_figure(token)
         ), False
+
+    def share_between(self, parts: Sequence[Any]) -> ParsedFact:
+        """Parse an assertion such as `share(...) between 45% and 55%`."""
+        request, target, lower, upper = parts
+        fact, _ = self.share([request, target, "=", lower])
+        up_to = _share_figure(upper)
+        if model.parse_share(up_to) < model.parse_share(_share_figure(lower)):
+            raise OutOfRangeError(upper, f"a share of at least {lower}")
+        return fact.model_copy(update={"up_to": up_to}), False
+
+    def standby(self, parts: Sequence[Any]) -> ParsedFact:
+        queue, host = parts
+        return model.StandbyFact(queue=queue, host=host), False
+
+    def load(self, parts: Sequence[Any]) -> ParsedFact:
+        """Parse an assertion such as `load(ORDERS on QM1) <= 3000 per hour`."""
+        names, sign, count = parts
+        comparison = model.ComparisonOperator(sign)
+        return model.LoadFact(**names, comparison=comparison, count=int(count)), False
+
+    def loaded_queue(self, parts: Sequence[Any]) -> dict[str, str]:
+        queue, host = parts
+        return {"queue": queue, "host": host}
+
+    def loaded_qmgr(self, parts: Sequence[Any]) -> dict[str, str]:
+        return {"host": parts[0]}
+
+    def loaded_channel(self, parts: Sequence[Any]) -> dict[str, str | None]:
+        channel, to, on = parts
+        return {"channel": channel, "host": to, "sender": on}
+
+    def traffic_times(self, parts: Sequence[Any]) -> float:
+        factor = float(parts[0])
+        if not factor:
+            raise OutOfRangeError(parts[0], "a factor above 0")
+        return factor
 
     def destinations(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse an assertion such as `destinations(...) >= 2`."""
@@ -129,6 +169,16 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         """Parse `over TO.QM1` in a share assertion, as (None, channel)."""
         return None, parts[0]
 
+    def shared_queue(self, parts: Sequence[Any]) -> model.PutClause:
+        """Parse a share's put, which can have patterns and needs no sender."""
+        token, object_qmgr, sender = parts
+        if "*" in token:
+            name = self.pattern([token])
+            return model.PutClause(
+                object_name=name, object_qmgr=object_qmgr or "", sender=sender or ""
+            )
+        return self.queue_request([token, object_qmgr, sender or ""])
+
     def queue_request(self, parts: Sequence[Any]) -> model.PutClause:
         """Parse an assertion's put, `ORDERS at QM9 from APP1`. The queue can be a JMS URI."""
         token, object_qmgr, sender = parts
@@ -137,6 +187,8 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         except UsageError:
             raise OutOfRangeError(token, "'queue://QMGR/QUEUE' without `at`") from None
         if kind == ObjectType.TOPIC:
+            if not sender or "*" in sender:
+                raise OutOfRangeError(token, "a queue, or a topic with `from` and one sender")
             return self.topic_request([self.topic([token.update(value=name)]), sender])
         # The rule `qmgr` validates queue names too.
         name = self.qmgr([token.update(value=name)])
@@ -187,13 +239,20 @@ class StatementBuilder(Transformer[Token, model.Statement]):
 
     cluster = qmgr
 
-    def channel(self, parts: Sequence[Any]) -> str:
+    def pattern(self, parts: Sequence[Any]) -> str:
+        """Validate a name that can have asterisks."""
+        return _validate_name(_PATTERN, parts[0], f"a name of at most {NAME_LENGTH} {_CHARACTERS}")
+
+    qmgrs = pattern
+
+    def channels(self, parts: Sequence[Any]) -> str:
+        return self.pattern(parts) if "*" in parts[0] else self.channel_name(parts)
+
+    def channel_name(self, parts: Sequence[Any]) -> str:
         """Validate a channel name."""
         return _validate_name(
             _CHANNEL, parts[0], f"a name of at most {CHANNEL_NAME_LENGTH} {_CHARACTERS}"
         )
-
-    channel_name = channel
 
     def topic(self, parts: Sequence[Any]) -> str:
         """Validate a topic string."""
@@ -205,6 +264,16 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         if token.type == "NAME":
             return token
         return Token.new_borrow_pos("NAME", token[1:-1].replace("''", "'"), token)
+
+
+def _share_figure(token: Token) -> str:
+    """Return a share as it is written, without spaces. Reject one above 100%."""
+    figure = re.sub(r"\s", "", token)
+    try:
+        return _FIGURE.validate_python(figure)
+    except ValidationError:
+        meant = f"; perhaps {figure}%" if figure.isdigit() else ""
+        raise OutOfRangeError(token, f"a share of at most 1 (100%){meant}") from None
 
 
 def _count_fact(
@@ -228,6 +297,8 @@ _CONDITION: Final = "when QM2 down and channel TO.QM3 stopped, or when any chann
 _EXAMPLES: Final = {
     "never": "never crosses cluster PUBLIC (AUDIT from APP1)",
     "share": "share(ORDERS from APP1 to QM1) <= 40%",
+    "standby": "standby(ORDERS on DR1)",
+    "load": "load(ORDERS on QM1) <= 3000 per hour",
     "destinations": "destinations(ORDERS from APP1) >= 2",
     "hops": "hops(ORDERS from APP1) <= 1",
     "reason": "reason(ORDERS from APP1) = 2085",
@@ -242,6 +313,10 @@ _TERMINAL_LABELS: Final = {
     "QUOTED": "a name",
     "COMPARISON": "one of = != < <= > >=",
     "EQUALITY": "= or !=",
+    "LIMIT": "<= or <",
+    "FACTOR": "a number like 2 or 1.5",
+    "_PER_HOUR": "per hour",
+    "_TRAFFIC_TIMES": "traffic times",
     "FIGURE": "a share like 0.4, 40% or 5/7",
     "COUNT": "a whole number",
     "MQRC": "a reason code like 2085 or MQRC_UNKNOWN_OBJECT_NAME",
@@ -255,7 +330,7 @@ _TERMINAL_LABELS: Final = {
 }
 """How errors describe the terminals whose own names would be unclear."""
 
-_WORD: Final = re.compile(r"[A-Za-z0-9._/%]+|'(?:[^']|'')*'|.", re.DOTALL)
+_WORD: Final = re.compile(r"[A-Za-z0-9._/%*]+|'(?:[^']|'')*'|.", re.DOTALL)
 
 
 class FactError(InputError):
@@ -310,7 +385,8 @@ def _expected_text(error: _Unexpected, text: str, offset: int) -> str:
     match = _WORD.match(text, offset)
     if match and match.group() == "'":
         return f"{listed} (the closing quote is missing)"
-    meant = did_you_mean(match.group().lower(), KEYWORDS.intersection(words)) if match else ""
+    keywords = {*KEYWORDS, *_EXAMPLES, "between"}.intersection(words)
+    meant = did_you_mean(match.group().lower(), keywords) if match else ""
     # `did_you_mean` starts with "did" only if it found a similar keyword.
     return f"{listed} ({meant})" if meant.startswith("did") else listed
 

@@ -88,8 +88,14 @@ READ = {
     ),
 }
 WRONG = {
-    "shares(ORDERS from APP1 to QM1) = 1": (0, "or share (did you mean 'share'?), found 'shares'"),
-    "share(ORDERS form APP1 to QM1) = 1": (13, "at or from (did you mean 'from'?), found 'form'"),
+    "shares(ORDERS from APP1 to QM1) = 1": (
+        0,
+        "share or standby (did you mean 'share'?), found 'shares'",
+    ),
+    "share(ORDERS form APP1 to QM1) = 1": (
+        13,
+        "at, from, over or to (did you mean 'from'?), found 'form'",
+    ),
     "share(ORDERS from APP1) = 1": (22, "expected over or to, found ')'"),
     "share(ORDERS from APP1 to QM1) == 1": (32, "expected a share like 0.4, 40% or 5/7, found '='"),
     "share(ORDERS from APP1 to QM1) = 40": (33, "a share of at most 1 (100%); perhaps 40%, found"),
@@ -119,7 +125,7 @@ WRONG = {
     "reachable(": (10, "expected a name or topic, found the end"),
     "reachable(ORDERS from APP1) when ": (
         32,
-        "expected a name, any, channel, cluster or queue manager, found the end",
+        "expected a name, any, channel, cluster, queue manager or traffic times, found the end",
     ),
     "separate(ORDERS from APP1)": (
         25,
@@ -133,7 +139,7 @@ WRONG = {
         40,
         "expected down or is, found 'stopped'; for example: ... when QM2 down and channel TO.QM3",
     ),
-    "": (0, "or share, found the end; for example: share("),
+    "": (0, "or standby, found the end; for example: share("),
 }
 
 
