@@ -2,16 +2,17 @@
 
 A chooser is an application's put, together with the put that it leads to on the queue manager that
 chooses among the hosts. A stretch is a span of time in which one chooser's choice stays the same.
+The view has rows for each of its days.
 """
 
 from collections.abc import Collection, Sequence
 from dataclasses import asdict, dataclass, fields, replace
-from datetime import datetime, tzinfo
+from datetime import date, datetime, tzinfo
 from enum import StrEnum
 from itertools import groupby
 from typing import Final
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.views.choices import stored_paths
@@ -31,7 +32,6 @@ from clwl_spark.time_options import TimeSpan
 
 _EARLIER_SNAPSHOTS: Final = 50
 """This many snapshots before a period are searched for the choice that preceded it."""
-_CHOOSER: Final = "chooser"
 
 
 class ShareReason(StrEnum):
@@ -78,10 +78,13 @@ class Chosen:
 
     def to_json(self) -> Row:
         """Return the fields, with times in ISO 8601."""
-        return {
-            name: format_timestamp(value) if isinstance(value, datetime) else value
-            for name, value in asdict(self).items()
-        }
+        return {name: _json_value(value) for name, value in asdict(self).items()}
+
+
+def _json_value(value: object) -> object:
+    if isinstance(value, datetime):
+        return format_timestamp(value)
+    return value.isoformat() if isinstance(value, date) else value
 
 
 _CHOOSER_COLUMNS: Final = (
@@ -95,6 +98,7 @@ _CHOOSER_COLUMNS: Final = (
     "at_object_qmgr",
 )
 _SUMS: Final = ("messages", "arrived", "waiting", "failed", "unknown", "forwarded", "delayed")
+_ROW_SUMS: Final = (*_SUMS, "bound", "rerouted")
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +111,8 @@ class HostShare(Chosen):
     """A row of `host_shares`, cut to a period. A change before the period is left out."""
 
     queue: str | None
-    ends_at: datetime | None
+    put_date: date
+    ends_at: datetime
     snapshot_id: str
     plan_id: int | None
     bound: int
@@ -117,12 +122,17 @@ class HostShare(Chosen):
     rule: int | None
     reason_kind: ShareReason
     reason: str
+    changed_at: datetime
     change: str | None
     has_changed: bool
     cause: str | None
     detail: str | None
     first_put: datetime | None
     last_put: datetime | None
+
+    def uses(self, names: Collection[str]) -> bool:
+        """Return whether the application's target, this hop's or its queue is one of the names."""
+        return any(name in names for name in (self.object_name, self.at_object_name, self.queue))
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,9 +143,36 @@ class HostShares:
     intervals: Sequence[HostInterval] = ()
 
     def stretches(self) -> list[list[HostShare]]:
-        """Group the rows by stretch."""
-        groups = groupby(self.rows, key=lambda row: (row.chooser, row.starts_at, row.snapshot_id))
-        return [list(rows) for _, rows in groups]
+        """Group the rows by stretch, and sum those days of one that have the same reasons."""
+        stretches: list[list[HostShare]] = []
+        days = groupby(self.rows, key=lambda row: (row.chooser, row.starts_at, row.snapshot_id))
+        for _, of_day in days:
+            # The first messages after a change can be put days later.
+            rows = [replace(row, starts_at=row.changed_at) if row.change else row for row in of_day]
+            if stretches and _reasons(stretches[-1]) == _reasons(rows):
+                rows = _sum_days(stretches.pop(), rows)
+            stretches.append(rows)
+        return stretches
+
+
+def _reasons(rows: Sequence[HostShare]) -> list[tuple[object, ...]]:
+    return [(row.chooser, row.changed_at, row.host, row.reason, row.cause) for row in rows]
+
+
+def _sum_days(earlier: Sequence[HostShare], later: Sequence[HostShare]) -> list[HostShare]:
+    """Add the rows of a later day to those of the same hosts."""
+    total = sum(row.messages for row in (*earlier, *later))
+    return [
+        replace(
+            row,
+            **{name: getattr(row, name) + getattr(more, name) for name in _ROW_SUMS},
+            share=(row.messages + more.messages) / total,
+            ends_at=more.ends_at,
+            first_put=row.first_put or more.first_put,
+            last_put=more.last_put or row.last_put,
+        )
+        for row, more in zip(earlier, later, strict=True)
+    ]
 
 
 def read_host_shares(
@@ -168,30 +205,22 @@ def read_host_shares(
             paths = paths.where(F.col(c.QMGR) == sender)
         frames |= _narrowed(lake, paths, names, with_approach=with_approach)
         with open_views_over(lake, ["host_shares"], frames) as views:
-            choosers = _choosers(views, names, with_approach=with_approach)
-            return _collect_shares(views, choosers, lake.span, width, lake_zone(lake))
+            rows = _collect_shares(views, lake.span)
+            intervals = (
+                _intervals(_view(views, "choice_intervals"), width, lake_zone(lake))
+                if width
+                else []
+            )
+    # The paths were selected for these names, so the other choosers are those of their other hops.
+    choosers = {row.chooser for row in rows if with_approach or row.uses(names)}
+    return HostShares(
+        sorted((row for row in rows if row.chooser in choosers), key=_order),
+        sorted((row for row in intervals if row.chooser in choosers), key=_order),
+    )
 
 
-def _choosers(views: NamedFrames, names: Collection[str], *, with_approach: bool) -> DataFrame:
-    """Return the choosers whose shares are to be reported: those that use one of the names.
-
-    With `with_approach`, all choosers are returned. `views` has only the paths that were selected
-    for these names, so this adds just the other hops of those paths.
-    """
-    stretches = _view(views, "choice_stretches")
-    if not with_approach:
-        stretches = stretches.where(_is_named(names))
-    return stretches.select(_CHOOSER, *_CHOOSER_COLUMNS).distinct()
-
-
-def _collect_shares(
-    views: NamedFrames, choosers: DataFrame, period: TimeSpan, width: int | None, zone: tzinfo
-) -> HostShares:
-    """Collect the shares of some choosers, and their intervals if a `width` is given."""
-    shares = _view(views, "host_shares").join(choosers, list(_CHOOSER_COLUMNS), "left_semi")
-    rows = [_cut(_share(row), period) for row in to_arrow(shares).to_pylist()]
-    intervals = _intervals(_view(views, "choice_intervals"), choosers, width, zone) if width else []
-    return HostShares(sorted(rows, key=_order), sorted(intervals, key=_order))
+def _collect_shares(views: NamedFrames, period: TimeSpan) -> list[HostShare]:
+    return [_cut(_share(row), period) for row in to_arrow(_view(views, "host_shares")).to_pylist()]
 
 
 def _view(views: NamedFrames, name: str) -> DataFrame:
@@ -257,19 +286,6 @@ def _stopped_before(paths: DataFrame, meetings: DataFrame) -> DataFrame:
     return stopped.select(PATH_ID)
 
 
-def _is_named(names: Collection[str]) -> Column:
-    """Return a filter for the stretches that use one of the names.
-
-    The name can be what the application put to, what was put to on the queue manager that chose
-    (`at_object_name`), or the queue that this resolved to.
-    """
-    return (
-        F.col(c.OBJECT_NAME).isin(*names)
-        | F.col("at_object_name").isin(*names)
-        | F.col("queue").isin(*names)
-    )
-
-
 def _share(row: Row) -> HostShare:
     values = {field.name: row[field.name] for field in fields(HostShare)}
     return HostShare(**values | {"reason_kind": ShareReason(row["reason_kind"])})
@@ -277,25 +293,24 @@ def _share(row: Row) -> HostShare:
 
 def _cut(share: HostShare, period: TimeSpan) -> HostShare:
     """Limit a stretch to a period. If it began earlier, the change that began it is left out."""
-    if period.until and (share.ends_at is None or share.ends_at > period.until):
+    if period.until and share.ends_at > period.until:
         share = replace(share, ends_at=period.until)
-    if period.since and share.starts_at < period.since:
-        share = replace(share, starts_at=period.since, change=None, has_changed=False)
+    if period.since and share.changed_at < period.since:
+        starts_at = max(share.starts_at, period.since)
+        share = replace(share, starts_at=starts_at, change=None, has_changed=False)
     return share
 
 
-def _intervals(
-    counts: DataFrame, choosers: DataFrame, width: int, zone: tzinfo
-) -> list[HostInterval]:
+def _intervals(counts: DataFrame, width: int, zone: tzinfo) -> list[HostInterval]:
     """Sum each chooser's messages by host, in intervals of about `width` microseconds.
 
-    `counts` is the view `choice_intervals`, and `choosers` selects the choosers to include.
+    `counts` is the view `choice_intervals`.
     """
     # The counts are stored in buckets of time, so round the width up to whole buckets.
     whole_buckets = -(-width // BUCKET) * BUCKET
     start = F.timestamp_micros(F.expr(round_down_sql(c.PUT_TIME, whole_buckets, zone)))
     host = F.when(F.col("host") != "", F.col("host"))
-    groups = counts.join(choosers, _CHOOSER).groupBy(
+    groups = counts.dropna(subset=c.PUT_TIME).groupBy(
         *_CHOOSER_COLUMNS, start.alias("starts_at"), host.alias("host")
     )
     sums = groups.agg(*(F.sum(name).alias(name) for name in _SUMS))

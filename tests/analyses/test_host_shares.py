@@ -43,6 +43,7 @@ pytestmark = pytest.mark.full
 # The snapshots do not start on the ten minutes of the stored counts.
 STEP = timedelta(minutes=63)
 STARTS = {f"S{number}": NOON + number * STEP for number in range(5)}
+MIDNIGHT = NOON + timedelta(hours=12)
 ENDS = ("arrived", "waiting", "failed", "unknown")
 FAULTS = {
     "status": ("RUNNING", "INACTIVE", "RETRYING", "STOPPED", "BINDING"),
@@ -126,6 +127,11 @@ def planned_cases():
     yield from planned_history("IDLE", two(), two(), two(), two(suspended=True))
     yield from planned_history("LATE", two(), two(put_enabled=False))
     yield from planned_history("FLAP", two(**retrying), two(), two(**retrying), two())
+    yield from planned_history("DAYS", two(), two(), two(), two(), two(put_enabled=False))
+    yield from planned_history("HERE", {"A": {}}, clwluseq="ANY")
+    for snapshot_id in STARTS:
+        hosts = [("GW", "Q"), ("GW", "OTHER"), ("A", "OTHER")]
+        yield from at(snapshot_id, *(queue(f"HERE.{x}", f"HERE.{y}", "HERE.B") for x, y in hosts))
     yield from planned_history("TWO", two())
     yield from planned_history("KEEP", two())
     yield from at("S1", queue("KEEP.GW", "KEEP.Q", "KEEP.B", defbind="NOTFIXED"))
@@ -145,6 +151,10 @@ def planned_cases():
 def planned_puts():
     for name in ("OUT", "BACK", "TWO", "KEEP", "STRAY", "UP", "RANK", "GONE", "FLAP"):
         yield from puts(f"{name}.APP", f"{name}.IN")
+    yield from puts("DAYS.APP", "DAYS.IN", [0, 1, 721, 722, 723, 721 + 1440, 722 + 1440])
+    yield from puts("HERE.GW", "HERE.Q")
+    yield from puts("HERE.GW", "HERE.OTHER", first_seq=2)
+    yield from puts("STRANGER", "STRANGE.Q", range(3))
     yield from puts("IDLE.APP", "IDLE.IN", range(10))
     yield from puts("LATE.APP", "LATE.IN", range(100, 110))
     for name in ("LAG", "MOVE", "MRU", "MIX"):
@@ -245,7 +255,7 @@ def test_the_reasons_agree_with_explain_throughout_each_stretch(lake, shares):
     for stretch in shares.stretches():
         first = stretch[0]
         for name, start in STARTS.items():
-            is_within = first.starts_at < start + STEP and start < (first.ends_at or start + STEP)
+            is_within = first.starts_at < start + STEP and start < first.ends_at
             if is_within and first.qmgr.startswith("R"):
                 put = (first.qmgr, first.at_object_name, first.at_object_qmgr, first.object_type)
                 by_snapshot[name].append((ExplainRequest(*put, name, first.via), stretch))
@@ -312,7 +322,8 @@ def test_an_outage_behind_a_gateway_is_one_stretch_and_an_idle_channel_is_none(s
     assert [stretch["B"].messages for stretch in (before, during, after)] == [10, 0, 32]
     lost = during["B"]
     assert (lost.qmgr, lost.queue, lost.hop, lost.rule) == ("OUT.GW", "OUT.Q", 2, 8)
-    assert (lost.starts_at, lost.ends_at, after["B"].ends_at) == (STARTS["S1"], STARTS["S2"], None)
+    assert (lost.starts_at, lost.ends_at) == (STARTS["S1"], STARTS["S2"])
+    assert after["B"].ends_at == MIDNIGHT
     assert "channel TO.OUT.B is RETRYING" in lost.change
     assert (lost.has_changed, during["A"].has_changed, before["B"].change) == (True, False, None)
 
@@ -382,12 +393,40 @@ def test_a_handle_stays_with_an_eliminated_host(shares):
 
 @pytest.mark.parametrize(
     ("name", "kind"),
-    [("MOVE.Q", "moved"), ("MRU.Q", "recently_used"), ("MIX.Q", "shared_channels")],
+    [
+        ("MOVE.Q", "moved"),
+        ("MRU.Q", "recently_used"),
+        ("MIX.Q", "shared_channels"),
+        ("HERE.Q", "shared_channels"),
+        ("HERE.OTHER", "shared_channels"),
+    ],
 )
 def test_an_uneven_split_between_equal_routes_has_its_reason(shares, name, kind):
     first = stretches_of(shares, name)[0]
     assert sorted(row.share for row in first.values()) == [0, 1]
     assert {(row.expected_share, row.reason_kind) for row in first.values()} == {(0.5, kind)}
+
+
+@pytest.mark.core
+def test_no_row_spans_two_days_and_an_idle_host_has_one_for_each(shares):
+    rows = [row for row in shares.rows if row.queue == "DAYS.Q"]
+    days = [(row.put_date - NOON.date()).days for row in rows]
+    assert [(day, row.messages) for day, row in zip(days, rows, strict=True)] == [
+        (0, 1), (0, 1), (1, 3), (1, 0), (2, 2), (2, 0),
+    ]  # fmt: skip
+    for row in shares.rows:
+        last = row.ends_at - timedelta(microseconds=1)
+        assert row.starts_at.date() == row.put_date == last.date()
+    assert [row.changed_at for row in rows if row.has_changed] == [STARTS["S4"]]
+
+    _, disabled = stretches_of(shares, "DAYS.IN")
+    assert (disabled["A"].starts_at, disabled["A"].messages) == (STARTS["S4"], 5)
+
+
+def test_the_puts_of_a_sender_that_is_not_in_the_topology_are_unknown(shares):
+    (row,) = (row for row in shares.rows if row.qmgr == "STRANGER")
+    assert (row.unknown, row.failed, row.reason_kind) == (3, 0, "unknown")
+    assert "2085" not in row.reason
 
 
 def test_the_copies_of_a_publication_are_not_balanced(shares):

@@ -21,6 +21,7 @@ def stretch(qmgr, start, end, messages, change=None, **values):
         row = dict.fromkeys((field.name for field in fields(HostShare)), 0)
         row |= {"object_name": "ORDERS", "qmgr": qmgr, "host": host, "detail": None}
         row |= {"starts_at": MIDNIGHT + start * HOUR, "ends_at": MIDNIGHT + end * HOUR}
+        row["changed_at"] = row["starts_at"]
         row |= {"messages": count, "arrived": count, "expected_share": count / total}
         row |= {"change": change, "has_changed": bool(change and change.startswith(host))}
         row["reason_kind"] = ShareReason.WEIGHTS if count else ShareReason.ELIMINATED

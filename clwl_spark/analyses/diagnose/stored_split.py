@@ -118,8 +118,7 @@ def stored_split(
     # for only the later period. That is needless if the row forwarded all its messages, because
     # they are counted in the rows where they end.
     if any(_spans(row, since) and row.forwarded < row.messages for row in shares.rows):
-        ends = [row.ends_at for row in shares.rows]
-        until = None if None in ends else max(filter(None, ends))
+        until = max(row.ends_at for row in shares.rows)
         shares = _read(lake.during(TimeSpan(since, until)), flow.put)
     return StoredSplit([row for row in shares.rows if row.starts_at >= since])
 
@@ -140,7 +139,7 @@ def _defbinds(lake: Lake, shares: HostShares) -> dict[int | None, str]:
 
 def _spans(row: HostShare, time: datetime) -> bool:
     """Return whether a row's period begins before a time, and ends after it."""
-    return row.starts_at < time and (row.ends_at is None or time < row.ends_at)
+    return row.starts_at < time < row.ends_at
 
 
 def _is_at(row: HostShare, hop: Hop) -> bool:

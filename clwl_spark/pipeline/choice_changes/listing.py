@@ -100,8 +100,8 @@ class ChoiceChange:
         if not self.messages:
             return f"{self.text} {times}. It changed the choice for {queues}, but moved no message."
         noun = "message" if self.messages == 1 else "messages"
-        lost = join_names(host or "failing puts" for host in self.lost)
-        gained = join_names(host or "failing puts" for host in self.gained)
+        lost = join_names(host or "no host" for host in self.lost)
+        gained = join_names(host or "no host" for host in self.gained)
         moved = f"{self.messages:,} {noun} for {queues} from {lost} to {gained}"
         return f"{self.text} {times}. It moved {moved}."
 

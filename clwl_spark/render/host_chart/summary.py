@@ -207,7 +207,7 @@ def summarize_queue(
     `shares` must have been read for this `name`, and `width` is the length of their intervals.
     """
     # Applications can reach the queue under other names, such as an alias.
-    names = {row.object_name for row in shares.rows if _is_put_to(row, name)}
+    names = {row.object_name for row in shares.rows if row.uses([name])}
     related = HostShares([row for row in shares.rows if row.object_name in names]).stretches()
     choosers = _charted_choosers(related, name)
     stretches = [stretch for stretch in related if stretch[0].chooser in choosers]
@@ -227,11 +227,6 @@ def summarize_queue(
     )
 
 
-def _is_put_to(row: HostShare, name: str) -> bool:
-    """Return whether `name` is the application's target, this hop's target, or its queue."""
-    return name in (row.object_name, row.at_object_name, row.queue)
-
-
 def _charted_choosers(stretches: Sequence[Stretch], name: str) -> set[Chooser]:
     """Return the choosers whose messages belong in the chart of the queue `name`.
 
@@ -241,7 +236,7 @@ def _charted_choosers(stretches: Sequence[Stretch], name: str) -> set[Chooser]:
     choosers = {
         stretch[0].chooser
         for stretch in stretches
-        if _is_put_to(stretch[0], name) and not _only_passes_on(stretch)
+        if stretch[0].uses([name]) and not _only_passes_on(stretch)
     }
     return choosers | _troubled_feeders(stretches, choosers)
 
@@ -303,7 +298,7 @@ def _episodes(stretches: Sequence[Stretch], start: datetime, end: datetime) -> l
         total = sum(row.messages for row in stretch)
         for row in stretch:
             starts_at = max(row.starts_at, start)
-            ends_at = min(row.ends_at or end, end)
+            ends_at = min(row.ends_at, end)
             key = _episode_key(row)
             episode = latest.get(key)
             if episode is None or not _continues(episode, row):

@@ -1,10 +1,23 @@
 -- title: Internal: the messages of each choice in choice_paths
--- row: a choice, and a group of messages that were put in the same ten minutes
+-- row: a choice, and the messages that were put in the same ten minutes. A choice without messages
+--   has one row without times
 -- column chooser: As in choice_paths
+-- column object_type: As in host_shares
+-- column object_name: As in host_shares
+-- column object_qmgr: As in host_shares
+-- column qmgr: As in host_shares
+-- column hop: As in host_shares
+-- column via: As in host_shares
+-- column at_object_name: As in host_shares
+-- column at_object_qmgr: As in host_shares
 -- column snapshot_id: Snapshot in effect at put_time
+-- column plan_id: As in hops
+-- column happens: As in hops
+-- column is_rerouted: As in current_paths
 -- column put_time: Start of the ten minutes in which the messages were put
+-- column put_date: As in host_shares
+-- column is_earliest: True for the first ten minutes in which the path was taken
 -- column host: As in choice_paths
--- column channel: As in hops
 -- column reason: As in hops
 -- column messages: As in host_shares
 -- column balanced: Those for which the balancing chose, at the put
@@ -18,10 +31,13 @@
 -- column unknown: As in host_shares
 -- column cause: As in choice_paths
 -- column detail: As in choice_paths
+-- column doubt: As in choice_paths
 -- column first_put: Earliest put_time
 -- column last_put: Latest put_time
 SELECT
-  c.chooser, c.snapshot_id, n.put_time, c.host, c.channel, c.reason,
+  c.chooser, c.object_type, c.object_name, c.object_qmgr, c.qmgr, c.hop, c.via, c.at_object_name,
+  c.at_object_qmgr, c.snapshot_id, c.plan_id, c.happens, c.is_rerouted,
+  n.put_time, n.put_date, n.is_earliest, c.host, c.reason,
   n.messages,
   CASE WHEN c.is_bound OR c.is_rerouted OR c.reason <> 0 THEN 0 ELSE n.messages END AS balanced,
   CASE WHEN c.is_bound THEN n.messages ELSE 0 END AS bound,
@@ -32,7 +48,11 @@ SELECT
   n.messages * c.waiting AS waiting,
   n.messages * c.failed AS failed,
   n.messages * round(c.ends - c.arrived - c.waiting - c.failed, 12) AS unknown,
-  c.cause, c.detail, n.first_put, n.last_put
+  c.cause, c.detail, c.doubt, n.first_put, n.last_put
 FROM choice_paths AS c
-JOIN current_counts AS n ON n.path_id = c.path_id
-WHERE c.happens
+LEFT JOIN (
+  SELECT
+    path_id, put_time, put_date, messages, first_put, last_put,
+    put_time = min(put_time) OVER (PARTITION BY path_id) AS is_earliest
+  FROM current_counts
+) AS n ON n.path_id = c.path_id AND c.happens

@@ -27,6 +27,7 @@
 -- column failed: Those that fail
 -- column cause: A cause of the last two
 -- column detail: What is wrong
+-- column doubt: Why the end of a put without a route is not known; null = it is known
 WITH steps AS (
   SELECT
     path_id, step, qmgr AS sender, snapshot_id, plan_id, reason, channel, is_local, is_rerouted,
@@ -92,14 +93,15 @@ endings AS (
     h.path_id, h.step, e.ordinal, h.hop, h.at_qmgr, h.dest_qmgr, e.copies,
     {progress} AS progress,
     CASE WHEN {is_harm} THEN e.cause END AS cause,
-    CASE WHEN {is_harm} THEN e.detail END AS detail
+    CASE WHEN {is_harm} THEN e.detail END AS detail,
+    CASE WHEN e.disposition = 'unknown' THEN coalesce(e.detail, '') END AS doubt
   FROM hop_endings AS e
   JOIN current_paths AS h ON h.ending_id = e.ending_id
   WHERE {is_final}
 ),
 paired AS (
   SELECT
-    c.*, e.copies, e.cause, e.detail,
+    c.*, e.copies, e.cause, e.detail, e.doubt,
     -- As in traffic, the first hop decides where the end of the path is not stored.
     coalesce(e.progress, CASE WHEN c.reason <> 0 THEN 'failed' END) AS progress,
     CASE WHEN e.step IS NULL THEN c.hop = 1 AND c.happens ELSE row_number() OVER (
@@ -127,7 +129,8 @@ SELECT
   sum(CASE WHEN progress = 'waiting' THEN ends ELSE 0e0 END) AS waiting,
   sum(CASE WHEN progress = 'failed' THEN ends ELSE 0e0 END) AS failed,
   min(CASE WHEN is_last THEN cause END) AS cause,
-  min(CASE WHEN is_last THEN detail END) AS detail
+  min(CASE WHEN is_last THEN detail END) AS detail,
+  min(CASE WHEN is_last AND host = '' THEN doubt END) AS doubt
 FROM weighed
 GROUP BY
   path_id, step, sender, object_type, object_name, object_qmgr, qmgr, hop, via, at_object_name,

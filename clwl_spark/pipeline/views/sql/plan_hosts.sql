@@ -1,6 +1,8 @@
 -- title: Internal: the standing of each host in each plan, in MQ's words
 -- row: a plan and a host. A blank host stands for the puts that fail
 -- column plan_id: Plan ID
+-- column is_on_path: False for the candidates of a plan that no path has, such as the copies for
+--   each name of AMQ.*. Each step keeps this key, so that a filter on it applies first
 -- column host: Queue manager with an instance, or the one that a definition names
 -- column is_candidate: False if the plan fails, or needs no cluster choice
 -- column rule: As in host_verdicts
@@ -13,18 +15,22 @@
 -- column standing: The obstacle and the weight. Plans choose alike if all hosts stand alike
 WITH placed AS (
   SELECT
-    c.plan_id, c.choice, c.kind, c.dest_qmgr AS host, c.channel, c.is_alias, c.instance_cluster,
+    c.plan_id, c.is_on_path, c.choice, c.kind, c.dest_qmgr AS host, c.channel, c.is_alias, c.instance_cluster,
     c.channel_cluster, c.instance_shared, c.channel_rank, c.queue_rank, c.status, c.status_tier,
     c.channel_prty, c.queue_prty, c.eliminated_by AS rule, c.is_local,
     coalesce(c.clwlwght, 50) AS weight,
     coalesce(l.place, 99) AS place,
     -- If several routes share a channel, only the first is ever chosen.
     c.eliminated_by IS NULL AND row_number() OVER (
-      PARTITION BY c.plan_id, c.choice, c.dest_qmgr, c.channel, c.eliminated_by IS NULL
+      PARTITION BY c.plan_id, c.is_on_path, c.choice, c.dest_qmgr, c.channel, c.eliminated_by IS NULL
       ORDER BY c.dest_object
     ) = 1 AS is_route,
     c.put_reason
-  FROM route_candidates AS c
+  FROM (
+    SELECT r.*, u.plan_id IS NOT NULL AS is_on_path
+    FROM route_candidates AS r
+    LEFT JOIN (SELECT DISTINCT plan_id FROM current_paths) AS u ON u.plan_id = r.plan_id
+  ) AS c
   LEFT JOIN ladder AS l ON l.rule = c.eliminated_by
 ),
 compared AS (
@@ -39,14 +45,14 @@ compared AS (
     first_value(queue_prty) OVER longest_first AS best_queue_prty,
     CASE WHEN is_alias THEN 'the queue manager alias' ELSE 'channel ' || channel END AS route
   FROM placed
-  WINDOW longest_first AS (PARTITION BY plan_id, choice ORDER BY place DESC, host, channel)
+  WINDOW longest_first AS (PARTITION BY plan_id, is_on_path, choice ORDER BY place DESC, host, channel)
 ),
 worded AS (
   SELECT
-    plan_id, host, channel, rule, place, is_route, weight, put_reason,
-    max(choice) OVER (PARTITION BY plan_id) > 0 AS is_copy,
-    rate / nullif(sum(rate) OVER (PARTITION BY plan_id, choice), 0e0)
-      / (max(choice) OVER (PARTITION BY plan_id) + 1) AS share,
+    plan_id, is_on_path, host, channel, rule, place, is_route, weight, put_reason,
+    max(choice) OVER (PARTITION BY plan_id, is_on_path) > 0 AS is_copy,
+    rate / nullif(sum(rate) OVER (PARTITION BY plan_id, is_on_path, choice), 0e0)
+      / (max(choice) OVER (PARTITION BY plan_id, is_on_path) + 1) AS share,
     CASE
       WHEN rule = 1 THEN 'the sender is not in cluster '
         || CASE WHEN instance_shared THEN channel_cluster ELSE instance_cluster END
@@ -81,13 +87,13 @@ last_candidates AS (
       -- A host that loses one of its channels loses that channel's share.
       min(CASE WHEN rule IN (3, 7, 8, 9, 10, 11, 13) THEN obstacle END) OVER one_host AS lost_channel
     FROM worded
-    WINDOW one_host AS (PARTITION BY plan_id, host)
+    WINDOW one_host AS (PARTITION BY plan_id, is_on_path, host)
   ) AS w
   WHERE place = last_place
 ),
 hosts AS (
   SELECT
-    plan_id, host,
+    plan_id, is_on_path, host,
     min(rule) AS rule,
     coalesce(sum(CASE WHEN put_reason <> 0 THEN 0e0 ELSE share END), 0e0) AS expected_share,
     count(*) FILTER (WHERE is_route) AS channels,
@@ -96,10 +102,10 @@ hosts AS (
     bool_or(is_route AND NOT is_copy AND weight <> 50) AS is_weighted,
     coalesce(min(obstacle), min(lost_channel)) AS obstacle
   FROM last_candidates
-  GROUP BY plan_id, host
+  GROUP BY plan_id, is_on_path, host
 )
 SELECT
-  plan_id, host, true AS is_candidate, rule, expected_share, channels, weight, is_weighted, obstacle,
+  plan_id, is_on_path, host, true AS is_candidate, rule, expected_share, channels, weight, is_weighted, obstacle,
   concat_ws(
     ', and ',
     CASE WHEN gets_copy THEN 'gets its own copy of each publication' END,
@@ -110,7 +116,7 @@ SELECT
 FROM hosts
 UNION ALL
 SELECT
-  plan_id,
+  plan_id, true,
   CASE WHEN reason <> 0 THEN '' WHEN kind = 'LOCAL' THEN qmgr ELSE coalesce(resolved_qmgr, '') END,
   false, CAST(NULL AS INT), 1e0, CAST(0 AS BIGINT), CAST(NULL AS BIGINT), false, CAST(NULL AS STRING),
   CASE

@@ -47,7 +47,7 @@ causes AS (
   FROM host_shares
   -- The end of catching up is not a change of snapshot.
   JOIN (SELECT snapshot_id AS id, valid_from FROM snapshots) AS s ON id = snapshot_id
-  WHERE starts_at <= valid_from
+  WHERE changed_at <= valid_from
   GROUP BY object_type, at_object_name, at_object_qmgr, hop, snapshot_id
 )
 SELECT
