@@ -95,7 +95,7 @@ def find_files(uri: str, *, skip_old_empty: bool = False) -> list[StoreFile]:
     Raises:
         StorageError: the store does not answer or denies access, or the bucket does not exist.
     """
-    listed = {PurePosixPath(file.uri).relative_to(uri): file for file in _list_below(uri)}
+    listed = {PurePosixPath(file.uri).relative_to(uri): file for file in list_below(uri)}
     if not listed:
         single = find_file(uri)
         return [single] if single else []
@@ -114,7 +114,8 @@ def find_files(uri: str, *, skip_old_empty: bool = False) -> list[StoreFile]:
     return [file for file in candidates if file.size or find_file(file.uri)]
 
 
-def _list_below(uri: str) -> list[StoreFile]:
+def list_below(uri: str) -> list[StoreFile]:
+    """Return all objects below a folder, including hidden ones and markers."""
     root, key = split_store_uri(uri)
     try:
         with explaining_store_errors(uri):

@@ -71,6 +71,7 @@ class LoadProblem(StrEnum):
     SKIPPED = "SKIPPED"
     AMBIGUOUS = "AMBIGUOUS"
     INHERITED = "INHERITED"
+    EMPTY = "EMPTY"
 
 
 _RECORD_TIMES: Final = (
@@ -135,7 +136,7 @@ LOAD_PROBLEMS: Final = Table(
             "= loaded puts have other values now; MOVED = new puts may be corrected ones; GAP = "
             "rows may have been deleted before they were loaded; SKIPPED = rows that were taken "
             "for loaded puts may be new. INHERITED = `clwl upgrade` found a fault that it could "
-            "not repair",
+            "not repair. EMPTY = a feed's delivery has no puts for this time",
         ),
         text(FILE, "File name, as given"),
         text(CONTENT, "As in loads"),

@@ -12,6 +12,9 @@ _NEVER_DATA: Final = re.compile(
     r"|.*\.(tmp|temp|part|partial|filepart|crdownload|inprogress|swp|_COPYING_)|~\$.*"
     r"|Thumbs\.db|desktop\.ini"
 )
+_UNFINISHED: Final = re.compile(
+    r".*\.(tmp|temp|part|partial|filepart|crdownload|_COPYING_|inprogress(\.[-\w]+)?)"
+)
 _FLAG: Final = re.compile(r"(.*\.|_)?(done|ok|ready|success|complete|trg|lock)", re.IGNORECASE)
 _MAX_FLAG_BYTES: Final = 48
 """Some sites rename a finished export to NAME.done, so a flag must also be too short for data."""
@@ -28,3 +31,11 @@ def is_marker_of_size(name: PurePath, size: int | None) -> bool:
     if _WORK_FOLDERS.intersection(name.parts) or _NEVER_DATA.fullmatch(name.name):
         return True
     return bool(_FLAG.fullmatch(name.name)) and size is not None and size <= _MAX_FLAG_BYTES
+
+
+def is_unfinished(name: PurePath) -> bool:
+    """Return whether an exporter or a copy is still writing a file, or has failed while it did."""
+    is_staged = any(
+        part == "_temporary" or part.startswith(".spark-staging") for part in name.parts
+    )
+    return is_staged or bool(_UNFINISHED.fullmatch(name.name))

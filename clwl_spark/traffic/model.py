@@ -71,10 +71,10 @@ class FileOptions:
         fields: column -> field, where the names do not show it; '' unmaps a column.
         strict: load nothing if any record is rejected.
         seed: synthesize puts from counts with this random seed; None = do not.
-        keep_repeated: also load the rows of tables that repeat an earlier load's puts.
+        keep_repeated: every row of a table is a put of its own, whatever other loads have.
         tables: catalog tables that are loaded along with the files.
         is_daily: the files are a nightly feed, so unusable ones are recorded if the load fails.
-        replace: a table is a new version of any similar one with the same name.
+        replace: a feed's delivery is right even if it has fewer puts than the lake.
         kept: the fields of tables of puts to store with their messages.
     """
 
@@ -174,9 +174,7 @@ class LoadFile:
         frames: a large table's rows, in place of `rows`. Files with `remote` share one frame.
         has_put_seq: some puts in `frames` have a given put_seq.
         times: of its valid records, including repeated ones; None = unknown.
-        replaces: the loads of its earlier versions, which it corrects.
-        versions: the loads that it was found to be a new version of.
-        overlaps: the puts that are kept although they may be repeats, or may have been removed.
+        changed_rows: the new rows that a source table has in place of loaded ones.
         doubts: its ambiguous local times, and what a source table's comparison could not settle.
         is_rewritten: it is a source table that has lost or changed rows since its first load.
         is_blank: it has only white space.
@@ -209,9 +207,7 @@ class LoadFile:
     frames: dict[str, CountedFrame] = field(default_factory=dict)
     has_put_seq: bool = False
     times: RecordTimes | None = None
-    replaces: Sequence[str] = ()
-    versions: Sequence[str] = ()
-    overlaps: Sequence[Overlap] = ()
+    changed_rows: Overlap | None = None
     doubts: list[Overlap] = field(default_factory=list)
     is_rewritten: bool = False
     is_blank: bool = False
@@ -231,28 +227,6 @@ class LoadFile:
             return self.remote.senders
         tables = filter(None, map(self.rows.get, (MESSAGES.name, REPEATED_PUTS.name)))
         return sorted({name for puts in tables for name in puts[QMGR].unique().to_pylist()})
-
-    @property
-    def related_loads(self) -> set[str]:
-        """The IDs of the loads that need not be searched again for puts equal to this file's.
-
-        Equal puts are already accounted for if the file continues a load, is a new version of it,
-        or has a doubt about it.
-        """
-        doubted = (load_id for overlap in self.overlaps for load_id in overlap.load_ids)
-        return {*self.part.earlier_loads, *self.versions, *self.replaces, *doubted}
-
-    def add_overlap(self, overlap: Overlap) -> None:
-        """Record puts that may count twice, or may have been removed, and warn of them."""
-        problem = f"{overlap.puts:,} puts may repeat those of {overlap.file}, and count twice"
-        if overlap.kind == LoadProblem.DROPPED:
-            problem = f"{overlap.puts:,} puts of its earlier version are missing, and were kept"
-        remedy = (
-            f"If it replaces that input, run `clwl unload {' '.join(overlap.load_ids)}`. If the "
-            "puts of both are real, load it with --keep-repeated"
-        )
-        self.overlaps = [*self.overlaps, overlap]
-        self.warnings.append(LoadWarning(self.name, 0, f"{problem}. {remedy}"))
 
     def note_repeated_hour(self, puts: int, first: int, last: int) -> None:
         """Record a doubt about puts whose local time occurs twice, as the clocks go back.

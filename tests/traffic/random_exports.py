@@ -28,10 +28,10 @@ def random_stream(chance, seconds):
     return stream
 
 
-def random_exports(chance, stream, seconds, *, by_application=True):
+def random_exports(chance, stream, seconds):
     """Yield the name and rows of each export, cut by time and perhaps by host or application."""
     cuts = [lambda _: 0, lambda row: row.qmgr, lambda row: row.application]
-    feed_of = chance.choice(cuts if by_application else cuts[:2])
+    feed_of = chance.choice(cuts)
     name = chance.choice(["puts.csv", "puts.csv", "{feed}.csv", "{feed}-{end}.csv"])
     step = seconds // chance.choice([1, 2, 3])
     overlap = chance.choice([0, 80, seconds])

@@ -84,10 +84,12 @@ def _describe_rejection(problem: Row) -> tuple[str, str]:
         case LoadProblem.INVALID:
             records = _count_text(problem[ROWS], "record")
             detail = f"{records} of {_source(problem)} could not be loaded: {problem[c.REASON]}"
-            remedy = (
-                "See the table load_rejects. Correct the file and load it again under the same "
-                f"name, or run `clwl unload {problem[LOAD_ID]}`"
-            )
+            remedy = "See the table load_rejects. Correct the rows, and load the period again"
+            if not problem[FILE].startswith(FEED_LABEL):
+                remedy = (
+                    f"See the table load_rejects. Run `clwl unload {problem[LOAD_ID]}`, and load "
+                    "the corrected input"
+                )
         case _:
             detail = f"{_source(problem)} could not be loaded: {problem[c.REASON]}"
             remedy = (
@@ -118,10 +120,10 @@ def repeated_puts(inquiry: Inquiry) -> Iterator[Doubt]:
         if problem[c.KIND] in (LoadProblem.REPEATED, LoadProblem.DROPPED):
             key = tuple(problem[name] for name in (c.KIND, CONTENT, c.REASON, SINCE, UNTIL))
             by_doubt.setdefault(key, []).append(problem)
-    yield from map(_repeat_doubt, by_doubt.values())
+    yield from map(repeat_doubt, by_doubt.values())
 
 
-def _repeat_doubt(problems: Sequence[Row]) -> Doubt:
+def repeat_doubt(problems: Sequence[Row]) -> Doubt:
     """Build the doubt about an input that overlaps an earlier input.
 
     `problems` has a row for each load of that earlier input, whose name is in the column `reason`.
@@ -135,23 +137,19 @@ def _repeat_doubt(problems: Sequence[Row]) -> Doubt:
         earlier_input = "an earlier DataFrame"
     elif earlier_input == problem[FILE]:
         earlier_input = "its earlier version"
-    else:
+    elif not earlier_input.startswith(FEED_LABEL):
         unload = f"remove that one and {unload}"
 
     puts = _count_text(problem[ROWS], "put")
     if problem[c.KIND] == LoadProblem.DROPPED:
         detail = f"{_source(problem)} lacks {puts} of {earlier_input}, which the lake has kept"
     else:
-        detail = f"{puts} of {_source(problem)} may repeat {earlier_input}, and count twice"
+        detail = f"{puts} of {_source(problem)} may repeat {earlier_input}"
 
     remedy = (
-        f"If it replaces all of the earlier input, {unload}. If the puts of both are real, "
-        f"load with --keep-repeated, or run `clwl unload {problem[PROBLEM_ID]}`, which only "
-        "dismisses this doubt. If a column identifies each put, use --map message_id=COLUMN"
+        f"If it replaces all of the earlier input, {unload}. If the puts of both are real, run "
+        f"`clwl unload {problem[PROBLEM_ID]}`, which only dismisses this doubt"
     )
-    # A load with --feed has FEED_LABEL and the feed's name in place of a file name.
-    if not problem[FILE].startswith(FEED_LABEL):
-        remedy += ". To let a rerun replace its day, always load with --feed NAME --period DAY"
     return _doubt(DoubtKind.REPEATED_PUTS, problem, detail, remedy, problem[ROWS])
 
 

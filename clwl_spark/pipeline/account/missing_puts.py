@@ -11,7 +11,7 @@ A *shortfall* is a period in which a sender has far fewer puts than usual.
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import partial
 from typing import Final
@@ -53,6 +53,7 @@ from clwl_spark.tables.timestamps import (
 from clwl_spark.time_options import TimeSpan
 
 _KINDS: Final = (DoubtKind.MISSING_PUTS, DoubtKind.FEED_STOPPED)
+_EPOCH: Final = date(1970, 1, 1)
 _STARTED_AT: Final = "started_at"
 _LIVE_FEED: Final = timedelta(days=2)
 """A feed is live if its puts are routed within this time. Otherwise it is a backfill."""
@@ -207,6 +208,19 @@ def _shortfalls_of_expected(
     return find(ignored=ignored) if ignored else shortfalls
 
 
+@dataclass(frozen=True, slots=True)
+class _QuietDays:
+    """The days since 1970 that the setting `volume_quiet_days` lists by date or by weekday."""
+
+    settings: Settings
+
+    def __bool__(self) -> bool:
+        return bool(self.settings.volume_quiet_days)
+
+    def __contains__(self, day: object) -> bool:
+        return isinstance(day, int) and self.settings.is_quiet_day(_EPOCH + timedelta(days=day))
+
+
 def volume_rule(settings: Settings) -> VolumeRule:
     """Convert the settings to whole hours, and to days since 1970."""
     hour = timedelta(hours=1)
@@ -215,7 +229,7 @@ def volume_rule(settings: Settings) -> VolumeRule:
         min_puts=settings.volume_min_puts,
         delay_hours=settings.feed_delay // hour,
         max_silence_hours=settings.feed_max_silence // hour,
-        quiet_days={(day - date(1970, 1, 1)).days for day in settings.volume_quiet_days},
+        quiet_days=_QuietDays(settings),
     )
 
 

@@ -22,9 +22,9 @@ from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micro
 _INVALID_VALUE: Final = (
     "a value is missing or invalid",
     (
-        "The table rejected_messages has the rows. Run `clwl unload FILE`, load the corrected "
-        "file, and run `clwl restate`. If your own job wrote them, correct them in messages and "
-        "run `clwl restate --from DATE`"
+        "The table rejected_messages has the rows. Correct them, and load the feed's period again. "
+        "Without a feed, first run `clwl unload` with their load_id in messages. If your own job "
+        "wrote them, correct them in messages and run `clwl restate --from DATE`"
     ),
 )
 

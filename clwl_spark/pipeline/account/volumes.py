@@ -22,7 +22,7 @@ far fewer than usual.
 import math
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import accumulate, groupby, pairwise
 from statistics import median_low
@@ -71,7 +71,7 @@ class VolumeRule:
     min_puts: int
     delay_hours: int
     max_silence_hours: int
-    quiet_days: Collection[int] = ()
+    quiet_days: Container[int] = ()
 
     def count_quiet_days(self, since: int, until: int) -> int:
         """Count the quiet days that the hours from `since` to the start of `until` touch."""

@@ -1,6 +1,6 @@
-"""Decide which of a load's puts the lake already has, and what remains in doubt.
+"""Decide which of a load's puts the lake already has, and which it cannot tell from stored ones.
 
 It takes the new rows and the stored puts of their period, and stores only `load_problems`. Start
-with `overlap`, which compares by message ID. `rewrites` and `versions` compare a file with the
-earlier loads of its name, and `equal_puts` finds the equal rows without an ID in any two loads.
+with `overlap`, which skips the puts whose message ID is stored. `unclear_puts` finds those that no
+ID explains, so that the user has to state what they are.
 """

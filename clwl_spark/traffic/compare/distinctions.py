@@ -16,8 +16,6 @@ from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.traffic.kept.columns import INTEGERS
 
 DETAILS: Final = (c.APPLICATION, c.OBJECT_QMGR, c.BIND, c.GROUP_ID, c.PERSISTENT, c.MSG_LENGTH)
-LATE_SHARE: Final = 0.2
-"""How many late rows a new version of a file or table can have, for each row that it repeats."""
 _SPELLED_TYPES: Final = ("timestamp", "float", "double", "decimal")
 """Files and DataFrames write the same value of these types as different text."""
 _SEPARATOR: Final = "\x1f"

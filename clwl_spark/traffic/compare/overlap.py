@@ -2,11 +2,11 @@
 
 A put is identified by its queue manager, object, message ID and time. Sources round that time or
 take it at different points, so within a second a put takes the time that the earlier source has.
-`rewrites` and `equal_puts` compare the rows without an ID.
+`unclear_puts` deals with the rows without an ID.
 
-Equal rows within one load are separate puts, because an application can reuse an ID, so
-copies are counted: if the lake has two and a load has three, one is new. A traced put that was
-backed out counts as a copy, so that a table of puts does not turn it into a message.
+Except in a feed, equal rows within one load are separate puts, because an application can reuse an
+ID, so copies are counted: if the lake has two and a load has three, one is new. A traced put that
+was backed out counts as a copy, so that a table of puts does not turn it into a message.
 
 The lake's files from before the load's period are not read. Files are checked with Arrow in this
 process, and a DataFrame is checked on its cluster.
@@ -323,6 +323,26 @@ def source_order(puts: DataFrame) -> list[Column]:
     so that a retry gets the same order.
     """
     return [F.col(c.PUT_TIME), F.col(LINE)] if LINE in puts.columns else put_order(puts)
+
+
+def without_repeated_ids(puts: DataFrame) -> DataFrame | None:
+    """Keep only the last row of each put with a message ID; return None if none is repeated.
+
+    Two exports can round a put's time differently, so all rows of an ID are one put if they lie
+    within a second. Otherwise an application reuses the ID, and only equal times are one put.
+    """
+    copies = puts.where(has_message_id()).groupBy(*MESSAGE).count()
+    if copies.where(F.col("count") > 1).isEmpty():
+        return None
+    same_id = Window.partitionBy(*MESSAGE)
+    time = F.unix_micros(c.PUT_TIME)
+    is_reused = F.max(time).over(same_id) - F.min(time).over(same_id) >= SECOND
+    order = [F.col(LINE).desc()] if LINE in puts.columns else put_order(puts)
+    rows = puts.where(has_message_id()).withColumn("_time", F.when(is_reused, time))
+    copy = F.row_number().over(Window.partitionBy(*MESSAGE, "_time").orderBy(*order))
+    distinct = rows.withColumn("_copy", copy).where(F.col("_copy") == 1).select(*puts.columns)
+    without_id = puts.where(~F.coalesce(has_message_id(), F.lit(False)))
+    return checkpoint(distinct.union(without_id), on_disk=True)
 
 
 def mark_repeats(

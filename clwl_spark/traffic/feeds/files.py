@@ -30,6 +30,7 @@ from clwl_spark.tables.loading import LINE
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.traffic.compare.problems import has_lost_nothing
 from clwl_spark.traffic.feeds.model import Delivery
+from clwl_spark.traffic.feeds.parts import list_parts, require_whole_parts
 from clwl_spark.traffic.feeds.replace import replace_period
 from clwl_spark.traffic.inputs.fetched_files import FetchedFiles
 from clwl_spark.traffic.inputs.load_inputs import InputReader, Inputs
@@ -78,6 +79,7 @@ def load_feed_files(
             "them equal"
         )
     options = replace(options, kept=with_stored_types(lake, options.kept))
+    listing = list_parts(paths)
     sources = find_record_sources(paths) if paths else RecordSources()
     table_sources, record_files = _separate_records(sources, options.reading.encoding)
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
@@ -87,6 +89,7 @@ def load_feed_files(
         inputs = Inputs(keeps_copies=True)
         reader = InputReader(lake, LoadedContents(), fetched, Path(folder), options, inputs)
         reader.read(table_sources, on_progress)
+    require_whole_parts(period, listing, table_sources, inputs.files)
     delivery = _as_delivery(lake, inputs, period, options)
     delivery = replace(delivery, empty_folders=table_sources.empty_folders)
 
@@ -168,7 +171,7 @@ def _require_whole_table(file: LoadFile, period: FeedPeriod) -> None:
     """Raise if a feed's file has MQ's records, is cut off, or is unreadable.
 
     A delivery replaces its period, so the puts that a damaged file lacks would be removed from the
-    lake. An empty file or a README is accepted.
+    lake. A file with only a header, or a README, is accepted.
     """
     # MQ's records are either still unparsed (`parts`), or gave rows without a mapping of `fields`.
     if file.parts or (file.rows and not file.fields):
@@ -180,10 +183,13 @@ def _require_whole_table(file: LoadFile, period: FeedPeriod) -> None:
     if file.rejects and (file.is_cut or is_unusable):
         # The reject of an incomplete record is the last one.
         reject = file.rejects[-1 if file.is_cut else 0]
-        reason = "its last record is incomplete" if file.is_cut else reject.reason
+        place = f"{file.name}:{reject.line}" if reject.line else file.name
+        # A reject's reason ends with its own remedy.
+        reason = reject.reason
+        if file.is_cut:
+            reason = "its last record is incomplete. Load it again when it is whole"
         raise NothingLoadedError(
-            f"{period.label} is incomplete ({file.name}:{reject.line}: {reason}), so nothing was "
-            "loaded. Correct or remove that file"
+            f"{period.label} is incomplete, so nothing was loaded. {place}: {reason}"
         )
 
 

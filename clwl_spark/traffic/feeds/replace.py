@@ -29,9 +29,11 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import RejectError
+from clwl_spark.pipeline.account.loads import repeat_doubt
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.staleness import changing_messages, recorded_changes
 from clwl_spark.routing.intake.messages import with_requests
+from clwl_spark.rows import Row
 from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
 from clwl_spark.spark.frames import count_rows
 from clwl_spark.spark.materialize import checkpoint
@@ -42,11 +44,11 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
-from clwl_spark.traffic.compare.overlap import IDENTITY
+from clwl_spark.traffic.compare.overlap import IDENTITY, without_repeated_ids
 from clwl_spark.traffic.feeds.losses import describe_loss
 from clwl_spark.traffic.feeds.model import Delivery
 from clwl_spark.traffic.feeds.problems import (
-    compare_with_other_loads,
+    empty_times,
     interruption,
     overlap_problems,
     store_problems,
@@ -59,7 +61,7 @@ from clwl_spark.traffic.linking.link import link_period
 from clwl_spark.traffic.loaded.feed_period import FeedChange
 from clwl_spark.traffic.loaded.ledger import RecordTimes, load_transaction
 from clwl_spark.traffic.loaded.numbering import mark_late
-from clwl_spark.traffic.model import CountedFrame, LoadWarning
+from clwl_spark.traffic.model import LoadWarning
 from clwl_spark.traffic.read.record_files import TraceNotes
 from clwl_spark.traffic.summary import LoadSummary
 from clwl_spark.traffic.unload import hand_over
@@ -87,6 +89,10 @@ class _Survey(NamedTuple):
     with_route: int
 
     @property
+    def has_ids(self) -> bool:
+        return any(sender.first_with_id is not None for sender in self.senders)
+
+    @property
     def ignored_columns(self) -> set[str]:
         """The columns not to compare, because the lake fills them in if a delivery does not."""
         columns = set()
@@ -103,7 +109,7 @@ def replace_period(
     """Make a delivery's puts the only ones that the lake has for its feed and period.
 
     Args:
-        keep_repeated: do not compare the puts with those of other sources.
+        keep_repeated: every row is a put of its own, whatever its ID and other sources.
 
     Raises:
         NothingLoadedError: the delivery cannot be all puts of the period; the lake is unchanged.
@@ -111,6 +117,12 @@ def replace_period(
     period = delivery.period
     survey = _survey(delivery)
     _check_rows(delivery, survey)
+    rows = survey.puts
+    distinct = without_repeated_ids(delivery.puts) if survey.has_ids and not keep_repeated else None
+    if distinct is not None:
+        delivery = replace(delivery, puts=distinct)
+        survey = _survey(delivery)
+    copies = rows - survey.puts
     with (
         nullcontext() if dry_run else exclusively(lake, PATIENCE),
         # For few rows, Spark is faster with few tasks and without code generation.
@@ -122,16 +134,14 @@ def replace_period(
         delivery = replace(delivery, puts=stored.with_times_of_repeats(delivery.puts))
         change, difference = _find_change(stored, delivery, survey)
         if dry_run:
-            return _summary(change, survey, NewPuts(), is_written=False)
+            return _summary(change, survey, NewPuts(), copies, is_written=False)
 
         # Record the load, its problems and its MQCLOSEs first, and then exchange the puts that
         # differ.
         lake.create([MESSAGES, LOADS])
         store_types(lake, delivery.kept, delivery.kept_types)
-        _store_load(stored, survey)
-        warnings = _store_problems(
-            stored, delivery, change, survey.times, keep_repeated=keep_repeated
-        )
+        unfinished = _store_load(stored, survey)
+        warnings = _store_problems(stored, delivery, change, survey, keep_repeated=keep_repeated)
         _store_closes(stored, delivery)
         if difference and difference.times:
             remove_puts(stored, difference, delivery.puts)
@@ -140,7 +150,9 @@ def replace_period(
         link_period(lake, period.times)
         # The puts are back, so the problem that `remove_puts` stored is over.
         store_problems(lake, period, [], [LoadProblem.REPLACING])
-    summary = _summary(change, survey, new, is_written=bool(change.added or change.removed))
+        if unfinished:
+            lake.merge(LOADS.name, _as_loads(lake, unfinished | {c.LOADED_AT: datetime.now(UTC)}))
+    summary = _summary(change, survey, new, copies, is_written=bool(change.added or change.removed))
     return replace(summary, warnings=tuple(warnings))
 
 
@@ -174,11 +186,13 @@ def _find_change(
     return change, difference
 
 
-def _summary(change: FeedChange, survey: _Survey, new: NewPuts, *, is_written: bool) -> LoadSummary:
+def _summary(
+    change: FeedChange, survey: _Survey, new: NewPuts, copies: int, *, is_written: bool
+) -> LoadSummary:
     """Build the load summary of a delivery.
 
     `new` has all puts of the instants that changed, including the unchanged ones that were deleted
-    and written again.
+    and written again. `copies` is the number of rows that repeat another of the delivery.
     """
     first, last = survey.times or (None, None)
     # The counts of `new` are capped at the number of puts that are really new.
@@ -195,7 +209,7 @@ def _summary(change: FeedChange, survey: _Survey, new: NewPuts, *, is_written: b
         last=last,
         guessed=min(new.guessed, change.added),
         late=min(new.late, change.added),
-        trace=TraceNotes(repeated=repeated),
+        trace=TraceNotes(repeated=repeated + copies),
         synthetic=0,
         outside=0,
         read_once=0,
@@ -311,10 +325,12 @@ def _require_valid_replacements(delivery: Delivery, difference: Difference) -> N
     )
 
 
-def _store_load(stored: StoredPeriod, survey: _Survey) -> None:
+def _store_load(stored: StoredPeriod, survey: _Survey) -> Row | None:
     """Record the delivery in the table `loads`, unless an equal row is there already.
 
     This is done before the puts are written, because a feed's puts are found through that row.
+    A period's first row has no `loaded_at` yet, so that a kill leaves a hole in the feed. It is
+    returned for the caller to complete.
     """
     period = stored.period
     first, last = survey.times or (None, None)
@@ -333,43 +349,53 @@ def _store_load(stored: StoredPeriod, survey: _Survey) -> None:
         loading.FIRST_RECORD: first,
         loading.LAST_RECORD: last,
     }
+    lake = stored.lake
+    earlier_rows = lake.in_memory(LOADS.name, loading.CONTENT, [period.load_id]).to_pylist()
+    if not earlier_rows:  # An append takes Spark far fewer jobs than a MERGE.
+        lake.append(LOADS.name, _as_loads(lake, load))
+        return load
+    (earlier, *_) = earlier_rows
+    is_finished = earlier[c.LOADED_AT] and not earlier[loading.UNLOADED_AT]
+    if not is_finished:
+        lake.merge(LOADS.name, _as_loads(lake, load))
+        return load
     # A stored row is equal if it has all these values. Its other columns do not matter.
-    is_listed = any(load.items() <= earlier.items() for earlier in stored.loads)
-    if not is_listed:
-        rows = [{**load, c.LOADED_AT: datetime.now(UTC)}]
-        schema = stored.lake.arrow_schema(LOADS.name)
-        stored.lake.merge(LOADS.name, pa.Table.from_pylist(rows, schema))
+    if not load.items() <= earlier.items():
+        lake.merge(LOADS.name, _as_loads(lake, load | {c.LOADED_AT: datetime.now(UTC)}))
+    return None
+
+
+def _as_loads(lake: Lake, load: Row) -> pa.Table:
+    return pa.Table.from_pylist([load], lake.arrow_schema(LOADS.name))
 
 
 def _store_problems(
     stored: StoredPeriod,
     delivery: Delivery,
     change: FeedChange,
-    times: RecordTimes | None,
+    survey: _Survey,
     *,
     keep_repeated: bool,
 ) -> list[LoadWarning]:
-    """Replace the period's doubts about invalid and repeated rows, and return the warnings.
+    """Replace the period's problems of invalid, missing and repeated rows; return the warnings.
 
-    `times` has the delivery's first and last put time; None if it has no puts. With
-    `keep_repeated`, the user confirms that all puts are real, so the doubts about repeats are only
-    removed.
+    With `keep_repeated`, the user confirms that all puts are real, so the doubts about repeats are
+    only removed.
     """
-    problems = store_rejects(stored.lake, delivery)
+    problems = [*store_rejects(stored.lake, delivery), *empty_times(delivery, survey.times)]
     # The period's stored problems of these kinds are replaced by `problems`.
-    kinds = [LoadProblem.INVALID]
-    warnings = []
+    kinds = [LoadProblem.INVALID, LoadProblem.EMPTY]
+    overlaps: list[Row] = []
     has_changed = change.added or change.removed
     # Doubts about repeats are renewed only if the puts have changed. Delivering the same rows again
     # must not bring back a doubt that the user has dismissed.
     if has_changed or keep_repeated:
         kinds.append(LoadProblem.REPEATED)
-    if has_changed and times and not keep_repeated:
-        compared = compare_with_other_loads(stored, CountedFrame(delivery.puts, change.puts), times)
-        problems += overlap_problems(delivery.period, compared.overlaps)
-        warnings = compared.warnings
-    store_problems(stored.lake, delivery.period, problems, kinds)
-    return warnings
+    if has_changed and survey.times and not keep_repeated:
+        overlaps += overlap_problems(stored, delivery.puts, survey.times, has_ids=survey.has_ids)
+    store_problems(stored.lake, delivery.period, [*problems, *overlaps], kinds)
+    doubts = (repeat_doubt([overlap]) for overlap in overlaps)
+    return [LoadWarning(doubt.subject, 0, f"{doubt.detail}. {doubt.remedy}") for doubt in doubts]
 
 
 def _store_closes(stored: StoredPeriod, delivery: Delivery) -> None:

@@ -11,11 +11,13 @@ from datetime import UTC, datetime, tzinfo
 import pyarrow as pa
 
 from clwl_spark.errors import UsageError
+from clwl_spark.pipeline.coverage.feeds import left_out_period
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLOSED_HANDLES, LOADS, MESSAGES, RUNS, loading
 from clwl_spark.tables.loading import LoadProblem
+from clwl_spark.traffic.compare.problems import Problems
 from clwl_spark.traffic.feeds.problems import store_problems
 from clwl_spark.traffic.feeds.replace import remove_puts
 from clwl_spark.traffic.feeds.stored import StoredPeriod, compare
@@ -55,7 +57,7 @@ def _find_periods(lake: Lake, targets: Sequence[str], zone: tzinfo) -> dict[str,
         if period is None:  # It is a file, a folder or an ordinary ID.
             continue
         stored = StoredPeriod.read(lake, period)
-        if not stored.load_ids:
+        if not (stored.load_ids or _is_between_deliveries(stored)):
             raise UsageError(
                 f"'{target}' matches no load of that feed, so nothing was unloaded. The table "
                 "loads lists them"
@@ -63,6 +65,14 @@ def _find_periods(lake: Lake, targets: Sequence[str], zone: tzinfo) -> dict[str,
         stored.require_same_days()
         periods[target] = period
     return periods
+
+
+def _is_between_deliveries(stored: StoredPeriod) -> bool:
+    """Return whether a period is a hole in its feed, which the user may give up."""
+    period = stored.period
+    loads = [load for load in stored.loads if load[loading.FILE] == period.label]
+    has_earlier = any(load[loading.SINCE] < period.start for load in loads)
+    return has_earlier and any(load[loading.UNTIL] > period.end for load in loads)
 
 
 def _count_puts(stored: StoredPeriod) -> int:
@@ -101,9 +111,13 @@ def _mark_unloaded(stored: StoredPeriod) -> None:
         and period.start <= load[loading.SINCE]
         and load[loading.UNTIL] <= period.end
     ]
-    if not emptied:
-        return
-    if lake.exists(CLOSED_HANDLES.name):
-        load_ids = [load[loading.LOAD_ID] for load in emptied]
+    load_ids = [load[loading.LOAD_ID] for load in emptied]
+    if load_ids and lake.exists(CLOSED_HANDLES.name):
         lake.delete(CLOSED_HANDLES.name, loading.LOAD_ID, *load_ids)
+    # Other feeds no longer repeat these loads.
+    problems = Problems.read(lake)
+    problems.delete([row for row in problems.stored if row[loading.REPEATS] in load_ids])
+    # This row shows that the whole period is left out on purpose, and so is no hole.
+    if period.load_id not in load_ids:
+        emptied.append(left_out_period(period.feed, period.start, period.end))
     lake.merge(LOADS.name, pa.Table.from_pylist(emptied, lake.arrow_schema(LOADS.name)))

@@ -12,6 +12,7 @@ import pickle
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from datetime import timedelta
 from functools import partial
 from math import ceil
 from pathlib import Path
@@ -28,17 +29,17 @@ from clwl_spark.errors import InputError, StorageError, UsageError
 from clwl_spark.filesystem import access
 from clwl_spark.filesystem.locations import store_kind, without_secrets
 from clwl_spark.filesystem.store_inputs import StoreFile, in_threads
+from clwl_spark.pipeline.backlogs.corrections.model import MAX_SKEW
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import MESSAGES, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.loading import LINE, LOAD_ID
 from clwl_spark.text.archives import detect_container
 from clwl_spark.traffic.compare.overlap import MESSAGE, has_message_id, lacks_message_id
-from clwl_spark.traffic.compare.rewrites import may_meet_stored_puts
 from clwl_spark.traffic.inputs.record_sources import SourceFile, first_bytes, on_disk, unzipped_head
-from clwl_spark.traffic.loaded.ledger import LoadedContents
+from clwl_spark.traffic.loaded.ledger import LoadedContents, RecordTimes, current_loads
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile, RemotePuts
 from clwl_spark.traffic.read.file_reading import read_file
 from clwl_spark.traffic.read.identity import identifying_bytes
@@ -120,8 +121,8 @@ def why_driver_is_needed(lake: Lake, files: Sequence[LoadFile]) -> str:
 
     Some comparisons between files, and with earlier loads, are implemented only on the driver.
     """
-    if may_meet_stored_puts(lake, files):
-        return "they may correct, repeat or link to an earlier load of the same period"
+    if _may_have_later_hops(lake, files):
+        return "they may link to an earlier load's puts of receiving channels"
     with_ids = [file for file in files if file.remote and file.remote.puts_with_id]
     if len(with_ids) > 1:
         # The executors' files are compared with the lake as one input. So a put would seem new if
@@ -134,6 +135,20 @@ def why_driver_is_needed(lake: Lake, files: Sequence[LoadFile]) -> str:
     if len(numbered) > 1 and shared_numbers(puts_of(numbered)):
         return "they repeat each other's put_seq"
     return ""
+
+
+def _may_have_later_hops(lake: Lake, files: Sequence[LoadFile]) -> bool:
+    """Return whether the lake has puts of receiving channels that could follow the files' puts.
+
+    Such a put can be a later hop unless it is older than all the files' puts, by more than clocks
+    can differ.
+    """
+    period = RecordTimes.spanning(file.times for file in files)
+    channel_loads = [load for load in current_loads(lake) if load[c.TABLE] == SIGHTINGS.name]
+    channel_period = RecordTimes.spanning(map(RecordTimes.of, channel_loads))
+    if not (period and channel_period):
+        return False
+    return period.first - timedelta(microseconds=MAX_SKEW) <= channel_period.last
 
 
 def _share_a_put(files: Sequence[LoadFile]) -> bool:

@@ -23,7 +23,7 @@ from clwl_spark.pipeline.views.frames import update_stored_views
 from clwl_spark.pipeline.views.kept_columns import PUTS, KeptTypes, read_kept_types
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, REPEATED_PUTS
-from clwl_spark.tables.loading import KEPT_COLUMNS, LOAD_ID
+from clwl_spark.tables.loading import KEPT_COLUMNS
 from clwl_spark.tables.routing import KEPT_VALUES
 
 STRING: Final = "string"
@@ -172,13 +172,11 @@ def changed_types(
     lake: Lake,
     columns: Sequence[KeptColumn],
     inputs: Sequence[tuple[str, KeptTypes]],
-    leaving: Sequence[str] = (),
 ) -> dict[str, str]:
     """Return the columns that a load adds to the lake or widens, with their types.
 
     Args:
         inputs: the name of each input, and the types of the kept columns that it has.
-        leaving: the loads that this one replaces.
     """
     changes = {}
     for column in columns:
@@ -188,7 +186,7 @@ def changed_types(
         if not type_by_input:
             continue
         # A new column without any value is stored as text.
-        type_ = _widened(lake, column, type_by_input, leaving) or STRING
+        type_ = _widened(lake, column, type_by_input) or STRING
         if type_ == LONG_BIGINT:
             type_ = BIGINT
         if type_ != column.stored_type:
@@ -196,21 +194,18 @@ def changed_types(
     return changes
 
 
-def _widened(
-    lake: Lake, column: KeptColumn, type_by_input: Mapping[str, str], leaving: Sequence[str]
-) -> str:
+def _widened(lake: Lake, column: KeptColumn, type_by_input: Mapping[str, str]) -> str:
     """Return a type that holds both a column's stored values and those of the new inputs.
 
-    A warning is logged if that is another kind of type, such as string instead of bigint. The
-    values of the `leaving` loads, which this load replaces, do not count.
+    A warning is logged if that is another kind of type, such as string instead of bigint.
     """
     new_type = reduce(common_type, type_by_input.values())
     stored = column.stored_type
     if stored and new_type and _kind(stored) != _kind(new_type):
-        if not _has_stored_value(lake, column, leaving):
+        if not _has_stored_value(lake, column):
             stored = NO_VALUES  # All its values were unloaded, so its type no longer matters.
         # The lake records LONG_BIGINT as bigint, so its values must show whether they fit a double.
-        elif stored == BIGINT and _has_stored_value(lake, column, leaving, LONG_NUMBER):
+        elif stored == BIGINT and _has_stored_value(lake, column, LONG_NUMBER):
             stored = LONG_BIGINT
 
     type_ = common_type(stored, new_type)
@@ -300,17 +295,13 @@ def _fits_double(type_: str) -> bool:
     return digits is not None and sum(digits) <= DOUBLE_DIGITS
 
 
-def _has_stored_value(
-    lake: Lake, column: KeptColumn, leaving: Sequence[str], pattern: str = ""
-) -> bool:
-    """Return whether the lake has a value in a kept column, outside the `leaving` loads.
+def _has_stored_value(lake: Lake, column: KeptColumn, pattern: str = "") -> bool:
+    """Return whether the lake has a value in a kept column.
 
     With a `pattern`, only the values that match it count.
     """
     value = F.get_json_object(KEPT_VALUES, f"$.{column.key}")
     has_value = value.rlike(pattern) if pattern else value.isNotNull()
-    if leaving:
-        has_value &= ~F.coalesce(LOAD_ID, F.lit("")).isin(*leaving)
     tables = (lake.read_or_empty(table.name) for table in (MESSAGES, REPEATED_PUTS))
     return any(not rows.where(has_value).isEmpty() for rows in tables)
 

@@ -12,10 +12,11 @@ from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Any, Final, Self
 
 from clwl_spark.errors import UsageError
+from clwl_spark.pipeline.coverage.feeds import period_text
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables.loading import FEED_LABEL
 from clwl_spark.tables.timestamps import format_timestamp
-from clwl_spark.time_options import TimeSpan, start_of_day
+from clwl_spark.time_options import TimeSpan
 
 PeriodOption = str | date | tuple[str | date, str | date]
 """A day, `START/END`, or a start and an end. A datetime is a date too."""
@@ -63,7 +64,7 @@ class FeedPeriod:
     @property
     def load_id(self) -> str:
         """The period is in UTC here, so that an ID keeps its meaning if the lake's zone changes."""
-        return f"{self.feed}{_SEPARATOR}{self._text_in(UTC)}"
+        return f"{self.feed}{_SEPARATOR}{period_text(self.start, self.end, UTC)}"
 
     @property
     def target(self) -> str:
@@ -72,27 +73,18 @@ class FeedPeriod:
 
     @property
     def label(self) -> str:
-        """The text that `loads` stores in place of a file name.
-
-        With a real file name, a later file could be mistaken for a new version of this load.
-        """
+        """The text that `loads` stores in place of a file name."""
         return FEED_LABEL + self.feed
 
     @property
     def text(self) -> str:
         """The shortest value of --period that means this period."""
-        return self._text_in(self.zone)
+        return period_text(self.start, self.end, self.zone)
 
     @property
     def timestamps(self) -> str:
         """The value of --period that means this period in any zone."""
         return f"{format_timestamp(self.start)}/{format_timestamp(self.end)}"
-
-    def _text_in(self, zone: tzinfo) -> str:
-        first, end = (limit.astimezone(zone).date() for limit in (self.start, self.end))
-        if (start_of_day(first, zone), start_of_day(end, zone)) != (self.start, self.end):
-            return self.timestamps
-        return str(first) if end - first == _ONE_DAY else f"{first}/{end}"
 
     @property
     def has_whole_days(self) -> bool:

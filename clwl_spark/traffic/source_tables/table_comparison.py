@@ -1,13 +1,11 @@
-"""Compare the puts in some versions of a source table with those that it supplied before.
+"""Tell the old rows of a source table from its new ones, once it has lost or rewritten rows.
 
-A put is identified by its queue manager, its time, and its message ID or else its given put_seq.
-Without an ID, rows that differ in a value are different puts, unless the table's log shows an
-update. Equal puts are counted: if the lake has two and the table has three, one is new. Both
-engines run these queries, and only totals are collected.
+A row is old if the table has supplied a put with the same queue manager, time and message ID.
+Without an ID, all its values must be the same. Equal puts are counted: if the lake has two and the
+table has three, one is new. Both engines run these queries, and only totals are collected.
 
 The rows of both sides are in one DataFrame: a stored put has a null VERSION. A "tally" is a number
-of puts with their first and last time. A put is "relabelled" if only its kept values have changed,
-and "keyless" if it has no message ID, given put_seq or kept value.
+of puts with their first and last time. A put is "relabelled" if only its kept values have changed.
 
 A "source table" is a user's Delta table, and "kept" values are those of the user's own columns. _ID
 is a put's message ID unless that is blank, _NUMBER its given put_seq, and _KEPT its kept values as
@@ -16,7 +14,7 @@ paired with one on the other side, and then says how alike they are: _SAME, _REL
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame, Row, Window
@@ -26,10 +24,9 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LINE
 from clwl_spark.tables.routing import KEPT_VALUES
-from clwl_spark.tables.timestamps import HOUR
+from clwl_spark.tables.timestamps import DAY
 from clwl_spark.traffic.compare.distinctions import (
     DETAILS,
-    LATE_SHARE,
     kept_cells,
     with_shared_values,
 )
@@ -38,8 +35,6 @@ from clwl_spark.traffic.loaded.numbering import given_put_seq
 
 VERSION: Final = "_version"
 """The table version that a put was read from. It is null for a stored put."""
-IS_RECENT: Final = "_is_recent"
-"""Whether a stored put came with the table's last load."""
 _VALUES: Final = (c.OBJECT_NAME, *DETAILS)
 COMPARED: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.PUT_SEQ, KEPT_VALUES, *_VALUES)
 
@@ -71,9 +66,7 @@ class Comparison:
         known: the puts of the newest version that are stored, with the same values or others.
         changed: the stored puts that the table now has with other values.
         relabelled: the stored puts of which only kept values have changed.
-        moved: the new puts that may be earlier ones with a corrected value.
-        keyless: the rows without an ID, number or kept value that were taken for stored puts.
-        skipped: those of them that may be other puts.
+        moved: the new puts that have taken the place of stored ones, and may correct them.
     """
 
     new_puts: DataFrame
@@ -83,8 +76,6 @@ class Comparison:
     changed: Tally | None
     relabelled: Tally | None
     moved: Tally | None
-    keyless: Tally | None = None
-    skipped: Tally | None = None
 
     @property
     def count(self) -> int:
@@ -98,14 +89,12 @@ def compare_puts(
     newest_version: int,
     *,
     kept_types: Mapping[str, str],
-    inserted: int | None,
 ) -> Comparison:
     """Find the puts that are not stored.
 
     Args:
         puts: all puts of some period in each version, with the columns COMPARED, VERSION and LINE.
-        stored: COMPARED and IS_RECENT of the puts that the table supplied for that period.
-        inserted: the number of new rows according to the table's log; None = unknown.
+        stored: COMPARED of the puts that the table supplied for that period.
     """
     # The windows all partition by these columns first, so the rows are shuffled once.
     place = (c.QMGR, c.PUT_TIME)
@@ -113,65 +102,37 @@ def compare_puts(
     # _KEPT leaves out a kept column that some version, or the lake, has no value for at that place.
     rows = with_shared_values(rows, _KEPT, kept_cells(kept_types), place=place, source=VERSION)
     rows = _with_keys(rows)
-    # First assume that no row was updated.
-    as_inserts = _compare(rows, newest_version, has_updates=False)
-    if inserted is None or as_inserts.count < inserted:
-        return as_inserts
-    if as_inserts.count == inserted:
-        # The log confirms the number of new puts, so the skipped rows are not in doubt.
-        return replace(as_inserts, keyless=None, skipped=None)
-    # More rows are unknown than were inserted, so some were updated.
-    as_updates = _compare(rows, newest_version, has_updates=True)
-    # Updates are the better explanation only if they leave at least as many new puts as the log
-    # reports.
-    return as_updates if as_updates.count >= inserted else as_inserts
-
-
-def _compare(rows: DataFrame, newest_version: int, *, has_updates: bool) -> Comparison:
-    """Pair the table's puts with the stored ones, and count each kind of result.
-
-    A put with a message ID is recognized even if its other values have changed. One without an ID
-    is recognized then only if `has_updates`; otherwise it counts as new.
-    """
     is_stored = F.isnull(VERSION)
-    can_change = F.isnotnull(_ID) | F.lit(has_updates)
-    # A put that cannot change is another put in each version where its kept values differ.
+    can_change = F.isnotnull(_ID)
+    # A put without an ID is another put in each version where its kept values differ.
     rows = _in_their_newest_version(rows, F.when(~can_change, F.col(_KEPT)))
     rows = checkpoint(_with_matches(rows), on_disk=True)
 
-    is_known = F.col(_MATCH).eqNullSafe(_SAME) | (F.isnotnull(_MATCH) & can_change)
+    is_known = F.isnotnull(_MATCH)
     is_new = ~is_stored & ~is_known
     is_newest = F.col(VERSION) == newest_version
-    # One query tallies all of these. A "similar" put counts as new although it has a counterpart
-    # with other values, so it may be a corrected one.
     conditions = {
         "new": is_new,
         "stored": is_stored,
         "known": is_newest & is_known,
-        "changed": is_stored & is_known & (F.col(_MATCH) == _CHANGED),
-        "relabelled": is_stored & is_known & (F.col(_MATCH) == _RELABELLED),
-        "similar": is_new & F.isnotnull(_MATCH),
+        "changed": is_stored & (F.col(_MATCH) == _CHANGED),
+        "relabelled": is_stored & (F.col(_MATCH) == _RELABELLED),
         "newest": is_newest,
-        "keyless": _is_keyless_copy() & F.lit(not has_updates),
     }
     (totals,) = rows.agg(*map(_tally, conditions.values())).collect()
     tallies = dict(zip(conditions, map(_as_tally, totals), strict=True))
 
     new = tallies["new"]
     newest = tallies["newest"]
-    keyless = tallies["keyless"]
     moved = _find_moved(rows, newest_version, newest.first) if new and newest else None
-    skipped = _find_skipped(rows) if keyless else None
     return Comparison(
-        new_puts=rows.where(is_new).drop(_ID, _NUMBER, _KEPT, _MATCH, IS_RECENT),
+        new_puts=rows.where(is_new).drop(_ID, _NUMBER, _KEPT, _MATCH),
         new=new,
         stored=tallies["stored"],
         known=tallies["known"],
         changed=tallies["changed"],
         relabelled=tallies["relabelled"],
-        moved=_combined(tallies["similar"], moved),
-        keyless=keyless,
-        skipped=skipped,
+        moved=moved,
     )
 
 
@@ -195,23 +156,13 @@ def _with_matches(rows: DataFrame) -> DataFrame:
     # Pair the table's puts that have an ID with stored puts that lack one. A put can gain its ID
     # later.
     rows = _pair(rows, (_KEPT, *_VALUES), _SAME, is_stored != has_id)
-    rows = _pair(rows, (_ID, _NUMBER, *_VALUES), _RELABELLED, has_number)
-    rows = _pair(rows, (_ID, *_VALUES), _RELABELLED, may_differ_in_number)
-    rows = _pair(rows, (_ID, _NUMBER), _CHANGED, F.lit(True))
-    return _pair(rows, (_ID,), _CHANGED, may_differ_in_number)
+    rows = _pair(rows, (_ID, *_VALUES), _RELABELLED, has_id)
+    return _pair(rows, (_ID,), _CHANGED, has_id)
 
 
 def _as_tally(totals: Row) -> Tally | None:
     puts, first, last = totals
     return Tally(puts, first, last) if puts else None
-
-
-def _combined(tally: Tally | None, other: Tally | None) -> Tally | None:
-    if not (tally and other):
-        return tally or other
-    return Tally(
-        tally.puts + other.puts, min(tally.first, other.first), max(tally.last, other.last)
-    )
 
 
 def has_equal_puts(puts: DataFrame) -> bool:
@@ -274,62 +225,23 @@ def _tally(condition: Column) -> Column:
 
 
 def _find_moved(rows: DataFrame, newest_version: int, table_start: int) -> Tally | None:
-    """Count the new puts that may be stored puts with a corrected time or queue manager.
+    """Count the new puts that the table has in place of others.
 
-    A new put is suspect if another put to the same object has vanished from the table, and has the
-    same message ID or, without an ID, the same hour. Puts before `table_start` are ignored, because
-    the table's retention has removed them.
+    The other put has vanished from the table, and has the same message ID or, without an ID, the
+    same sender and day. Puts before `table_start` are ignored, because the table's retention has
+    removed them.
     """
     time = F.unix_micros(c.PUT_TIME)
     unmatched = rows.where(F.isnull(_MATCH) & (time >= table_start))
     # Any other unmatched put has vanished: it is only in the lake or in an older version.
     is_in_table = F.col(VERSION).eqNullSafe(newest_version)
-    hour = F.when(F.isnull(_ID), F.floor(time / HOUR))
+    day = F.when(F.isnull(_ID), F.struct(c.QMGR, F.floor(time / DAY).alias("day")))
     # Each pair of a new put and a vanished one counts as one moved put.
-    places = unmatched.groupBy(c.OBJECT_NAME, _ID, hour).agg(
+    places = unmatched.groupBy(_ID, day.alias("sender_day")).agg(
         F.least(F.count_if(is_in_table), F.count_if(~is_in_table)).alias("puts"),
         F.min(time).alias("first"),
         F.max(time).alias("last"),
     )
     exchanged = places.where(F.col("puts") > 0)
     (total,) = exchanged.agg(F.sum("puts"), F.min("first"), F.max("last")).collect()
-    return _as_tally(total)
-
-
-def _is_keyless_copy() -> Column:
-    """The condition that a table's row equals a stored put, but has no ID, number or kept value."""
-    has_no_key = F.isnull(_ID) & F.isnull(_NUMBER) & F.isnull(KEPT_VALUES)
-    return F.isnotnull(VERSION) & has_no_key & (F.col(_MATCH) == _SAME)
-
-
-def _find_skipped(rows: DataFrame) -> Tally | None:
-    """Count the rows that were skipped as copies of stored puts, but may be new puts.
-
-    Keyless rows from a second server can equal stored puts by chance. A true rewrite would repeat
-    the stored puts around them too. So the skipped rows of a queue manager and object are in doubt
-    if the table lacks stored puts after the first of them, or has many unknown rows between them.
-
-    Only the last load's puts count as lacking, so that one removal is not a doubt every night.
-    """
-    time = F.unix_micros(c.PUT_TIME)
-    same_stream = Window.partitionBy(c.QMGR, c.OBJECT_NAME)
-    # `_first` and `_last` are the times of the first and last skipped row of each stream.
-    copy_time = F.when(_is_keyless_copy(), time)
-    rows = rows.withColumns(
-        {"_first": F.min(copy_time).over(same_stream), "_last": F.max(copy_time).over(same_stream)}
-    )
-    is_unpaired = F.isnull(_MATCH)
-    is_lacking = is_unpaired & F.col(IS_RECENT) & (time > F.col("_first"))
-    is_late = (
-        is_unpaired & F.isnotnull(VERSION) & (time >= F.col("_first")) & (time < F.col("_last"))
-    )
-    streams = rows.groupBy(c.QMGR, c.OBJECT_NAME).agg(
-        _tally(_is_keyless_copy()).alias("skipped"),
-        F.count_if(is_lacking).alias("lacking"),
-        F.count_if(is_late).alias("late"),
-    )
-    # A new version can have a few late rows: up to LATE_SHARE for each row that it repeats.
-    has_many_late = F.col("late") > 1 + LATE_SHARE * F.col("skipped.puts")
-    unclear = streams.where((F.col("lacking") > 0) | has_many_late).select("skipped.*")
-    (total,) = unclear.agg(F.sum("puts"), F.min("first"), F.max("last")).collect()
     return _as_tally(total)

@@ -1,7 +1,6 @@
 """A delivery replaces its feed's period, and nothing else."""
 
 import gzip
-from collections import Counter
 from datetime import UTC, date, datetime
 from zoneinfo import ZoneInfo
 
@@ -14,6 +13,7 @@ from support.kills.writes import watching_writes
 
 import clwl_spark as cw
 from clwl_spark.errors import InputError, UsageError
+from clwl_spark.traffic.feeds.parts import ends_within_value
 from clwl_spark.traffic.loaded.feed_period import FeedPeriod, parse_feed_period
 
 pytestmark = pytest.mark.core
@@ -211,13 +211,13 @@ def test_an_invalid_row_is_a_problem_until_its_period_is_delivered_again(opened,
     with_invalid = [put("O2", 2) | {"put_time": "soon"}, put("O1", 1)]
     for _ in range(2):
         deliver(with_invalid, period=f"{MONDAY}/2026-09-09")
-    assert problems(opened) == [("INVALID", 1)]
+    assert problems(opened) == [("EMPTY", 0), ("INVALID", 1)]
     assert len(table(opened, "load_rejects")) == 1
 
     deliver([put("O1", 1), put("O2", 2)])
-    assert problems(opened) == [("INVALID", 1)]
+    assert problems(opened) == [("EMPTY", 0), ("INVALID", 1)]
     deliver([], period=TUESDAY)
-    assert problems(opened) == []
+    assert problems(opened) == [("EMPTY", 0)]
 
 
 def test_puts_without_a_feed_stay_and_are_in_doubt_until_they_are_unloaded(
@@ -226,17 +226,14 @@ def test_puts_without_a_feed_stay_and_are_in_doubt_until_they_are_unloaded(
     old = opened.load(write_csv(tmp_path / "puts.csv", [put("O1", 1), put("O2", 2)]))
     deliver([put("O1", 1), put("O3", 3)])
     assert orders(opened) == ["", "", "O1", "O3"]
-    assert problems(opened) == [("REPEATED", 1)]
+    assert problems(opened) == [("REPEATED", 2)]
 
     opened.unload(*old.loads.values())
     assert orders(opened) == ["O1", "O3"]
     assert problems(opened) == []
 
-    # A file of the feed's name, with its rows and one more, is no new version of the feed.
-    puts = [put("O1", 1), put("LATE", 2), put("O3", 3)]
-    opened.load(write_csv(tmp_path / "puts.csv", puts), keep_columns="order_id", replace=True)
-    loads = Counter(row["load_id"] for row in table(opened, "messages"))
-    assert loads[f"orders@{MONDAY}"] == 2
+    with pytest.raises(InputError, match="--feed orders"):
+        opened.load(write_csv(tmp_path / "late.csv", [put("LATE", 2)]))
 
 
 @pytest.mark.parametrize("is_feed_first", [True, False])
@@ -306,3 +303,84 @@ def test_mq_records_next_to_a_feed_are_loaded_as_usual(opened, tmp_path):
     assert opened.load(puts, events, feed="orders", period=MONDAY).known == 1
     with pytest.raises(InputError, match="no table of puts"):
         opened.load(events, feed="orders", period=MONDAY)
+
+
+def with_ids(*numbers):
+    return [put(f"O{number}", number, message_id=f"{number:048x}") for number in numbers]
+
+
+def test_the_same_id_counts_once_within_a_delivery(opened, tmp_path):
+    options = {"feed": "orders", "period": MONDAY, "keep_columns": "order_id"}
+    precise = [
+        row | {"put_time": row["put_time"] + pd.Timedelta("250ms")} for row in with_ids(1, 2)
+    ]
+    reused = with_ids(3)[0] | {"put_time": pd.Timestamp(f"{MONDAY}T09:00Z")}
+    rows = [*with_ids(1, 2, 3), reused]
+    files = [write_csv(tmp_path / "first.csv", precise), write_csv(tmp_path / "second.csv", rows)]
+    assert opened.load(*files, **options).feed.puts == 4
+    assert opened.load_frame(pd.DataFrame(rows * 2), **options).already_loaded
+    assert orders(opened) == ["O1", "O2", "O3", "O3"]
+
+
+@pytest.mark.parametrize(("feed", "puts"), [("shop", with_ids(1, 2)), ("Orders", [put("O1", 1)])])
+def test_a_feed_that_repeats_another_is_in_doubt_until_one_is_unloaded(opened, deliver, feed, puts):
+    deliver(puts)
+    deliver(puts, feed=feed)
+    assert problems(opened) == [("REPEATED", len(puts))]
+    opened.unload(f"orders@{MONDAY}")
+    assert (len(orders(opened)), problems(opened)) == (len(puts), [])
+
+
+HEADER = "qmgr,put_time,object_name\n"
+ROWS = f"A,{MONDAY}T08:00:00Z,SALES\nA,{MONDAY}T09:00:00Z,SALES"
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("b.csv", ""),
+        ("part-00001.csv", ""),
+        ("b.csv.part", HEADER),
+        ("b.csv.tmp", HEADER),
+        ("b.csv._COPYING_", HEADER),
+        ("_temporary/0/part-00001.csv", HEADER + ROWS),
+        ("b.csv", HEADER + ROWS[:-2]),
+    ],
+)
+def test_a_delivery_with_a_damaged_part_is_refused(opened, tmp_path, name, text):
+    part = tmp_path / "day" / name
+    part.parent.mkdir(parents=True)
+    part.write_text(text)
+    (tmp_path / "day" / "a.csv").write_text(HEADER + ROWS)
+    with pytest.raises(InputError, match="is incomplete"):
+        opened.load(tmp_path / "day", feed="orders", period=MONDAY, replace=True)
+    assert table(opened, "loads") == []
+
+
+def test_a_whole_export_may_have_markers_and_parts_without_rows(opened, tmp_path):
+    folder = tmp_path / "day"
+    (folder / "_temporary").mkdir(parents=True)
+    empty = ["_SUCCESS", ".part-00000.csv.crc", "part-00002.csv", "events.json"]
+    parts = {"part-00000.csv": HEADER + ROWS, "part-00001.csv": HEADER}
+    for name, text in (dict.fromkeys(empty, "") | parts).items():
+        (folder / name).write_text(text)
+    pd.DataFrame([put("O1", 1)])[:0].to_parquet(folder / "part-00003.parquet")
+    assert opened.load(folder, feed="orders", period=MONDAY).feed.puts == 2
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("values", "is_cut"),
+    [
+        ("SALES SALES SAL", True),
+        ("SALES SALES ", True),
+        ("414D0A 414D1B 414D2", True),
+        ("SALES SALES.EU SALES", False),
+        ("AUTH SALE PAY", False),
+        ("8 9 10", False),
+        ("SALES", False),
+    ],
+)
+def test_a_last_value_is_cut_if_earlier_ones_show_that_it_goes_on(values, is_cut):
+    lines = [f"A;{value}" for value in ["last", *values.split(" ")]]
+    assert ends_within_value("\r\n".join(lines)) == is_cut

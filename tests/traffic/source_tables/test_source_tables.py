@@ -165,28 +165,10 @@ def corrected_before_its_load(table):
     yield
 
 
-@scenario(puts_of(1, 2), ["CHANGED"])
-def corrected_queue(table):
-    table.update("object_name", "'OTHER'", "batch = 2")
-    yield
-
-
 @scenario(
-    [*puts_of(1, 2), *[(2, second + 3600, queue) for _, second, queue in puts_of(2)]], ["MOVED"]
+    puts_of(1, 2),
 )
-def corrected_time(table):
-    table.update("put_time", "put_time + interval '1 hour'", "batch = 2")
-    yield
-
-
-@scenario([*puts_of(1, 2), (2, 61, "SALES")], ["MOVED"])
-def time_corrected_by_overwrite(table):
-    table.overwrite([*puts_of(2)[:2], (2, 61, "SALES")], "batch = 2")
-    yield
-
-
-@scenario(puts_of(1, 2), ["SKIPPED"])
-def late_rows_of_a_second_server(table):
+def overwritten_with_some_of_its_rows(table):
     table.overwrite([(1, 0, "SALES"), (2, 0, "SALES"), (2, 60, "SALES")])
     yield
 
@@ -294,7 +276,7 @@ def test_puts_with_equal_times_are_told_apart_by_their_put_seq(spark, tmp_path):
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
         for numbers in ((1, 2), (3, 2)):
             overwrite(*numbers)
-            lake.load(table.folder)
+            lake.load(table.folder, keep_repeated=True)
         assert sorted(row["put_seq"] for row in lake.tables.rows("messages")) == [1, 2, 3]
 
 
@@ -309,9 +291,30 @@ def test_kept_columns_show_which_of_two_equal_puts_is_new(spark, tmp_path):
         assert sorted(values["order_id"] for values in kept) == ["new", "old"]
 
 
-def test_a_correction_is_a_doubt_that_can_be_dismissed_without_loss(spark, tmp_path):
+@pytest.mark.parametrize(
+    "correct",
+    [
+        lambda table: table.update("object_name", "'OTHER'", "batch = 2"),
+        lambda table: table.update("put_time", "put_time + interval '1 hour'", "batch = 2"),
+        lambda table: table.overwrite([*puts_of(2)[:2], (2, 61, "SALES")], "batch = 2"),
+    ],
+)
+def test_corrected_rows_without_ids_are_refused(spark, tmp_path, correct):
     table = Landing(tmp_path / "puts", "TILL")
     table.append(puts_of(1, 2))
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.load(table.folder)
+        correct(table)
+        with pytest.raises(cw.InputError, match="in place of loaded ones"):
+            lake.load(table.folder)
+        assert stored_puts(lake, "TILL").total() == 6
+
+
+def test_a_correction_is_a_doubt_that_can_be_dismissed_without_loss(spark, tmp_path):
+    table = Landing(tmp_path / "puts", "TILL")
+    write_deltalake(
+        table.folder, table.rows(puts_of(1, 2)).append_column("message_id", [[*"uvwxyz"]])
+    )
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
         lake.load(table.folder)
         table.update("object_name", "'OTHER'", "batch = 2")
