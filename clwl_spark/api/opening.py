@@ -7,7 +7,7 @@ from typing import Any
 
 from pyspark.sql import SparkSession
 
-from clwl_spark.api.arguments import Paths, as_paths, checked, settings_for
+from clwl_spark.api.arguments import Paths, as_fields, as_names, as_paths, checked, settings_for
 from clwl_spark.api.contexts import open_files_context, open_lake_context
 from clwl_spark.api.document import Result
 from clwl_spark.api.open_lake import OpenLake
@@ -70,15 +70,20 @@ def files(
     observer: str | None = None,
     encoding: str | None = None,
     member: str | Sequence[str] = (),
+    topology_fields: Mapping[str, str] | None = None,
+    ignore_columns: str | Sequence[str] = (),
 ) -> OpenLake:
-    """Open MQSC, dumps or DISPLAY output as a read-only lake in memory, as `--files` does.
+    """Open MQSC, dumps, DISPLAY output or tables as a read-only lake in memory, as `--files` does.
 
     The options are those of `OpenLake.ingest`. Rejected records are logged as warnings.
 
     >>> cw.files("data/samples/topology").trace("SHOP1", "PARCEL.IN")
     """
     members = [member] if isinstance(member, str) else member
-    return OpenLake(*open_files_context(Files(as_paths(paths), observer, encoding, members)))
+    fields = as_fields(topology_fields)
+    ignore = as_names("ignore_columns", ignore_columns)
+    given = Files(as_paths(paths), observer, encoding, members, fields, ignore)
+    return OpenLake(*open_files_context(given))
 
 
 @checked

@@ -4,24 +4,38 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import Location, parse_locations
 
 if TYPE_CHECKING:
+    from clwl_spark.job.topology_tables import TableOptions
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.ingest import ingest as snapshots
     from clwl_spark.pipeline.ingest.ingest import IngestSummary
+    from clwl_spark.spark.user_frames import Frame
 
 _AFTER_REJECTS: Final = (
     "Only the invalid input named above was skipped; everything else was ingested. To include it, "
     "correct the file or capture it again, then repeat the command"
 )
+
+
+def _parse_topology_tables(names: Sequence[str]) -> Mapping[str, Frame | str]:
+    """Parse the `[TABLE=]NAME` values of --topology-table."""
+    tables = {}
+    for text in names:
+        table, _, name = text.rpartition("=")
+        table = table or name.rpartition(".")[2].lower()
+        if table in tables:
+            raise UsageError(f"--topology-table specifies '{table}' twice; specify it once")
+        tables[table] = name
+    return tables
 
 
 @dataclass(frozen=True)
@@ -30,7 +44,7 @@ class IngestOptions(Options):
         "PATH",
         "MQSC files, dmpmqcfg dumps, DISPLAY output, tables such as queues.csv, or folders of "
         "them, local or in an object store. Use - for standard input.",
-        default=REQUIRED,
+        default=(),
         kind=list[str],
         parse=parse_locations,
     )
@@ -91,10 +105,28 @@ class IngestOptions(Options):
         default=(),
         kind=list[str],
     )
+    topology_table: Mapping[str, Frame | str] = flag(
+        "--topology-table [TABLE=]NAME",
+        "Table or view in a catalog with a part of the MQ configuration, such as main.raw.queues. "
+        "TABLE is clwl's name for it, if yours differs. Needs Apache Spark. May be repeated.",
+        default={},
+        parse=_parse_topology_tables,
+    )
+    topology_map: Mapping[str, str] = flags.topology_map()
+    ignore_columns: Sequence[str] = flags.ignore_columns()
+    as_of: str | None = flag(
+        "--as-of COLUMN",
+        "Time column of topology tables that are histories. The rows of each time are that "
+        "table's whole content until its next time. If the column is valid_from, each row holds "
+        "until its valid_to instead.",
+        not_blank=True,
+    )
 
     def __post_init__(self) -> None:
         from clwl_spark.snapshots.in_memory import check_snapshot_name
 
+        if not (self.paths or self.topology_table):
+            raise UsageError("there is nothing to ingest; specify a PATH or --topology-table")
         if self.snapshot is not None:
             check_snapshot_name(self.snapshot)
         if self.base and (self.accept or self.retire):
@@ -124,6 +156,18 @@ class IngestOptions(Options):
             parse_time_zone(self.time_zone),
         )
 
+    def table_options(self) -> TableOptions:
+        """Return the options for a configuration that comes as tables."""
+        from clwl_spark.job.topology_tables import TableOptions
+        from clwl_spark.snapshots.table_columns import AS_OF
+
+        time_column = {AS_OF: self.as_of} if self.as_of else {}
+        fields = {**self.topology_map, **time_column}
+        start = self.reading().valid_from
+        return TableOptions(
+            self.topology_table, fields, start and start.astimezone(UTC), self.ignore_columns
+        )
+
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl ingest` writes, and whether its files may be large."""
         from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
@@ -150,7 +194,7 @@ def run(context: Context, options: IngestOptions, *, is_collected: bool = False)
         summary = merge_files(context, options.paths, options.snapshot, reading)
     else:
         files = Captures(options.paths, reading, options.snapshot, options.accept, options.retire)
-        summary = ingest_files(context, files)
+        summary = ingest_files(context, files, options.table_options())
     zones.remember(context.lake)
     return summary
 
@@ -225,6 +269,8 @@ def main(common: Common, options: IngestOptions) -> int:
     clwl ingest dumps/ --lake build/lake --snapshot monday
 
     clwl ingest exports/ --lake build/lake --snapshot monday --valid-from 2026-09-14T06:00:00Z
+
+    clwl ingest tables/ --lake build/lake --as-of captured_at --time-zone Europe/Paris
 
     clwl ingest qcluster.txt --lake build/lake --snapshot monday --observer QM1 --strict
 

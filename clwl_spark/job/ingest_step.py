@@ -33,17 +33,21 @@ from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables import columns as c
 
 
-def ingest_files(context: Context, captures: Captures) -> IngestSummary:
-    """Read MQSC, dumps and DISPLAY output into a new snapshot, or into an existing one."""
+def ingest_files(context: Context, captures: Captures, options: TableOptions) -> IngestSummary:
+    """Read MQSC, dumps, DISPLAY output or tables into a new snapshot, or into an existing one."""
     lake = context.lake
     settings = captures.settings
     name = captures.snapshot
     is_piped = any(str(path) == "-" for path in captures.paths)
     if not (settings.base or is_piped):
-        options = TableOptions(valid_from=settings.valid_from)
         delivery = find_tables(captures, options)
         if delivery.inputs:
             return ingest_tables(context, captures, options, delivery).summary
+    if options.inputs or options.fields or options.ignore:
+        raise UsageError(
+            "--topology-table, --as-of, --topology-map and --ignore-columns apply only to tables, "
+            "such as queues.csv. Leave them out for MQ's own output, --base and standard input"
+        )
     if name is None:
         if settings.base or settings.valid_from or is_piped:
             raise UsageError("--snapshot is required with --base, --valid-from or standard input")

@@ -1,18 +1,20 @@
 """Read the files that a user names into the tables of a snapshot."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
 import pyarrow as pa
 
-from clwl_spark.errors import IngestError
+from clwl_spark.errors import IngestError, UsageError
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.snapshots.archive.selection import newest_sources
+from clwl_spark.snapshots.from_tables import find_table_files, read_table_files
 from clwl_spark.snapshots.input_files import Sources, find_definition_sources
 from clwl_spark.snapshots.reading import read_snapshot, reject_rows
+from clwl_spark.snapshots.table_columns import Fields
 from clwl_spark.tables import INGEST_REJECTS
 
 
@@ -24,6 +26,8 @@ class Files:
     observer: str | None = None
     encoding: str | None = None
     member: Sequence[str] = ()
+    fields: Fields = field(default_factory=dict)
+    ignore: Sequence[str] = ()
 
     def sources(self) -> Sources:
         """List the MQ definition files under the paths. Raise `IngestError` if there are none."""
@@ -38,6 +42,8 @@ class Files:
             "--observer": [self.observer],
             "--encoding": [self.encoding],
             "--member": self.member,
+            "--topology-map": [f"{column}={name}" for column, name in self.fields.items()],
+            "--ignore-columns": self.ignore,
         }
         arguments = []
         for option, values in values_by_option.items():
@@ -53,24 +59,38 @@ class ParsedFiles(NamedTuple):
     Attributes:
         tables: its rows by table name, including `ingest_rejects`.
         notes: what was inferred, and which files were skipped.
+        choices: which of several captures was read.
     """
 
     tables: dict[str, pa.Table]
     rejects: list[Reject]
     notes: list[str]
+    choices: Sequence[str] = ()
 
 
 def parse_files(files: Files, snapshot_id: str) -> ParsedFiles:
-    """Parse MQSC files and dumps into a snapshot's tables.
+    """Parse MQSC files and dumps, or else a folder of tables, into a snapshot's tables.
 
     Raises:
         IngestError: the files cannot be read, or contain nothing usable.
     """
-    return parse_sources(newest_sources(files.sources()), snapshot_id)
+    sources = files.sources()
+    if table_files := find_table_files(files.paths, sources):
+        # A topology from MQ's own output never loads the checks of tables.
+        from clwl_spark.snapshots.from_frames import name_columns, snapshot_rows  # noqa: PLC0415
 
+        inputs = {
+            table: read_table_files(parts, files.encoding, files.fields)
+            for table, parts in table_files.items()
+        }
+        opened = name_columns(inputs, files.fields, files.ignore)
+        return ParsedFiles(snapshot_rows(opened, snapshot_id), rejects=[], notes=[])
+    if files.fields or files.ignore:
+        raise UsageError(
+            f"columns can be mapped or ignored only in tables, and {sources.named} has none"
+        )
 
-def parse_sources(sources: Sources, snapshot_id: str) -> ParsedFiles:
-    """Do what `parse_files` does, for files that are already chosen."""
+    sources = newest_sources(sources)
     content = read_snapshot(sources, snapshot_id)
     if not content.used:
         why = ""
@@ -84,4 +104,4 @@ def parse_sources(sources: Sources, snapshot_id: str) -> ParsedFiles:
     tables = {**content.tables, INGEST_REJECTS.name: reject_rows(snapshot_id, content.rejects)}
     notes = list(content.notes)
     notes += [f"{skipped.file} was skipped: it is {skipped.why}" for skipped in sources.skipped]
-    return ParsedFiles(tables, content.rejects, notes)
+    return ParsedFiles(tables, content.rejects, notes, sources.notes)

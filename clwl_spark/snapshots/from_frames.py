@@ -1,48 +1,53 @@
-"""Read a user's tables of the cluster configuration, and complete them to a snapshot."""
+"""The one path for a user's tables of the cluster configuration, whatever their source.
+
+`open_tables` names their columns, `clean_rows` cleans and checks each table, and
+`complete_snapshot` fills in what one table shows about another.
+"""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from functools import partial
+from datetime import UTC, datetime
 from typing import Final, TypeAlias
 
 import pandas as pd
 import pyarrow as pa
-import structlog
 from pyspark.errors import PySparkException
-from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, InputError, UsageError
 from clwl_spark.snapshots.inspection import Inspection, inspect_snapshots
-from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
+from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.table_columns import (
     AS_OF,
+    VALID_TO,
     Fields,
+    UnmatchedColumnsError,
     check_fields,
     match_columns,
     require_table_name,
 )
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.table_values import (
-    InvalidRow,
+    CleanRows,
     InvalidRowsError,
     clean_rows,
+    complete_snapshot,
     without_blank_rows,
 )
 from clwl_spark.spark.conf import capabilities
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.spark.materialize import checkpoint, frame_at_hand
+from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.spark.user_frames import Frame, quoted_column
-from clwl_spark.tables import Table
+from clwl_spark.tables import TABLES, TOPOLOGY, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import from_arrow_schema
 
 TableInput: TypeAlias = Frame | pa.Table | str
 """A table's rows, or its name in a catalog."""
 
-_INVALID: Final = pa.schema([(name, pa.string()) for name in InvalidRow._fields])
-_MAX_COLLECTED_FAULTS: Final = 10_000
+_LATEST_END: Final = datetime(9000, 1, 1, tzinfo=UTC)
+"""In UTC, the last local day of 9999 can be in a year that Python lacks."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,14 +55,12 @@ class UserTable:
     """A user's table, before its values are read.
 
     Attributes:
-        texts: its columns as text, under clwl's names. In a Spark DataFrame, `as_of` can also be
-            a timestamp.
-        ignored: its other columns.
+        texts: its columns as text, under clwl's names. In a Spark DataFrame, `as_of` and `valid_to`
+            can also be timestamps.
     """
 
     table: Table
     texts: pa.Table | DataFrame
-    ignored: Sequence[str]
 
     @property
     def columns(self) -> list[str]:
@@ -65,25 +68,43 @@ class UserTable:
 
 
 def open_tables(
-    spark: SparkSession, inputs: Mapping[str, TableInput], fields: Fields
+    spark: SparkSession,
+    inputs: Mapping[str, TableInput],
+    fields: Fields,
+    ignore: Collection[str] = (),
 ) -> list[UserTable]:
-    """Find clwl's columns in a user's tables. No rows of a Spark DataFrame are read yet."""
-    opened = {}
-    for name, rows in inputs.items():
+    """Look up the tables that are in a catalog, and find clwl's columns in all of them."""
+    opened = {
+        name: _catalog_table(spark, rows) if isinstance(rows, str) else rows
+        for name, rows in inputs.items()
+    }
+    return name_columns(opened, fields, ignore)
+
+
+def name_columns(
+    opened: Mapping[str, Frame | pa.Table], fields: Fields, ignore: Collection[str]
+) -> list[UserTable]:
+    """Find clwl's columns in a user's tables. No rows of a Spark DataFrame are read yet.
+
+    Raises:
+        UnmatchedColumnsError: a column is missing, or is neither used nor matched by `ignore`.
+    """
+    for name, rows in opened.items():
         require_table_name(name)
-        opened[name] = _catalog_table(spark, rows) if isinstance(rows, str) else rows
-        _require_batch(name, opened[name])
+        _require_batch(name, rows)
 
     labels_by_table = {name: _labels(rows) for name, rows in opened.items()}
     check_fields(fields, labels_by_table)
-    tables = []
-    for name, rows in opened.items():
-        table = require_table_name(name)
-        labels = labels_by_table[name]
-        matched = match_columns(table, labels, fields)
-        ignored = [label for label in labels if label.strip() and label not in matched.values()]
-        tables.append(UserTable(table, _as_texts(name, rows, matched), ignored))
-    return tables
+    matches = {
+        name: match_columns(TABLES[name], labels, fields, ignore)
+        for name, labels in labels_by_table.items()
+    }
+    if faulty := {name: match for name, match in matches.items() if match.missing or match.unused}:
+        raise UnmatchedColumnsError(faulty)
+    return [
+        UserTable(TABLES[name], _as_texts(name, rows, matches[name].labels))
+        for name, rows in opened.items()
+    ]
 
 
 def _catalog_table(spark: SparkSession, name: str) -> DataFrame:
@@ -124,12 +145,7 @@ def _as_texts(name: str, rows: Frame | pa.Table, labels: Mapping[str, str]) -> p
         return pa.table({})
     if isinstance(rows, DataFrame):
         types = dict(rows.dtypes)
-        selected = []
-        for column, label in labels.items():
-            # As text, a timestamp would be in the session's zone, without saying so.
-            is_instant = column == AS_OF and types[label] == "timestamp"
-            cells = quoted_column(label) if is_instant else quoted_column(label).cast("string")
-            selected.append(cells.alias(column))
+        selected = (_spark_cells(column, label, types[label]) for column, label in labels.items())
         return rows.select(*selected)
 
     texts = {}
@@ -147,100 +163,58 @@ def _as_texts(name: str, rows: Frame | pa.Table, labels: Mapping[str, str]) -> p
     return without_blank_rows(pa.table(texts), ignored=None)
 
 
+def _spark_cells(column: str, label: str, data_type: str) -> Column:
+    cells = quoted_column(label)
+    # As text, a timestamp would be in the session's zone, without saying so.
+    if data_type != "timestamp" or column not in (AS_OF, VALID_TO):
+        return cells.cast("string").alias(column)
+    return (F.least(cells, F.lit(_LATEST_END)) if column == VALID_TO else cells).alias(column)
+
+
+def read_whole(table: UserTable) -> CleanRows:
+    """Return the cleaned rows of a table without a time column, and their faults."""
+    texts = to_arrow(table.texts) if isinstance(table.texts, DataFrame) else table.texts
+    if c.SNAPSHOT_ID in texts.column_names and len(texts[c.SNAPSHOT_ID].unique()) > 1:
+        raise InputError(
+            f"table '{table.table.name}' has rows of several snapshots; filter it by snapshot_id"
+        )
+    return clean_rows(table.table, texts)
+
+
 def checked_frames(
     source: TableSource,
     inputs: Mapping[str, TableInput],
     snapshot: str,
     fields: Fields | None = None,
+    ignore: Collection[str] = (),
 ) -> Inspection:
     """Validate a user's tables, and return how they differ from the stored snapshot's rows."""
-    fields = fields or {}
-    if AS_OF in (target.rpartition(".")[2] for target in fields):
-        raise UsageError("only `daily` reads a history of tables. Select the rows of one time")
-    frames = {}
-    invalid = []
-    for each in open_tables(source.spark, inputs, fields):
-        _warn_of_unused_columns(each)
-        texts = _collected_if_small(each.texts)
-        _require_one_snapshot(each.table, texts)
-        if isinstance(texts, DataFrame):
-            frame, faults = _clean_on_executors(each.table, texts, snapshot)
-        else:
-            rows, faults = clean_rows(each.table, texts)
-            frame = None if faults else frame_at_hand(source.spark, in_snapshot(rows, snapshot))
-        invalid += faults
-        if frame is not None:
-            frames[each.table.name] = frame
-    if invalid:
-        raise InvalidRowsError(invalid)
+    tables = snapshot_rows(open_tables(source.spark, inputs, fields or {}, ignore), snapshot)
+    frames = {name: frame_at_hand(source.spark, rows) for name, rows in tables.items()}
+    return inspect_snapshots(source, [snapshot], frames)
 
-    inspection = inspect_snapshots(source, [snapshot], frames)
-    if not any(inspection.rows.values()):
-        raise InputError(
-            f"cannot create snapshot '{snapshot}', because no rows were supplied. Pass DataFrames "
-            "by table name, such as queue_managers, cluster_channels and queues"
+
+def snapshot_rows(opened: Collection[UserTable], snapshot: str) -> dict[str, pa.Table]:
+    """Read a user's tables of one time as a snapshot's rows, by table."""
+    if any(AS_OF in each.columns for each in opened):
+        raise UsageError(
+            "only `daily` and `ingest` read a history of tables. Select the rows of one time"
         )
-    return inspection
-
-
-def _warn_of_unused_columns(table: UserTable) -> None:
-    """One of them may be an attribute, such as PUT, that would silently get MQ's default."""
-    if not table.ignored:
-        return
-    why = (
-        "some columns of a topology table are not used. If one has an MQ attribute, map it with "
-        "fields={...}. Otherwise, leave it out of the table"
-    )
-    structlog.get_logger().warning(
-        "unused columns", table=table.table.name, columns=tuple(table.ignored), why=why
-    )
+    read = {each.table.name: read_whole(each) for each in opened}
+    if invalid := [row for cleaned in read.values() for row in cleaned.invalid]:
+        raise InvalidRowsError(invalid)
+    if not any(cleaned.rows.num_rows for cleaned in read.values()):
+        raise InputError(
+            "cannot create a snapshot, because no rows were supplied. Pass tables by name, such as "
+            "queue_managers, cluster_channels and queues"
+        )
+    tables = {table.name: as_table(table.name, ()) for table in TOPOLOGY}
+    for name, (rows, _) in read.items():
+        schema = as_table(name, ()).schema
+        tables[name] = in_snapshot(rows, snapshot).select(schema.names).cast(schema)
+    return complete_snapshot(tables)
 
 
 def in_snapshot(rows: pa.Table, snapshot: str) -> pa.Table:
     """Add `snapshot_id` to cleaned rows."""
     return rows.add_column(0, c.SNAPSHOT_ID, pa.repeat(snapshot, rows.num_rows))
-
-
-def _collected_if_small(texts: pa.Table | DataFrame) -> pa.Table | DataFrame:
-    if not isinstance(texts, DataFrame):
-        return texts
-    stored = checkpoint(texts)
-    return to_arrow(stored) if stored.count() <= MAX_ROWS_IN_MEMORY else stored
-
-
-def _require_one_snapshot(table: Table, texts: pa.Table | DataFrame) -> None:
-    if c.SNAPSHOT_ID not in texts.schema.names:
-        return
-    if isinstance(texts, DataFrame):
-        count = texts.select(c.SNAPSHOT_ID).distinct().count()
-    else:
-        count = len(texts[c.SNAPSHOT_ID].unique())
-    if count > 1:
-        raise InputError(
-            f"the DataFrame for table '{table.name}' has rows of several snapshots; filter it by "
-            "snapshot_id"
-        )
-
-
-def _clean_on_executors(
-    table: Table, texts: DataFrame, snapshot: str
-) -> tuple[DataFrame | None, list[InvalidRow]]:
-    """Clean a table that is too large for the driver. The inspection finds its repeated keys."""
-    faults = texts.mapInArrow(partial(_invalid_batches, table), from_arrow_schema(_INVALID))
-    invalid = sorted(faults.limit(_MAX_COLLECTED_FAULTS).collect(), key=lambda row: row.column)
-    if invalid:
-        return None, [InvalidRow(*row) for row in invalid]
-    names = [name for name in table.names if name != c.SNAPSHOT_ID]
-    rows = texts.mapInArrow(partial(_clean_batches, table), from_arrow_schema(table.arrow(names)))
-    return checkpoint(rows.select(F.lit(snapshot).alias(c.SNAPSHOT_ID), *names)), []
-
-
-def _invalid_batches(table: Table, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    for batch in batches:
-        invalid = clean_rows(table, pa.table(batch)).invalid
-        yield pa.RecordBatch.from_pylist([row._asdict() for row in invalid], _INVALID)
-
-
-def _clean_batches(table: Table, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    for batch in batches:
-        yield from clean_rows(table, pa.table(batch)).rows.to_batches()

@@ -1,15 +1,15 @@
 """Read a cluster configuration from CSV, Parquet or Delta tables that have clwl's table names."""
 
-import io
-import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from functools import reduce
+from operator import and_
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
 
 import pyarrow as pa
-import pyarrow.csv
+import pyarrow.compute as pc
 import pyarrow.parquet
 
 from clwl_spark.errors import IngestError, did_you_mean
@@ -18,15 +18,24 @@ from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.records import FileState
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
-from clwl_spark.snapshots.table_columns import labels_by_name
-from clwl_spark.tables import TABLES
+from clwl_spark.snapshots.table_columns import Fields, labels_by_name
 from clwl_spark.text.archives import read_members
+from clwl_spark.text.csv_rows import (
+    HEADER_BYTES,
+    UNCLOSED,
+    CsvReader,
+    choose_header,
+    fit_to_rows,
+    lines_with_cells,
+)
 from clwl_spark.text.encoding import decode_file
 
 _PARQUET: Final = ".parquet"
 _SUFFIXES: Final = frozenset({".csv", ".tsv", _PARQUET})
 _DELTA_LOG: Final = "_delta_log"
-_SEPARATORS: Final = ",;\t|"
+_QMGR_FIELDS: Final = ("qmgr", "qmname", "clusqmgr", "observer")
+"""Every table has one of these, unless it is mapped or names a folder."""
+_SHOWN_LINES: Final = 25
 _NULL_PARTITION: Final = "__HIVE_DEFAULT_PARTITION__"
 
 
@@ -132,8 +141,11 @@ def _reject_unread_tables(others: Sequence[Path], paths: Sequence[Path], sources
             )
 
 
-def read_table_files(files: Sequence[Path], encoding: str | None) -> pa.Table:
+def read_table_files(
+    files: Sequence[Path], encoding: str | None, fields: Fields | None = None
+) -> pa.Table:
     """Read one table's files, with lower-case names. Raise `IngestError` if one is unreadable."""
+    mapped = {field.strip().lower() for field in (fields or {}).values()}
     parts = []
     for file in files:
         try:
@@ -142,17 +154,11 @@ def read_table_files(files: Sequence[Path], encoding: str | None) -> pa.Table:
             elif file.suffix.lower() == _PARQUET:
                 rows = _read_parquet(file)
             else:
-                rows = _read_csv(file, encoding)
-            parts.append(pa.table(_columns_by_name(rows, file)))
+                rows = _read_csv(file, encoding, mapped)
+            parts.append(pa.table(_columns_by_name(rows, file, mapped)))
         except (pa.ArrowException, OSError) as error:
-            advice = "A CSV file needs the column names in its first line, and as many values in "
-            advice += "every other line"
-            if file.suffix.lower() == _PARQUET:
-                advice = "Export it again"
-            # Arrow quotes the whole row, with the values of the user's own columns.
-            cause = re.sub(r"(?s)(columns, got \d+):.*", r"\1", str(error))
             raise IngestError(
-                f"{source_name(file)} cannot be read as a table ({cause}). {advice}"
+                f"{source_name(file)} cannot be read as a table ({error}). Export it again"
             ) from None
     return _concatenated(parts)
 
@@ -211,7 +217,7 @@ def _read_parquet(file: Path) -> pa.Table:
     return rows
 
 
-def _read_csv(file: Path, encoding: str | None) -> pa.Table:
+def _read_csv(file: Path, encoding: str | None, mapped: set[str]) -> pa.Table:
     """Read a CSV file, which may be compressed, as text. An empty cell is null, unless quoted."""
     with file.open("rb") as stream:
         contents = [each.stream.read() for each in read_members(stream, str(file)) if each.stream]
@@ -219,39 +225,51 @@ def _read_csv(file: Path, encoding: str | None) -> pa.Table:
         raise IngestError(
             f"{source_name(file)} has {len(contents)} files instead of one; unpack it"
         )
-    text = decode_file(contents[0], source_name(file), encoding).lstrip("\r\n")
-    if not text.strip():  # Spark writes no header for a part without rows.
+    text = f"{decode_file(contents[0], source_name(file), encoding)}\n".encode()
+    head = text[:HEADER_BYTES]
+    known = {*_QMGR_FIELDS, *mapped}
+    header = choose_header(head, lambda names: not known.isdisjoint(map(str.lower, names)))
+    if not header.text:  # Spark writes no header for a part without rows.
         return pa.table({})
 
-    header = text.partition("\n")[0]
-    separator = max(_SEPARATORS, key=header.count)
-    syntax = pyarrow.csv.ParseOptions(delimiter=separator, newlines_in_values=True)
-    names = pyarrow.csv.read_csv(io.BytesIO(f"{header}\n".encode()), None, syntax).column_names
-    as_text = pyarrow.csv.ConvertOptions(
-        column_types=dict.fromkeys(names, pa.string()),
-        null_values=[""],
-        strings_can_be_null=True,
-        quoted_strings_can_be_null=False,
+    sample = [line.text for line in lines_with_cells(head, header.end)]
+    names = fit_to_rows(header.cells, header.separator, sample)
+    # The names can be blank or repeated, so the reader gets numbers.
+    cells = [(str(number), pa.string()) for number in range(len(names))]
+    schema = pa.schema([*cells, ("line", pa.int64())])
+    faults: dict[int, str] = {}
+    reader = CsvReader(
+        text, header.separator, schema, lambda line, _, why: faults.update({line: why}), " "
     )
-    in_order = pyarrow.csv.ReadOptions(use_threads=False)  # Only then does an error name its row.
-    return pyarrow.csv.read_csv(io.BytesIO(f"{text}\n".encode()), in_order, syntax, as_text)
+    rows = pa.concat_tables([schema.empty_table(), *reader.blocks(header.end, header.line + 1)])
+    faults |= dict.fromkeys(reader.unclosed, UNCLOSED)
+    if faults:
+        shown = "; ".join(f"line {line}: {faults[line]}" for line in sorted(faults)[:_SHOWN_LINES])
+        raise IngestError(
+            f"{source_name(file)} has {len(faults):,} invalid row(s) ({shown}). Nothing was "
+            "written. Correct the rows and try again"
+        )
+    # Exports that were joined repeat their header.
+    is_header = reduce(and_, (pc.field(str(n)) == name for n, name in enumerate(names) if name))
+    rows = rows.filter(~is_header | is_header.is_null())
+    return rows.drop_columns("line").rename_columns(names)
 
 
-def _columns_by_name(rows: pa.Table, file: Path) -> dict[str, pa.ChunkedArray]:
+def _columns_by_name(rows: pa.Table, file: Path, mapped: set[str]) -> dict[str, pa.ChunkedArray]:
     """Return the columns by lower-case name, with those of folders such as `qmgr=QM1`."""
     labels = labels_by_name(source_name(file), rows.column_names)
     columns = {name: rows[label] for name, label in labels.items()}
 
     # A folder such as `day=2026-09-14` can be inside a table, or have a part of each table.
-    table = TABLES[_stem(file)] if _stem(file) in CONTENT else None
+    is_outside = _stem(file) in CONTENT
     for folder in file.parents if columns else ():
         name, is_partition, value = folder.name.partition("=")
-        if table is None and _stem(folder) in CONTENT:
-            table = TABLES[_stem(folder)]
+        if not is_outside and _stem(folder) in CONTENT:
+            is_outside = True
             continue
         if not is_partition:
             break
-        if table and name.lower() in table.names:  # `target=prod` is not about its queues.
+        if is_outside and name.lower() not in mapped:  # `target=prod` is not about its queues.
             continue
         cell = pa.scalar(None if value == _NULL_PARTITION else unquote(value), pa.string())
         columns.setdefault(name.lower(), pa.chunked_array([pa.repeat(cell, rows.num_rows)]))

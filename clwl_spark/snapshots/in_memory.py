@@ -12,19 +12,16 @@ import pyarrow.compute as pc
 import structlog
 import xxhash
 from pyspark.sql import DataFrame, SparkSession
-from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
-from clwl_spark.snapshots.from_files import Files, parse_sources
-from clwl_spark.snapshots.from_tables import find_table_files, read_table_files
+from clwl_spark.snapshots.from_files import Files, parse_files
 from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
 from clwl_spark.snapshots.table_columns import Fields
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
-from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow
+from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import SNAPSHOTS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
@@ -36,8 +33,7 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _UNNAMED: Final = "unnamed"
 """The ID of a snapshot while it is read. Its default name is a hash of what was read."""
 
-Tables = dict[str, pa.Table | DataFrame]
-"""Rows by table name. Only a table that is too large for the driver is a DataFrame."""
+Tables = dict[str, pa.Table]
 
 
 class EarlierSnapshots(NamedTuple):
@@ -53,25 +49,29 @@ def check_snapshot_name(name: str) -> None:
         raise UsageError("the snapshot name is blank; specify a name, such as monday")
 
 
-def read_into_memory(
+def read_into_memory(  # noqa: PLR0913, PLR0917
     spark: SparkSession,
     inputs: Files | Mapping[str, TableInput],
     name: str | None,
     valid_from: datetime | None,
     earlier: EarlierSnapshots | None,
-    fields: Fields | None = None,
+    fields: Fields,
+    ignore: Sequence[str] = (),
 ) -> MemoryTables:
     """Read MQ definitions into a new snapshot, and return it with the `earlier` ones."""
     empty = MemoryTables(spark, {}, root="this topology")
     if isinstance(inputs, Files):
-        tables = _read_files(empty, inputs, fields or {})
+        read = _read_files(replace(inputs, fields=fields, ignore=ignore))
     else:
-        tables = _read_frames(empty, inputs, fields or {})
+        # A topology from MQ's own output never loads the checks of tables.
+        from clwl_spark.snapshots.from_frames import open_tables, snapshot_rows  # noqa: PLC0415
+
+        read = snapshot_rows(open_tables(spark, inputs, fields, ignore), _UNNAMED)
 
     if name is None:
-        name = _default_name(tables, valid_from, earlier)
+        name = _default_name(read, valid_from, earlier)
     check_snapshot_name(name)
-    tables = {table: _with_snapshot_id(rows, name) for table, rows in tables.items()}
+    tables = {table: _with_snapshot_id(rows, name) for table, rows in read.items()}
 
     snapshot_row = {
         c.SNAPSHOT_ID: name,
@@ -82,47 +82,20 @@ def read_into_memory(
     schema = empty.arrow_schema(SNAPSHOTS.name)
     tables[SNAPSHOTS.name] = pa.Table.from_pylist([snapshot_row], schema)
 
-    if earlier is not None:
-        _check_follows(earlier, name, valid_from)
-        tables = _append_to_earlier(earlier, tables)
-    return replace(empty, tables=tables)
+    if earlier is None:
+        return replace(empty, tables=tables)
+    _check_follows(earlier, name, valid_from)
+    return replace(empty, tables=_append_to_earlier(earlier, tables))
 
 
-def _read_files(empty: MemoryTables, files: Files, fields: Fields) -> Tables:
-    """Read MQ's own output, or else a folder of tables."""
-    sources = files.sources()
-    table_files = find_table_files(files.paths, sources)
-    if table_files:
-        rows = {
-            table: read_table_files(parts, files.encoding) for table, parts in table_files.items()
-        }
-        return _read_frames(empty, rows, fields)
-    if fields:
-        raise UsageError(f"fields apply only to tables, and {sources.named} has none")
-
-    sources = newest_sources(sources)
-    parsed = parse_sources(sources, _UNNAMED)
+def _read_files(files: Files) -> Tables:
+    parsed = parse_files(files, _UNNAMED)
     logger = structlog.get_logger()
-    for note in sources.notes:
+    for note in parsed.choices:
         logger.warning("several captures", why=note)
     for reject in parsed.rejects:
         logger.warning("skipped", file=reject.file, line=reject.line, why=reject.reason)
-    return {**parsed.tables}
-
-
-def _read_frames(empty: MemoryTables, frames: Mapping[str, TableInput], fields: Fields) -> Tables:
-    """Check a user's DataFrames, and collect the small ones to the driver."""
-    # A topology from MQ's own output never loads the checks of tables.
-    from clwl_spark.snapshots.from_frames import checked_frames  # noqa: PLC0415
-
-    inspection = checked_frames(empty, frames, _UNNAMED, fields)
-    tables = Tables()
-    for table, frame in inspection.frames.items():
-        rows = rows_at_hand(frame)
-        if rows is None and inspection.rows[table] <= MAX_ROWS_IN_MEMORY:
-            rows = to_arrow(frame)
-        tables[table] = frame if rows is None else rows.cast(empty.arrow_schema(table))
-    return tables
+    return parsed.tables
 
 
 def _default_name(
@@ -141,14 +114,8 @@ def _content_hash(tables: Tables) -> str:
     """Hash a snapshot's rows, whatever their order and whichever files they came from."""
     digest = xxhash.xxh64()
     for table in CONTENT:
-        if table not in tables:
-            continue
-        rows = tables[table]
-        columns = [column for column in TABLES[table].names if column != c.SOURCE]
-        if isinstance(rows, DataFrame):
-            (hashed,) = rows.agg(F.bit_xor(F.xxhash64(*columns))).collect()
-            digest.update(str(hashed[0]).encode())
-        elif rows.num_rows:
+        if rows := tables.get(table):
+            columns = [column for column in TABLES[table].names if column != c.SOURCE]
             digest.update("\n".join([table, *_sorted_lines(rows, columns)]).encode())
     return digest.hexdigest()[:12]
 
@@ -161,9 +128,7 @@ def _sorted_lines(rows: pa.Table, columns: Sequence[str]) -> list[str]:
     return list(lines.sort().to_pylist())
 
 
-def _with_snapshot_id(rows: pa.Table | DataFrame, name: str) -> pa.Table | DataFrame:
-    if isinstance(rows, DataFrame):
-        return rows.withColumn(c.SNAPSHOT_ID, F.lit(name))
+def _with_snapshot_id(rows: pa.Table, name: str) -> pa.Table:
     position = rows.column_names.index(c.SNAPSHOT_ID)
     return rows.set_column(position, rows.field(position), pa.repeat(name, rows.num_rows))
 
@@ -178,11 +143,13 @@ def _check_follows(earlier: EarlierSnapshots, name: str, valid_from: datetime | 
         raise UsageError(f"the earlier topology has a snapshot {name!r}; specify another name")
 
 
-def _append_to_earlier(earlier: EarlierSnapshots, tables: Tables) -> Tables:
-    """Return the tables of the earlier snapshots together with those of a later one."""
+def _append_to_earlier(
+    earlier: EarlierSnapshots, tables: Tables
+) -> dict[str, pa.Table | DataFrame]:
+    """Add a later snapshot to the earlier ones. A table too large for the driver is a DataFrame."""
     source = earlier.source
     names = [ref.snapshot_id for ref in earlier.refs]
-    combined = Tables()
+    combined: dict[str, pa.Table | DataFrame] = {}
     for table in (*WRITABLE, SNAPSHOTS.name):
         new_rows = tables.get(table, source.arrow_schema(table).empty_table())
         if table == SNAPSHOTS.name:
@@ -190,12 +157,11 @@ def _append_to_earlier(earlier: EarlierSnapshots, tables: Tables) -> Tables:
         else:
             old_rows = source.few_in_memory(table, c.SNAPSHOT_ID, names, MAX_ROWS_IN_MEMORY)
 
-        if old_rows is not None and not isinstance(new_rows, DataFrame):
+        if old_rows is None:
+            stored = source.read_or_empty(table, c.SNAPSHOT_ID, names)
+            combined[table] = stored.unionByName(frame_from_arrow(source.spark, new_rows))
+        else:
             combined[table] = pa.concat_tables([old_rows, new_rows], promote_options="permissive")
-            continue
-        if not isinstance(new_rows, DataFrame):
-            new_rows = frame_from_arrow(source.spark, new_rows)
-        combined[table] = source.read_or_empty(table, c.SNAPSHOT_ID, names).unionByName(new_rows)
     return combined
 
 

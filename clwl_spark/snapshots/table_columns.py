@@ -1,28 +1,100 @@
-"""Decide which of a user's fields supplies each column of a topology table."""
+"""Decide which of a user's fields supplies each column of a topology table.
 
+Every field is used, or the user has asked to ignore it. Otherwise it might hold an attribute, such
+as PUT, that would silently get MQ's default.
+"""
+
+import glob
 import re
+import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from difflib import get_close_matches
-from typing import Final
+from fnmatch import fnmatchcase
+from typing import Final, NamedTuple
 
-from clwl_spark.errors import InputError, MissingColumnsError, UsageError, did_you_mean, first_names
-from clwl_spark.mq.attributes import ATTRIBUTES
-from clwl_spark.mq.read.keywords import EVERY_KEYWORD
+from clwl_spark.errors import InputError, MissingColumnsError, UsageError, did_you_mean
+from clwl_spark.mq.attributes import KEYWORDS
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.tables import STATUS_TABLES, TABLES, VIEWS, Table
 from clwl_spark.tables import columns as c
 
 AS_OF: Final = "as_of"
-"""The column that says when a row of a history was captured."""
+"""The column that says when a row of a history was captured, or from when it is valid."""
+VALID_TO: Final = "valid_to"
+"""The column that says when a row of a history has ended."""
+CLUSNL: Final = "clusnl"
+"""The namelist of an object's clusters. It is only checked."""
+INHIBITED: Final = {
+    "put_enabled": "put_inhibited",
+    "qget": "get_inhibited",
+    "pub_enabled": "pub_inhibited",
+    "sub_enabled": "sub_inhibited",
+}
+"""A column -> the name under which it is read if its flags are true for DISABLED."""
+CHANNEL_TYPES: Final = {"cluster_channels": "CLUSRCVR", "cluster_senders": "CLUSSDR"}
+"""The tables for channels of one type. Their `chltype` is only checked."""
 
 Fields = Mapping[str, str]
 """`COLUMN` or `TABLE.COLUMN` -> the user's field; '' = leave the column empty."""
 
+_OTHER_KEYWORDS: Final = {
+    c.QMGR: ("QMNAME", "CLUSQMGR"),
+    c.QTYPE: ("CLUSQT", "TYPE"),
+    c.REMOTE_QMGR: ("RQMNAME",),
+    c.TARGET: ("TARGQ",),
+    "sub_name": ("SUB",),
+}
 _EVERYDAY_WORDS: Final = ("SCOPE", "COUNT")
 """MQSC keywords that more likely name a column of the user's own."""
-_UNUSED_BY_ROUTING: Final = (c.SNAPSHOT_ID, c.SOURCE, c.ALTERED)
-_MISSPELLING: Final = 0.85
-"""The similarity of clwlrang to clwlrank, or of clwlweight to clwlwght, is above this."""
+_NEGATION: Final = re.compile(r"inhibit|disabl|blocked|(?<![a-z])not?(?![a-z])")
+
+
+class Match(NamedTuple):
+    """How a table's fields fit its columns.
+
+    Attributes:
+        labels: the field of each column that the table has, in the declared order.
+        missing: the required columns without a field.
+        unused: the other fields, except those that the user has asked to ignore.
+    """
+
+    labels: dict[str, str]
+    missing: list[str]
+    unused: list[str]
+
+
+class UnmatchedColumnsError(MissingColumnsError):
+    """Topology tables lack required columns, or have unused ones.
+
+    Attributes:
+        matches: by table. The inherited attributes describe the first.
+    """
+
+    def __init__(self, matches: Mapping[str, Match]) -> None:
+        table, first = next(iter(matches.items()))
+        super().__init__(table, dict.fromkeys(first.missing, "string"), {})
+        self.matches = matches
+
+    def __str__(self) -> str:
+        # The command line joins these lines, so they also read as sentences.
+        lines = []
+        patterns = []
+        for table, match in self.matches.items():
+            lines += [f"table '{table}' has no column {name!r}." for name in match.missing]
+            lines += [f"table '{table}' has the unused column {name!r}." for name in match.unused]
+            patterns += [f"{table}.{glob.escape(label.strip())}" for label in match.unused]
+        lines.append(
+            "Nothing was written. If a field holds one of clwl's columns or the end of a row's "
+            f"validity ({VALID_TO}), map it: --topology-map TABLE.COLUMN=FIELD, or in Python "
+            '{"TABLE.COLUMN": "FIELD"} as topology_fields or fields.'
+        )
+        if patterns:
+            lines += [
+                "Ignore those that have no effect on routing (wildcards are allowed):",
+                " ".join(f"--ignore-columns {shlex.quote(pattern)}" for pattern in patterns),
+                "or in Python:",
+                f"ignore_columns={patterns!r}",
+            ]
+        return "\n".join(lines)
 
 
 def require_table_name(name: object) -> Table:
@@ -35,12 +107,21 @@ def require_table_name(name: object) -> Table:
     return TABLES[str(name)]
 
 
+def readable_columns(table: Table) -> list[str]:
+    """Return the names under which a table's fields can be read."""
+    inhibited = [INHIBITED[column] for column in table.names if column in INHIBITED]
+    namelist = [CLUSNL] * (c.CLUSTER in table.keys)
+    channel_type = [c.CHLTYPE] * (table.name in CHANNEL_TYPES)
+    return [*table.names, *inhibited, *namelist, *channel_type, AS_OF, VALID_TO]
+
+
 def check_fields(fields: Fields, labels_by_table: Mapping[str, Collection[str]]) -> None:
     """Raise `UsageError` if a mapping names an unknown table, column or field."""
     for target, field in fields.items():
         table_name, _, column = target.rpartition(".")
         tables = [require_table_name(table_name).name] if table_name else CONTENT
-        columns = {AS_OF}.union(*(TABLES[table].names for table in tables))
+        columns_by_table = {table: readable_columns(TABLES[table]) for table in tables}
+        columns = set().union(*columns_by_table.values())
         if column not in columns:
             raise UsageError(
                 f"cannot map {target}, because clwl has no such column; "
@@ -49,7 +130,7 @@ def check_fields(fields: Fields, labels_by_table: Mapping[str, Collection[str]])
         labels = {
             label.strip().lower()
             for table in tables
-            if column == AS_OF or column in TABLES[table].names
+            if column in columns_by_table[table]
             for label in labels_by_table.get(table, ())
         }
         if field and labels and field.strip().lower() not in labels:
@@ -60,36 +141,29 @@ def check_fields(fields: Fields, labels_by_table: Mapping[str, Collection[str]])
             )
 
 
-def match_columns(table: Table, labels: Sequence[str], fields: Fields) -> dict[str, str]:
-    """Return the label of each column that the user's table has, in the declared order.
-
-    Raises:
-        InputError: a key column is missing, or a label looks like a misspelled column.
-    """
+def match_columns(
+    table: Table, labels: Sequence[str], fields: Fields, ignore: Collection[str]
+) -> Match:
+    """Find a table's columns among the user's fields. `ignore` has `[TABLE.]PATTERN` values."""
     by_name = labels_by_name(f"table '{table.name}'", labels)
     stated = _stated_fields(table, by_name.keys(), fields)
-    taken = {by_name[field] for field in stated.values() if field}
-    free = [label for label in by_name.values() if label not in taken]
+    free = [label for name, label in by_name.items() if name not in stated.values()]
 
-    matched = {}
-    for column in (*table.names, AS_OF):
-        if column in stated:
-            label = by_name.get(stated[column])
-        else:
-            label = None if column == AS_OF else _find_label(table, column, free)
-        if label is not None:
-            matched[column] = label
+    found = {column: _find_label(table, column, free) for column in readable_columns(table)}
+    # dbt, SQLMesh and dlt name the end like the start. No wildcard may hide it.
+    end_name = re.sub(r"(valid.?)from$", r"\1to", stated.get(AS_OF, ""))
+    ends = (label for label in free if label.strip().lower() == end_name)
+    found |= {AS_OF: None, VALID_TO: next(ends, None)}
+    # A field with the name of a column that the user has emptied is ignored on request.
+    emptied = [found[column] for column, name in stated.items() if not name]
+    found |= {column: by_name.get(name) for column, name in stated.items()}
+    matched = _by_polarity({column: label for column, label in found.items() if label})
 
-    if labels:
-        _require_keys(table, matched)
-    missing = [column for column in table.names if column not in matched and column not in stated]
-    unused = set(free) - set(matched.values())
-    _reject_misspellings(table, unused, missing)
-    # If the status were in an ignored column, a channel that is down would count as available.
-    if table.name in STATUS_TABLES and c.STATUS in missing and unused:
-        remedy = f"map one of your fields to {table.name}.{c.STATUS}: {first_names(sorted(unused))}"
-        raise MissingColumnsError(table.name, {c.STATUS: "string"}, {}, remedy)
-    return matched
+    others = [label for label in by_name.values() if label not in (*matched.values(), *emptied)]
+    required = _required(table, matched, has_others=bool(others))
+    missing = [name for name in required if labels and name not in (*matched, *stated)]
+    unused = [label for label in others if not _is_ignored(table, label, ignore)]
+    return Match(matched, missing, unused)
 
 
 def labels_by_name(subject: str, labels: Iterable[str]) -> dict[str, str]:
@@ -108,27 +182,20 @@ def labels_by_name(subject: str, labels: Iterable[str]) -> dict[str, str]:
 def _stated_fields(table: Table, names: Collection[str], fields: Fields) -> dict[str, str]:
     """Return the mappings that apply to a table. One that names the table comes first."""
     stated = {}
-    for column in (*table.names, AS_OF):
+    for column in readable_columns(table):
         field = fields.get(f"{table.name}.{column}", fields.get(column))
-        if field is None:
-            continue
-        name = field.strip().lower()
-        if not name or name in names:
-            stated[column] = name
+        if field is not None and field.strip().lower() in ("", *names):
+            stated[column] = field.strip().lower()
     return stated
 
 
 def _find_label(table: Table, column: str, labels: Sequence[str]) -> str | None:
     """Find a column by its name, or else by its MQSC keyword, such as PUT for put_enabled."""
-    names = [column]
-    attribute = ATTRIBUTES.get(table.name, {}).get(column)
-    if attribute and attribute.keyword and attribute.keyword not in _EVERYDAY_WORDS:
-        names.append(attribute.keyword)
-    if column == c.TARGET:
-        names.append("TARGQ")
-
+    keyword = KEYWORDS.get(table.name, {}).get(column, column)
+    names = (column, keyword, *_OTHER_KEYWORDS.get(column, ()))
+    spellings = [_letters(name) for name in names if name not in _EVERYDAY_WORDS]
     exact = (label for label in labels if label.strip().lower() == column)
-    similar = (label for name in names for label in labels if _letters(label) == _letters(name))
+    similar = (label for name in spellings for label in labels if _letters(label) == name)
     return next(exact, None) or next(similar, None)
 
 
@@ -136,25 +203,28 @@ def _letters(name: str) -> str:
     return re.sub(r"[\s_-]", "", name).lower()
 
 
-def _require_keys(table: Table, matched: Collection[str]) -> None:
+def _by_polarity(labels: Mapping[str, str]) -> dict[str, str]:
+    """Read a field such as `inhibit_put` as put_inhibited, even if it is mapped to put_enabled.
+
+    If a table has an attribute in both forms, the later one is read, and the other is unused.
+    """
+    by_column = {}
+    for column, label in labels.items():
+        is_negative = len(_NEGATION.findall(label.lower())) % 2
+        by_column[INHIBITED.get(column, column) if is_negative else column] = label
+    return {
+        name: label for name, label in by_column.items() if INHIBITED.get(name) not in by_column
+    }
+
+
+def _required(table: Table, matched: Collection[str], *, has_others: bool) -> list[str]:
     filled_in = (c.SNAPSHOT_ID,) if table is VIEWS else (c.SNAPSHOT_ID, c.OBSERVER)
-    missing = [key for key in table.keys if key not in matched and key not in filled_in]
-    if missing:
-        remedy = f"add it, or map one of your fields to {table.name}.{missing[0]}"
-        raise MissingColumnsError(table.name, dict.fromkeys(missing, "string"), {}, remedy)
+    keys = [key for key in table.keys if key not in filled_in]
+    # If the status were in an ignored column, a channel that is down would count as available.
+    status = [c.STATUS] * (table.name in STATUS_TABLES and has_others)
+    return [*keys, *status, *[AS_OF] * (VALID_TO in matched)]
 
 
-def _reject_misspellings(table: Table, unused: Collection[str], missing: Sequence[str]) -> None:
-    """If a misspelled attribute were ignored, it would silently get MQ's default."""
-    columns = {_letters(name): name for name in missing if name not in _UNUSED_BY_ROUTING}
-    for label in sorted(unused):
-        name = label.strip().lower()
-        for match in get_close_matches(_letters(name), columns, n=1, cutoff=_MISSPELLING):
-            column = columns[match]
-            is_about_column = name.startswith(f"{column}_") or name.endswith(f"_{column}")
-            if not (is_about_column or name.upper() in EVERY_KEYWORD):
-                raise InputError(
-                    f"table '{table.name}' has no column {label!r}; did you mean {column!r}? "
-                    f"Rename it, or map {table.name}.{column} to it. If it is a column of your "
-                    f"own, map {table.name}.{column} to a blank name"
-                )
+def _is_ignored(table: Table, label: str, ignore: Iterable[str]) -> bool:
+    patterns = (pattern.strip().lower().removeprefix(f"{table.name}.") for pattern in ignore)
+    return any(fnmatchcase(label.strip().lower(), pattern) for pattern in patterns)

@@ -1,10 +1,16 @@
-"""Split a user's topology table into captures: its whole content at each of its times."""
+"""Split a user's topology table into captures: its whole content at each of its times.
+
+Each row of a history holds for an interval. Without an end column, that lasts until the table's
+next time.
+"""
 
 import re
+from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Iterator
-from datetime import UTC, datetime, tzinfo
-from typing import NamedTuple
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from datetime import UTC, datetime, timedelta, tzinfo
+from itertools import accumulate, groupby, pairwise
+from typing import Final, NamedTuple
 
 import numpy as np
 import pyarrow as pa
@@ -14,129 +20,244 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError
+from clwl_spark.mq.attributes import ATTRIBUTES, Role
 from clwl_spark.snapshots.from_frames import UserTable
-from clwl_spark.snapshots.table_columns import AS_OF
-from clwl_spark.snapshots.table_values import InvalidRow, clean_rows
+from clwl_spark.snapshots.table_columns import AS_OF, VALID_TO
+from clwl_spark.snapshots.table_values import NULL_WORDS, InvalidRow, clean_rows
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import PADDING
 from clwl_spark.tables.timestamps import format_timestamp
 
 _Spelling = str | datetime | None
-"""A value of the time column. Several can stand for the same time."""
+"""A value of a time column. Several can stand for the same time."""
+_NEVER: Final = datetime.max.replace(tzinfo=UTC)
+_FAR: Final = timedelta(days=3653)
+"""An end that is this far in the future, such as 9999-12-31, means that the row is current."""
 
 
 class _Group(NamedTuple):
-    """The rows that have one value in the time column, and the sum of their hashes."""
+    """The rows that have the same values in the time columns, and the sum of their hashes."""
 
-    spelling: _Spelling
+    spellings: tuple[_Spelling, ...]
     rows: int
     hashes: int
+
+
+class _Interval(NamedTuple):
+    """A group, and when its rows hold."""
+
+    group: _Group
+    start: datetime
+    end: datetime
 
 
 class TableHistory:
     """A table with a time column. Only the times that are asked for reach the driver.
 
+    A local time in the hour that repeats when the clocks go back stands for two times. Of the rows
+    that it has for one key, the first holds at the earlier time and the last at the later.
+
     Attributes:
         invalid: the faults of the rows that have been read, and of all times.
-        assumes_utc: some of its times have no zone, and the user has stated none.
+        states_deletions: it has an end column, so it has a time only where something changes.
+        uncertain: the times that have been read whose rows may belong to the other pass of such
+            an hour, if that makes a difference.
     """
 
     def __init__(self, table: UserTable, zone: tzinfo | None) -> None:
         self.invalid: list[InvalidRow] = []
-        self.assumes_utc = False
+        self.states_deletions = VALID_TO in table.columns
+        self.uncertain: set[datetime] = set()
         self._table = table
-        self._groups: dict[datetime, list[_Group]] = defaultdict(list)
-        for group in _group_by_time(table):
+        self._zone = zone
+        self._first_passes: dict[datetime, datetime] = {}
+        """Each time that an ambiguous local time can mean -> the earlier of the two."""
+
+        parsed = [self._interval(group) for group in _group_by_time(table)]
+        self._intervals = [interval for interval in parsed if interval]
+        times = {time for _, start, end in self._intervals for time in (start, end)}
+        self._times = sorted(times - {_NEVER})
+        if not self.states_deletions:
+            ends = dict(pairwise([*self._times, _NEVER]))
+            self._intervals = [each._replace(end=ends[each.start]) for each in self._intervals]
+
+    def _interval(self, group: _Group) -> _Interval | None:
+        """Read a group's times. Return None, and note the fault, if they are invalid."""
+        times = {VALID_TO: _NEVER}
+        for column, spelling in zip((AS_OF, VALID_TO), group.spellings, strict=False):
             try:
-                time = _parse_time(group.spelling)
-                self.assumes_utc |= not (time.tzinfo or zone)
-                time = time.replace(tzinfo=time.tzinfo or zone or UTC).astimezone(UTC)
-            except (ValueError, OverflowError):
-                value = None if group.spelling is None else str(group.spelling)
-                reason = "is not an ISO 8601 time, such as 2026-09-14T06:00:00Z"
-                place = f"{AS_OF}={value or ''}; {group.rows:,} such row(s)"
-                self.invalid.append(InvalidRow(table.table.name, AS_OF, value, place, reason))
-            else:
-                self._groups[time].append(group)
+                times[column] = self._time(column, spelling, times.get(AS_OF))
+            except ValueError as error:
+                value = spelling and str(spelling)
+                place = f"{AS_OF}={group.spellings[0] or ''}; {group.rows:,} such row(s)"
+                fault = InvalidRow(self._table.table.name, column, value, place, str(error))
+                self.invalid.append(fault)
+                return None
+        return _Interval(group, times[AS_OF], max(times.values()))
+
+    def _time(self, column: str, spelling: _Spelling, start: datetime | None) -> datetime:
+        text = str(spelling or "").strip(PADDING).upper()
+        if column == VALID_TO and text in ("", "INFINITY", *NULL_WORDS):
+            return _NEVER
+        try:
+            time = datetime.fromisoformat(re.sub(r" ?(UTC|GMT)$", "Z", text))
+            if start and time.replace(tzinfo=UTC) - max(start, datetime.now(UTC)) > _FAR:
+                return _NEVER
+            local = time.replace(tzinfo=time.tzinfo or self._zone or UTC)
+            first, second = (local.replace(fold=fold).astimezone(UTC) for fold in (0, 1))
+        except (ValueError, OverflowError):
+            raise ValueError("is not an ISO 8601 time, such as 2026-09-14T06:00:00Z") from None
+        if not (time.tzinfo or self._zone):
+            raise ValueError("has no time zone; specify --time-zone (time_zone in Python)")
+        if first < second:
+            self._first_passes |= {first: first, second: first}
+        if start and start > max(first, second):
+            raise ValueError("is before the row's start")
+        return first
 
     def fingerprints(self) -> dict[datetime, str]:
         """Return a hash of each time's rows as the user wrote them, whatever their order."""
-        fingerprints = {}
-        for time, groups in self._groups.items():
-            sums = sorted((group.rows, group.hashes) for group in groups)
-            fingerprints[time] = xxhash.xxh64_hexdigest(repr((self._table.columns, sums)).encode())
-        return fingerprints
+        row_changes: Counter[datetime] = Counter()
+        hash_changes: Counter[datetime] = Counter()
+        for group, start, end in self._intervals:
+            for time, sign in ((start, 1), (end, -1)):
+                row_changes[time] += sign * group.rows
+                hash_changes[time] += sign * group.hashes
+        columns = self._table.columns
+        counts = accumulate(row_changes[time] for time in self._times)
+        sums = accumulate(hash_changes[time] for time in self._times)
+        fingerprints = {
+            time: xxhash.xxh64_hexdigest(repr((columns, [(rows, total % 2**64)])).encode())
+            for time, rows, total in zip(self._times, counts, sums, strict=True)
+        }
+        # A row with an offset can state a second pass itself.
+        passes = self._first_passes.items()
+        repeated = {time: fingerprints[first] for time, first in passes if first in fingerprints}
+        return repeated | fingerprints
 
     def read(self, times: Collection[datetime]) -> dict[datetime, pa.Table]:
         """Return the cleaned rows of some times, and add their faults to `invalid`."""
         if not times:
             return {}
-        names = {
-            group.spelling: format_timestamp(time) for time in times for group in self._groups[time]
-        }
-        texts = self._texts_at(names.keys())
-        spellings = pa.array(list(names), texts[AS_OF].type)
-        cells = pa.array(list(names.values())).take(pc.index_in(texts[AS_OF], spellings))
-        self._require_unchanged(times, Counter(cells.to_pylist()))
+        hours = [hour for hour in self._repeated_hours() if not set(hour).isdisjoint(times)]
+        captures = self._captures(sorted(set(times).union(*hours)))
+        for hour in hours:
+            self.uncertain.update(self._uncertain_times(hour, captures))
+        return {time: captures[time] for time in times}
 
-        texts = texts.drop_columns(AS_OF).append_column(AS_OF, cells)
-        rows, invalid = clean_rows(self._table.table, texts.sort_by(AS_OF))
+    def _repeated_hours(self) -> Iterator[list[datetime]]:
+        """Yield the times of each repeated hour, after the time before it if there is one."""
+        known = self.fingerprints()
+        before: list[datetime] = []
+        for is_repeated, run in groupby(sorted(known), self._first_passes.__contains__):
+            times = list(run)
+            if is_repeated:
+                yield [*before, *times]
+            before = times[-1:]
+
+    def _uncertain_times(
+        self, hour: Sequence[datetime], captures: Mapping[datetime, pa.Table]
+    ) -> list[datetime]:
+        """Return the times of a repeated hour that are in doubt because something has changed."""
+        attributes = ATTRIBUTES.get(self._table.table.name, {}).values()
+        counts = [attribute.column for attribute in attributes if attribute.role is Role.COUNT]
+        digests = {time: content_digest(captures[time].drop_columns(counts)) for time in hour}
+        times = [time for time in hour if time in self._first_passes]
+        # A row that ends before the local time of its start is in none of the captures.
+        is_hidden = any(start == end and start in times for _, start, end in self._intervals)
+        if len(set(digests.values())) == 1 and not is_hidden:
+            return []
+        is_end_known = self.states_deletions or len({digests[time] for time in times}) == 1
+        return times[:-1] if is_end_known else times
+
+    def _captures(self, times: Sequence[datetime]) -> dict[datetime, pa.Table]:
+        stated = set(self._times)
+        sources = {time: time if time in stated else self._first_passes[time] for time in times}
+        texts, positions = self._rows_at(sorted(set(sources.values())))
+        chosen = [self._of_pass(texts, positions[sources[time]], time) for time in times]
+        names = pa.array(map(format_timestamp, times))
+        cells = names.take(np.repeat(np.arange(len(times)), [len(rows) for rows in chosen]))
+        texts = texts.take(pa.array([row for rows in chosen for row in rows], pa.int64()))
+        rows, invalid = clean_rows(self._table.table, texts.append_column(AS_OF, cells))
         self.invalid += invalid
 
         counts = Counter(rows[AS_OF].to_pylist())
+        lengths = [counts[name] for name in names.to_pylist()]
         rows = rows.drop_columns(AS_OF)
-        captures = {}
-        offset = 0
-        for time in sorted(times, key=format_timestamp):
-            captures[time] = rows.slice(offset, counts[format_timestamp(time)])
-            offset += captures[time].num_rows
-        return captures
+        slices = zip(times, accumulate(lengths, initial=0), lengths, strict=False)
+        return {time: rows.slice(offset, length) for time, offset, length in slices}
+
+    def _of_pass(self, texts: pa.Table, positions: list[int], time: datetime) -> list[int]:
+        """Choose among the rows of a local time that stands for two times."""
+        if time not in self._first_passes:
+            return positions
+        columns = [key for key in self._table.table.keys[1:] if key in texts.column_names]
+        keys = texts.select(columns).take(pa.array(positions, pa.int64())).to_pylist()
+        by_key = defaultdict(list)
+        for position, key in zip(positions, keys, strict=True):
+            by_key[tuple(key.values())].append(position)
+        if time == self._first_passes[time]:
+            return [rows[0] for rows in by_key.values()]
+        # An object that is in only one of two exports has come or gone between them.
+        exports = 1 if self.states_deletions else max(map(len, by_key.values()), default=1)
+        return [rows[-1] for rows in by_key.values() if len(rows) >= exports]
+
+    def _rows_at(self, times: Sequence[datetime]) -> tuple[pa.Table, dict[datetime, list[int]]]:
+        """Fetch the rows that hold at some times. Return them, and their positions by time."""
+        spans = {
+            group: times[bisect_left(times, start) : bisect_left(times, end)]
+            for group, start, end in self._intervals
+        }
+        wanted = [group for group, span in spans.items() if span]
+        texts = self._texts_at({group.spellings[0] for group in wanted})
+        columns = _time_columns(self._table)
+        numbered = texts.select(columns).append_column("row", pa.array(np.arange(texts.num_rows)))
+        lists = numbered.group_by(columns, use_threads=False).aggregate([("row", "list")])
+        fetched = {tuple(map(row.get, columns)): row["row_list"] for row in lists.to_pylist()}
+
+        positions: dict[datetime, list[int]] = {time: [] for time in times}
+        for group in wanted:
+            rows = fetched.get(group.spellings, [])
+            # A Spark DataFrame is evaluated twice. Rows that are gone must not look deleted.
+            if len(rows) != group.rows:
+                raise InputError(
+                    f"table '{self._table.table.name}' changed while its rows of "
+                    f"{group.spellings[0]} were read; nothing was written. Try again when its "
+                    "export has finished. If its time column is the current time, leave that out"
+                )
+            for time in spans[group]:
+                positions[time] += rows
+        return texts.drop_columns(columns), positions
 
     def _texts_at(self, spellings: Collection[_Spelling]) -> pa.Table:
         texts = self._table.texts
         if isinstance(texts, DataFrame):
             return to_arrow(texts.where(F.col(AS_OF).isin(list(spellings))))
-        return texts.filter(pc.field(AS_OF).isin(list(spellings)))
-
-    def _require_unchanged(self, times: Iterable[datetime], counts: Counter[str]) -> None:
-        """A Spark DataFrame is evaluated twice. Rows that are gone must not look deleted."""
-        for time in times:
-            if counts[format_timestamp(time)] != sum(group.rows for group in self._groups[time]):
-                raise InputError(
-                    f"table '{self._table.table.name}' changed while its rows of "
-                    f"{format_timestamp(time)} were read; nothing was written. Try again when its "
-                    "export has finished. If its time column is the current time, leave that out"
-                )
+        return texts.filter(pc.is_in(texts[AS_OF], pa.array(spellings, pa.string())))
 
 
-def _parse_time(spelling: _Spelling) -> datetime:
-    if isinstance(spelling, datetime):
-        return spelling
-    text = (spelling or "").strip(PADDING).upper()
-    return datetime.fromisoformat(re.sub(r" ?(UTC|GMT)$", "Z", text))
+def _time_columns(table: UserTable) -> list[str]:
+    return [column for column in (AS_OF, VALID_TO) if column in table.columns]
 
 
 def _group_by_time(table: UserTable) -> Iterator[_Group]:
     texts = table.texts
-    content = [column for column in table.columns if column not in (AS_OF, c.SNAPSHOT_ID)]
+    times = _time_columns(table)
+    content = [column for column in table.columns if column not in (*times, c.SNAPSHOT_ID)]
     if isinstance(texts, DataFrame):
         # xxhash64 skips nulls, so a value that moves to the next column needs its name in the hash.
         row_hash = F.xxhash64(F.to_json(F.struct(*content))).cast("decimal(20,0)")
         totals = (F.count(F.lit(1)).alias("rows"), F.sum(row_hash).alias("hashes"))
-        groups = to_arrow(texts.groupBy(AS_OF).agg(*totals))
+        groups = to_arrow(texts.groupBy(*times).agg(*totals))
     else:
-        hashed = pa.table({AS_OF: texts[AS_OF], "hash": _row_hashes(texts.select(content))})
-        groups = hashed.group_by(AS_OF).aggregate([("hash", "count"), ("hash", "sum")])
+        hashes = pa.array(_row_hashes(texts.select(content)))
+        hashed = texts.select(times).append_column("hash", hashes)
+        totals = [("hash", "count"), ("hash", "sum")]
+        groups = hashed.group_by(times, use_threads=False).aggregate(totals)
         groups = groups.rename_columns({"hash_count": "rows", "hash_sum": "hashes"})
     for row in groups.to_pylist():
-        yield _Group(row[AS_OF], row["rows"], int(row["hashes"]))
-
-
-def read_whole(table: UserTable) -> tuple[pa.Table, list[InvalidRow]]:
-    """Return the cleaned rows of a table without a time column, and their faults."""
-    texts = to_arrow(table.texts) if isinstance(table.texts, DataFrame) else table.texts
-    return clean_rows(table.table, texts)
+        yield _Group(tuple(map(row.get, times)), row["rows"], int(row["hashes"]))
 
 
 def content_digest(rows: pa.Table) -> str:

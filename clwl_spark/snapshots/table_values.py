@@ -1,20 +1,24 @@
-"""Clean the values of a user's topology table, and find all of its invalid rows."""
+"""Clean and complete the rows of a user's topology table, and find all that are invalid."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
-from functools import partial
+from functools import partial, reduce
 from itertools import groupby
 from typing import Final, NamedTuple
 
+import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import TopologyError
-from clwl_spark.mq.attributes import ATTRIBUTES, Words
+from clwl_spark.mq.attributes import ATTRIBUTES, Text, Words
+from clwl_spark.mq.read.assemble import fill_remote_qmgrs
+from clwl_spark.mq.read.records import SourcedRow, StatementError
 from clwl_spark.mq.read.rows import EVERYONE
-from clwl_spark.snapshots.table_columns import AS_OF
-from clwl_spark.tables import VIEWS, Column, Table
+from clwl_spark.mq.read.values import check_name
+from clwl_spark.snapshots.table_columns import AS_OF, CHANNEL_TYPES, CLUSNL, INHIBITED
+from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUES, VIEWS, Column, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import PADDING
 
@@ -22,28 +26,57 @@ _BLANK_KEYS: Final = (c.CLUSTER, c.REMOTE_QMGR)
 """Key columns in which a blank is a value, as for a queue that is in no cluster."""
 _NAMES: Final = (c.OBSERVER, c.QMGR, c.QUEUE, c.CHANNEL, c.TOPIC)
 """Key columns that cannot be blank."""
-_NULL_WORDS: Final = ("NULL", "(NULL)", "<NULL>", "NONE", "NAN", "N/A", "#N/A", "\\N")
+NULL_WORDS: Final = ("NULL", "(NULL)", "<NULL>", "NONE", "NAN", "NAT", "N/A", "#N/A", "\\N")
 _YES: Final = ("TRUE", "YES", "ENABLED")
 _NO: Final = ("FALSE", "NO", "DISABLED")
+_TRUE: Final = ("TRUE", "T", "YES", "Y", "1", "1.0", "ON")
+_FALSE: Final = ("FALSE", "F", "NO", "N", "0", "0.0", "OFF")
+_OPPOSITES: Final = dict.fromkeys(_TRUE, "DISABLED") | dict.fromkeys(_FALSE, "ENABLED")
+"""A flag that says whether something is inhibited -> the MQSC value."""
 _SYNONYMS: Final[Mapping[str, tuple[str, ...]]] = {
-    **dict.fromkeys(("TRUE", "T", "YES", "Y", "1", "1.0", "TRIGGER"), _YES),
-    **dict.fromkeys(("FALSE", "F", "NO", "N", "0", "0.0", "NOTRIGGER"), _NO),
+    **dict.fromkeys((*_TRUE, "TRIGGER", "INDOUBT", "PUBLISHONREQUEST"), _YES),
+    **dict.fromkeys((*_FALSE, "NOTRIGGER", "NOTINDOUBT", "PUBLISHALL"), _NO),
     "ALLOWED": ("ENABLED",),
     "INHIBITED": ("DISABLED",),
     "ONOPEN": ("OPEN",),
     "ONGROUP": ("GROUP",),
     "TRANSMISSION": ("XMITQ",),
-    "USEQASQMGR": ("QMGR",),
-    **{kind: (f"Q{kind}",) for kind in ("LOCAL", "ALIAS", "REMOTE", "MODEL", "CLUSTER")},
+    "ASQMGR": ("QMGR",),
+    "QMGRSTART": ("STARTONLY",),
+    "Q": ("QUEUE",),
+    "BESTEFFORT": ("BESTEF",),
+    "REPOSITORY": ("REPOS",),
+    "SENDER": ("SDR",),
+    "SERVER": ("SVR",),
+    "RECEIVER": ("RCVR",),
+    "REQUESTER": ("RQSTR",),
+    "CLUSTERSENDER": ("CLUSSDR",),
+    "CLUSTERRECEIVER": ("CLUSRCVR",),
+    **dict.fromkeys(("LOCAL", "LOCALQ"), ("QLOCAL",)),
+    **dict.fromkeys(("ALIAS", "ALIASQ"), ("QALIAS",)),
+    **dict.fromkeys(("MODEL", "MODELQ"), ("QMODEL",)),
+    # CLUSQT shows a queue manager alias as QMGR.
+    **dict.fromkeys(("REMOTE", "REMOTEQ", "QMGR", "QMGRALIAS"), ("QREMOTE",)),
 }
 """A spelling -> the MQSC values that it can stand for."""
-_CONSTANT_PREFIX: Final = re.compile(r"^(MQ[A-Z]+_)?((BIND|PUT|GET|USEQ)[ _-])?")
+_CONSTANT_PREFIX: Final = re.compile(
+    r"^(MQ[A-Z]+_)?((BIND|PUT|GET|PUB|SUB|PROXY_SUB|USEQ|CONTROL|STATUS)[ _-])?"
+)
 """As in MQBND_BIND_NOT_FIXED and MQQA_PUT_INHIBITED."""
+_SIGNS_OF_TYPE: Final = {
+    "QALIAS": (c.TARGET,),
+    "QREMOTE": ("rname", "rqmname", "xmitq"),
+    "QLOCAL": ("usage", "maxdepth", "clwluseq", "clchname"),
+}
+"""The attributes that a queue has only if it is of a type."""
 _NUMBER: Final = re.compile(r"[+-]?\d{1,30}(\.\d*)?(E[+-]?\d\d?)?", re.ASCII | re.IGNORECASE)
 _THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}\.000")
 _INT_RANGE: Final = range(-(2**31), 2**31)
-_REPEATED: Final = "is part of a key that occurs more than once"
+_REPEATED: Final = "is part of a key that occurs more than once, with different values"
 _SHOWN_FOR_A_COLUMN: Final = 25
+
+_Parser = Callable[[str | None], object]
+"""Reads a cell's unpadded text, or raises `ValueError`."""
 
 
 class InvalidRow(NamedTuple):
@@ -79,8 +112,8 @@ class InvalidRowsError(TopologyError):
                 lines.append(f"  It has {len(rows) - len(shown):,} more.")
         if any(row.reason == _REPEATED and f"{AS_OF}=" not in row.row for row in self.rows):
             lines.append(
-                "If a table is a history, select the rows of one time. `daily` can read all of "
-                "them if you name the time column with --as-of."
+                "If a table is a history, select the rows of one time. `daily` and `ingest` read "
+                "all of them if you name the time column with --as-of."
             )
         return "\n".join([*lines, "Nothing was written. Correct the rows and try again"])
 
@@ -93,32 +126,49 @@ class CleanRows(NamedTuple):
 
 
 def clean_rows(table: Table, texts: pa.Table) -> CleanRows:
-    """Convert columns of text, which have the table's names, to the values that a lake stores."""
+    """Convert columns of text, which have clwl's names, to the rows that a lake stores."""
     texts = without_blank_rows(texts)
-    keys = [key for key in (*table.keys, AS_OF) if key != c.SNAPSHOT_ID]
-    shown_keys = [key for key in keys if key in texts.column_names]
+    rows, invalid = convert_values(table, texts, are_names_checked=True)
+    if table is QUEUES:
+        rows = _with_queue_types(rows)
+    for column, is_invalid, reason in _row_faults(table, texts, rows):
+        reasons = pc.if_else(is_invalid, reason, None)
+        invalid += _invalid_rows(table, texts, column, reasons)
+    rows = _distinct(rows)
+    return CleanRows(rows, [*invalid, *repeated_keys(table, rows)])
 
+
+def convert_values(table: Table, texts: pa.Table, *, are_names_checked: bool) -> CleanRows:
+    """Convert each cell by itself. An invalid one becomes null."""
     columns = {}
-    invalid = []
-    for column in table.columns:
-        if column.name == c.SNAPSHOT_ID:
-            continue
-        if column.name in texts.column_names:
-            cells = texts[column.name]
-        else:
-            cells = pa.chunked_array([pa.nulls(texts.num_rows, pa.string())])
-        columns[column.name], reasons = _convert_column(table, column, cells)
-        for position in pc.indices_nonzero(reasons.is_valid()).to_pylist():
-            key = _key_text(texts.select(shown_keys).slice(position, 1).to_pylist()[0])
-            value = cells[position].as_py()
-            reason = reasons[position].as_py()
-            invalid.append(InvalidRow(table.name, column.name, value, key, reason))
+    invalid: list[InvalidRow] = []
+    for column in table.columns[1:]:  # The first is snapshot_id.
+        parse = _parser(table, column, are_names_checked=are_names_checked)
+        name = column.name
+        if INHIBITED.get(name) in texts.column_names:
+            name = INHIBITED[name]
+            parse = partial(_parse_inhibited, parse)
+        stored_type = table.arrow([column.name]).field(0).type
+        columns[column.name], reasons = _convert_cells(_cells(texts, name), parse, stored_type)
+        invalid += _invalid_rows(table, texts, name, reasons)
     if AS_OF in texts.column_names:
         columns[AS_OF] = texts[AS_OF]
+    return CleanRows(pa.table(columns), invalid)
 
-    rows = pa.table(columns)
-    invalid += _repeated_keys(table, rows.select([key for key in keys if key in columns]))
-    return CleanRows(rows, invalid)
+
+def complete_snapshot(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
+    """Fill in what one of a snapshot's tables shows about another, as is done for MQ's files."""
+    status = tables.get(CHANNEL_STATUS.name)
+    channels = tables.get(CLUSTER_CHANNELS.name)
+    if not (status and channels and pc.any(pc.equal(status[c.REMOTE_QMGR], "")).as_py()):
+        return dict(tables)
+    rows = [SourcedRow(CHANNEL_STATUS.name, row, "", 0) for row in status.to_pylist()]
+    rows += [SourcedRow(CLUSTER_CHANNELS.name, row, "", 0) for row in channels.to_pylist()]
+    filled = [row.values for row in fill_remote_qmgrs(rows)][: status.num_rows]
+    # If another row names the same partner, that one is about the instance that has connected.
+    pairs = sorted(zip(rows, filled, strict=False), key=lambda pair: pair[0].values == pair[1])
+    by_key = {tuple(map(row.get, CHANNEL_STATUS.keys)): row for _, row in pairs}
+    return {**tables, CHANNEL_STATUS.name: pa.Table.from_pylist([*by_key.values()], status.schema)}
 
 
 def without_blank_rows(texts: pa.Table, ignored: str | None = AS_OF) -> pa.Table:
@@ -130,11 +180,83 @@ def without_blank_rows(texts: pa.Table, ignored: str | None = AS_OF) -> pa.Table
     return texts.filter(has_value)
 
 
-def _convert_column(
-    table: Table, column: Column, cells: pa.ChunkedArray
-) -> tuple[pa.ChunkedArray, pa.Array]:
+def _cells(texts: pa.Table, column: str) -> pa.ChunkedArray:
+    """Return a column's cells, which are null if the table lacks it."""
+    if column in texts.column_names:
+        return texts[column]
+    return pa.chunked_array([pa.nulls(texts.num_rows, pa.string())])
+
+
+def _has_value(cells: pa.ChunkedArray) -> pa.ChunkedArray:
+    unpadded = pc.utf8_trim(cells.cast(pa.string()), characters=PADDING)
+    return pc.not_equal(unpadded, "").fill_null(False)
+
+
+def _invalid_rows(
+    table: Table, texts: pa.Table, column: str, reasons: pa.ChunkedArray
+) -> Iterator[InvalidRow]:
+    """Yield a fault for each row that has a reason."""
+    keys = texts.select(_keys_in(table, texts))
+    cells = _cells(texts, column)
+    for position in np.flatnonzero(reasons.is_valid()).tolist():
+        key = _key_text(keys.slice(position, 1).to_pylist()[0])
+        value = cells[position].as_py()
+        yield InvalidRow(table.name, column, value, key, reasons[position].as_py())
+
+
+def _keys_in(table: Table, rows: pa.Table) -> list[str]:
+    return [key for key in (*table.keys[1:], AS_OF) if key in rows.column_names]
+
+
+def _with_queue_types(rows: pa.Table) -> pa.Table:
+    """Fill in the type of each queue that has none, if its attributes show it."""
+    types = rows[c.QTYPE]
+    for queue_type, columns in _SIGNS_OF_TYPE.items():
+        is_shown = reduce(pc.or_, (_has_value(rows[column]) for column in columns))
+        types = pc.coalesce(types, pc.if_else(is_shown, queue_type, None))
+    return rows.set_column(rows.column_names.index(c.QTYPE), c.QTYPE, types)
+
+
+def _row_faults(
+    table: Table, texts: pa.Table, rows: pa.Table
+) -> Iterator[tuple[str, pa.ChunkedArray, str]]:
+    """Yield the checks that need more than a stored cell: the column, who fails, and why."""
+    yield (
+        CLUSNL,
+        pc.and_not(_has_value(_cells(texts, CLUSNL)), _has_value(_cells(texts, c.CLUSTER))),
+        "is a namelist; supply a row for each of its clusters, with that name in `cluster`",
+    )
+    if table is QUEUES:
+        yield (
+            c.QTYPE,
+            # An unknown word has been reported already.
+            pc.and_(rows[c.QTYPE].is_null(), _is_null_word(_cells(texts, c.QTYPE))),
+            "is missing, and the row does not show it; supply QLOCAL, QALIAS, QREMOTE or QMODEL",
+        )
+    if channel_type := CHANNEL_TYPES.get(table.name):
+        column = Column(c.CHLTYPE, "string", "", check=f"chltype = '{channel_type}'")
+        parse = _parser(table, column, are_names_checked=False)
+        _, reasons = _convert_cells(_cells(texts, c.CHLTYPE), parse, pa.string())
+        yield c.CHLTYPE, reasons.is_valid(), f"is not {channel_type}, as this table's channels are"
+
+
+def _is_null_word(cells: pa.ChunkedArray) -> pa.ChunkedArray:
+    words = pc.utf8_upper(pc.utf8_trim(cells.fill_null(""), characters=PADDING))
+    return pc.is_in(words, pa.array(["", *NULL_WORDS]))
+
+
+def _distinct(rows: pa.Table) -> pa.Table:
+    """Keep the first of the rows that are equal, wherever each of them came from."""
+    content = [name for name in rows.column_names if name != c.SOURCE]
+    numbered = rows.append_column("position", pa.array(np.arange(rows.num_rows)))
+    firsts = numbered.group_by(content, use_threads=False).aggregate([("position", "min")])
+    return rows.take(firsts["position_min"].sort())
+
+
+def _convert_cells(
+    cells: pa.ChunkedArray, parse: _Parser, stored_type: pa.DataType
+) -> tuple[pa.ChunkedArray, pa.ChunkedArray]:
     """Return the stored values, and why each is invalid. Each distinct text is read once."""
-    parse = _parser(table, column)
     distinct = pc.unique(cells)
     values = []
     reasons: list[str | None] = []
@@ -147,13 +269,11 @@ def _convert_column(
             reasons.append(str(error))
 
     positions = pc.index_in(cells, distinct)
-    stored_type = table.arrow([column.name]).field(0).type
     stored = pa.array(values, stored_type).take(positions)
-    return stored, pa.array(reasons, pa.string()).take(positions).combine_chunks()
+    return stored, pa.array(reasons, pa.string()).take(positions)
 
 
-def _parser(table: Table, column: Column) -> Callable[[str | None], object]:
-    """Return the function that reads a column's unpadded text, or raises `ValueError`."""
+def _parser(table: Table, column: Column, *, are_names_checked: bool) -> _Parser:
     attribute = ATTRIBUTES.get(table.name, {}).get(column.name)
     if column.type in ("int", "bigint"):
         allowed = attribute.values if attribute and column.check else _INT_RANGE
@@ -166,7 +286,27 @@ def _parser(table: Table, column: Column) -> Callable[[str | None], object]:
         words = {word: word for word in re.findall(r"'(\w+)'", column.check)}
     if words:
         return partial(_parse_word, column, words)
-    return partial(_parse_key, table, column.name) if column.key else lambda text: text
+    parse = partial(_parse_key, table, column.name) if column.key else lambda text: text
+    is_name = column.name in (*_NAMES, *_BLANK_KEYS) or (
+        attribute and attribute.values is Text.NAME
+    )
+    if is_name and are_names_checked:
+        return lambda text: _checked_name(table, column.name, parse(text))
+    return parse
+
+
+def _checked_name(table: Table, column: str, name: str | None) -> str | None:
+    if not name or (column, name) == (c.OBSERVER, EVERYONE):
+        return name
+    try:
+        return check_name(table.name, column, name)
+    except StatementError as error:
+        raise ValueError(str(error).rpartition("' ")[2]) from None
+
+
+def _parse_inhibited(parse: _Parser, text: str | None) -> object:
+    """Read a flag that is true for DISABLED. A word such as Inhibited keeps its meaning."""
+    return parse(_OPPOSITES.get((text or "").upper(), text))
 
 
 def _parse_key(table: Table, column: str, text: str | None) -> str:
@@ -182,7 +322,7 @@ def _parse_key(table: Table, column: str, text: str | None) -> str:
 
 
 def _parse_number(allowed: range, text: str | None) -> int | None:
-    if not text or text.upper() in _NULL_WORDS:
+    if not text or text.upper() in NULL_WORDS:
         return None
     # pandas writes integers as 50.0 if any of them is missing.
     if not _NUMBER.fullmatch(text) or Decimal(text) != int(Decimal(text)):
@@ -197,7 +337,7 @@ def _parse_number(allowed: range, text: str | None) -> int | None:
 
 def _parse_word(column: Column, words: Words, text: str | None) -> object:
     is_checked = bool(column.check) or column.type == "boolean"
-    if not text or text.upper() in _NULL_WORDS:
+    if not text or text.upper() in NULL_WORDS:
         if column.key or "IS NOT NULL" in (column.check or ""):
             raise ValueError("is null")
         return None if is_checked or text else text
@@ -211,8 +351,9 @@ def _parse_word(column: Column, words: Words, text: str | None) -> object:
     return text  # A later MQ may have values that clwl only reports.
 
 
-def _repeated_keys(table: Table, keys: pa.Table) -> Iterator[InvalidRow]:
+def repeated_keys(table: Table, rows: pa.Table) -> Iterator[InvalidRow]:
     """Yield each key that several rows have. An invalid key is null, and is reported already."""
+    keys = rows.select(_keys_in(table, rows))
     counts = keys.drop_null().group_by(keys.column_names, use_threads=False)
     repeated = counts.aggregate([([], "count_all")]).filter(pc.field("count_all") > 1)
     last = table.keys[-1]

@@ -1,6 +1,8 @@
 """A cluster configuration is read from a user's tables: CSV, Parquet, Delta or DataFrames."""
 
 import gzip
+import shlex
+from pathlib import Path
 
 import pandas as pd
 import pyarrow as pa
@@ -9,18 +11,21 @@ import pytest
 from deltalake import DeltaTable, write_deltalake
 
 import clwl_spark as cw
+from clwl_spark import cli
 from clwl_spark.errors import InputError, TopologyError, UsageError
-from clwl_spark.snapshots import from_frames
-from clwl_spark.snapshots.from_files import Files
-from clwl_spark.snapshots.from_frames import open_tables
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.from_files import Files, parse_files
+from clwl_spark.snapshots.from_frames import name_columns, read_whole, snapshot_rows
 from clwl_spark.snapshots.from_tables import find_table_files, read_table_files
-from clwl_spark.snapshots.table_history import read_whole
+from clwl_spark.snapshots.table_columns import UnmatchedColumnsError
+from clwl_spark.snapshots.table_history import content_digest
 from clwl_spark.snapshots.table_values import InvalidRowsError
 
-QUEUES = "qmgr,queue,cluster,clwlrank\nQM1,007,,\nQM2,NA,SALES,5\n"
+SAMPLES = Path(__file__).parents[2] / "data" / "samples"
+QUEUES = "qmgr,queue,cluster,qtype,clwlrank\nQM1,007,,QLOCAL,\nQM2,NA,SALES,QLOCAL,5\n"
 ROWS = [
-    {"qmgr": "QM1", "queue": "007", "cluster": "", "clwlrank": None},
-    {"qmgr": "QM2", "queue": "NA", "cluster": "SALES", "clwlrank": 5},
+    {"qmgr": "QM1", "queue": "007", "cluster": "", "qtype": "QLOCAL", "clwlrank": None},
+    {"qmgr": "QM2", "queue": "NA", "cluster": "SALES", "qtype": "QLOCAL", "clwlrank": 5},
 ]
 STATUS = """Starting MQSC for queue manager QM1.
 AMQ8417I: Display Channel Status details.
@@ -28,7 +33,7 @@ AMQ8417I: Display Channel Status details.
 """
 
 
-def read(folder, files):
+def read(folder, files, fields=None):
     for name, content in files.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -37,18 +42,23 @@ def read(folder, files):
         else:
             path.write_bytes(content if isinstance(content, bytes) else content.encode())
     found = find_table_files([folder], Files([folder]).sources())
-    tables = {name: read_table_files(parts, None) for name, parts in found.items()}
-    return cleaned(tables)
+    tables = {name: read_table_files(parts, None, fields or {}) for name, parts in found.items()}
+    return cleaned(tables, fields, ignore=["tags"])
 
 
-def cleaned(tables, fields=None):
+def cleaned(tables, fields=None, ignore=()):
     """Return the columns that each table has, as a lake would store them."""
     stored = {}
-    for each in open_tables(None, tables, fields or {}):
+    for each in name_columns(tables, fields or {}, ignore):
         rows, invalid = read_whole(each)
         if invalid:
             raise InvalidRowsError(invalid)
-        stored[each.table.name] = rows.select(each.columns).to_pylist()
+        columns = [
+            name for name in rows.column_names if name in each.columns or rows[name].drop_null()
+        ]
+        stored[each.table.name] = rows.select(
+            [name for name in columns if name != "observer"]
+        ).to_pylist()
     return stored
 
 
@@ -57,14 +67,19 @@ def cleaned(tables, fields=None):
     [
         {"queues.csv": QUEUES, "README.md": "Exported every night."},
         {"QUEUES.CSV": QUEUES.upper().replace(",", ";").encode("utf-16")},
-        {"queues.csv.gz": gzip.compress(f"{QUEUES},,,\n".encode())},
-        {"queues.csv": ',qmgr,queue,cluster,clwlrank\n0,QM1,007,"",""\n1,QM2,NA,SALES,5.0\n'},
+        {"queues.csv.gz": gzip.compress(f"{QUEUES},,,,\n".encode())},
+        {
+            "queues.csv": ',qmgr,queue,cluster,type,clwlrank\n0,QM1,007,"",local,""\n'
+            "1,QM2,NA,SALES,local,5.0\n"
+        },
+        {"queues.csv": f"sep=,\r\nOur queues\r\n\r\n{QUEUES}   \n"},
+        {"queues.csv": QUEUES + QUEUES.replace("QLOCAL", "qlocal ")},
         {"queues.parquet": pa.Table.from_pylist(ROWS)},
         {"queues.parquet": pa.Table.from_pylist([row | {"tags": ["a"]} for row in ROWS])},
         {"day=1/queues.csv": QUEUES.replace("QM1,", "QM1\0\0 ,"), "day=1/notes.txt": "Hello"},
         {"queues/part-0.csv": QUEUES, "queues/part-1.csv": "", "queues/_SUCCESS": ""},
         {
-            "queues/qmgr=QM1/part-0.parquet": pa.table({"queue": ["007"], "cluster": [None]}),
+            "queues/qmgr=QM1/part-0.parquet": pa.Table.from_pylist(ROWS[:1]).drop_columns("qmgr"),
             "queues/qmgr=QM2/part-0.parquet": pa.Table.from_pylist(ROWS[1:]).drop_columns("qmgr"),
         },
     ],
@@ -81,7 +96,14 @@ def test_every_layout_gives_the_same_rows(tmp_path, files):
         ({"queues.csv": QUEUES.replace("5", "5.5")}, "clwlrank"),
         ({"queues.csv": "qmgr;queue;cluster;maxdepth\nQM1;A;;5.000\n"}, "5000"),
         ({"channel_status.csv": "qmgr,channel,chltype,remote_qmgr,health\n"}, "health"),
-        ({"queues.csv": f"{QUEUES}QM3,CUT"}, "Row #4"),
+        ({"queues.csv": f"{QUEUES}QM3,CUT"}, "line 4"),
+        ({"queues.csv": QUEUES.replace("NA", '"NA')}, "line 3"),
+        ({"queues.csv": QUEUES.replace("NA", "MY QUEUE")}, "MY QUEUE"),
+        ({"queues.csv": QUEUES + "QM2,NA,SALES,QLOCAL,6"}, "more than once"),
+        ({"queues.csv": "qmgr,queue,cluster,target\nQM1,A,,\n"}, "qtype"),
+        ({"queues.csv": "qmgr,queue,cluster,type,clusnl\nQM1,A,,QLOCAL,BOTH\n"}, "namelist"),
+        ({"cluster_channels.csv": "qmgr,channel,cluster,chltype\nQM1,A,C,CLUSSDR\n"}, "CLUSRCVR"),
+        ({"queues.csv": "snapshot_id,qmgr,queue,cluster\n1,QM1,A,\n2,QM1,A,\n"}, "snapshots"),
         ({"queues.csv": QUEUES, "channel_status.txt": "qmgr,channel\n"}, "channel_status.txt"),
         ({"queues.csv": QUEUES, "topics.xlsx": b"PK\x05\x06" + bytes(18)}, "topics.xlsx"),
         ({"queues.csv": QUEUES, "topics/part-0.json": "{}"}, "part-0.json"),
@@ -104,8 +126,11 @@ def test_a_delta_table_is_read_without_its_deleted_rows(tmp_path):
     assert sorted(read(tmp_path, {})["queues"], key=str) == ROWS
 
 
+QUEUE = {"qmgr": "QM1", "queue": "A", "cluster": "C", "qtype": "QLOCAL"}
+
+
 def queue(**columns):
-    return {"queues": pd.DataFrame([{"qmgr": "QM1", "queue": "A", "cluster": "C"} | columns])}
+    return {"queues": pd.DataFrame([QUEUE | columns])}
 
 
 @pytest.mark.parametrize(
@@ -120,24 +145,90 @@ def queue(**columns):
         ({"put_enabled": "N", "triggered": 1}, {"put_enabled": False, "triggered": True}),
         ({"PUT": "MQQA_PUT_INHIBITED", "TARGQ": "B"}, {"put_enabled": False, "target": "B"}),
         ({"CLWL_RANK": " 5 ", "maxdepth": 5000.0}, {"clwlrank": 5, "maxdepth": 5000}),
-        ({"owner": "ops", "queue_id": 7, "usage_pct": 0.5, "scope": "prod", "DEFPRTY": 1}, {}),
+        ({"clwluseq": "MQCLWL_USEQ_AS_Q_MGR", "CLUSNL": " "}, {"clwluseq": "QMGR"}),
+        (
+            {"qtype": "MQCQT_Q_MGR_ALIAS", "trigger": "MQTC_ON"},
+            {"qtype": "QREMOTE", "triggered": True},
+        ),
+        ({"qtype": None, "target": "B"}, {"qtype": "QALIAS", "target": "B"}),
+        ({"qtype": "", "rqmname": "QM2"}, {"qtype": "QREMOTE", "rqmname": "QM2"}),
+        ({"qtype": None, "usage": "XMITQ"}, {"usage": "XMITQ"}),
     ],
 )
-def test_values_are_cleaned_and_other_columns_are_ignored(given, stored):
-    (row,) = cleaned(queue(**given))["queues"]
-    assert row == {"qmgr": "QM1", "queue": "A", "cluster": "C"} | stored
+def test_values_are_cleaned_and_completed(given, stored):
+    assert cleaned(queue(**given))["queues"] == [QUEUE | stored]
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(
+    ("column", "field", "value", "is_enabled"),
+    [
+        ("put_enabled", "put_inhibited", "Yes", False),
+        ("put_enabled", "InhibitPut", 0, True),
+        ("put_enabled", "put_inhibited", "Allowed", True),
+        ("put_enabled", "not_disabled", True, True),
+        ("put_enabled", "accepts", "N", False),
+        ("put_inhibited", "locked", 1, False),
+        ("put_inhibited", "locked", "MQQA_PUT_INHIBITED", False),
+    ],
+)
+def test_a_negative_flag_is_read_rightly(column, field, value, is_enabled):
+    (row,) = cleaned(queue(**{field: value}), {column: field})["queues"]
+    assert row["put_enabled"] is is_enabled
+
+
+@pytest.mark.core
+def test_one_error_has_all_unused_columns_and_the_options_that_ignore_them():
+    tables = queue(**{"inhibit_put": 1, "Cost [EUR]": 2})
+    tables["queue_managers"] = pd.DataFrame({"qmgr": ["QM1"], "etl_run": 7})
+    with pytest.raises(UnmatchedColumnsError) as raised:
+        cleaned(tables)
+    (line,) = (line for line in str(raised.value).splitlines() if line.startswith("--"))
+    patterns = shlex.split(line)[1::2]
+    assert len(patterns) == 3
+    assert cleaned(tables, ignore=patterns)["queues"] == [QUEUE]
+    assert cleaned(tables, ignore=["queues.*", "ETL_*"])["queues"] == [QUEUE]
+    with pytest.raises(UnmatchedColumnsError, match="etl_run"):
+        cleaned(tables, ignore=["queues.*"])
+
+
+def test_a_quoted_blank_is_not_null_and_a_mapped_header_is_found_below_a_title(tmp_path):
+    files = {"queue_managers.csv": 'Estate\nHOST,DEADQ\nQM1,""\n\nQM2,\n'}
+    rows = read(tmp_path, files, {"qmgr": "HOST"})["queue_managers"]
+    assert [row["deadq"] for row in rows] == ["", None]
+
+
+def test_a_status_without_a_partner_gets_the_only_owner_of_its_channel():
+    channels = {"qmgr": ["QM2", "QM3", "QM4"], "channel": ["TO.QM2", "ALL", "ALL"], "cluster": "C"}
+    status = {"qmgr": "QM1", "channel": ["TO.QM2", "ALL"], "chltype": "MQCHT_CLUSSDR"}
+    status |= {"RQMNAME": " ", "status": "RETRYING"}
+    tables = {"cluster_channels": pd.DataFrame(channels), "channel_status": pd.DataFrame(status)}
+    rows = snapshot_rows(name_columns(tables, {}, ()), "S")["channel_status"].to_pylist()
+    assert {row["channel"]: row["remote_qmgr"] for row in rows} == {"TO.QM2": "QM2", "ALL": ""}
+
+
+@pytest.mark.parametrize("sample", ["topology", "tutorial/tuesday/dumps"])
+def test_the_tables_of_a_snapshot_read_back_without_options(sample):
+    parsed = parse_files(Files([SAMPLES / sample]), "S").tables
+    tables = {name: rows for name, rows in parsed.items() if name in CONTENT}
+    for name, rows in snapshot_rows(name_columns(tables, {}, ()), "S").items():
+        assert content_digest(rows) == content_digest(tables[name]), name
 
 
 def test_columns_are_mapped_for_one_table_or_for_all():
     tables = {
         "queue_managers": pd.DataFrame({"Host": ["QM1"], "name": ["first"]}),
-        "queues": pd.DataFrame([{"host": "QM1", "name": "A", "cluster": "", "usage": "high"}]),
+        "queues": pd.DataFrame(
+            [{"host": "QM1", "name": "A", "cluster": "", "usage": "high", "type": "QLOCAL"}]
+        ),
     }
-    assert cleaned(tables, {"qmgr": "HOST", "queues.queue": "name", "queues.usage": ""}) == {
+    assert cleaned(
+        tables, {"qmgr": "HOST", "queues.queue": "name", "queues.usage": ""}, ["name"]
+    ) == {
         "queue_managers": [{"qmgr": "QM1"}],
-        "queues": [{"qmgr": "QM1", "queue": "A", "cluster": ""}],
+        "queues": [{"qmgr": "QM1", "queue": "A", "cluster": "", "qtype": "QLOCAL"}],
     }
-    assert cleaned(queue(clwlrang=1), {"clwlrank": ""}) == cleaned(queue())
+    assert cleaned(queue(), {"queues.cluster": ""})["queues"] == [QUEUE | {"cluster": ""}]
 
 
 @pytest.mark.parametrize(
@@ -149,32 +240,18 @@ def test_a_misspelled_mapping_is_rejected(fields):
 
 
 @pytest.mark.core
-@pytest.mark.parametrize("rows_in_memory", [100, 1])
-def test_all_invalid_rows_are_reported_at_once(spark, monkeypatch, rows_in_memory):
-    monkeypatch.setattr(from_frames, "MAX_ROWS_IN_MEMORY", rows_in_memory)
+def test_all_invalid_rows_are_reported_at_once(spark):
     queues = [("QM1", "A", "C", "10"), ("QM1", "B", "C", "high"), ("QM1", " ", "C", "1")]
     tables = {
-        "queue_managers": pd.DataFrame({"qmgr": ["QM1", "QM1 "]}),
-        "queues": spark.createDataFrame(queues, ["qmgr", "queue", "cluster", "clwlrank"]),
+        "queue_managers": pd.DataFrame({"qmgr": ["QM1", "QM1 "], "clwluseq": ["ANY", "LOCAL"]}),
+        "queues": spark.createDataFrame(
+            queues, ["qmgr", "queue", "cluster", "clwlrank"]
+        ).selectExpr("*", "'QLOCAL' AS qtype"),
     }
     with pytest.raises(TopologyError, match=r"(?s)more than once.*'high'") as raised:
         cw.topology(tables)
     faults = {(row.column, row.value) for row in raised.value.rows}
     assert faults == {("qmgr", "QM1"), ("clwlrank", "10"), ("clwlrank", "high"), ("queue", " ")}
-
-
-@pytest.mark.core
-def test_a_table_that_is_too_large_for_the_driver_is_cleaned_too(spark, monkeypatch):
-    monkeypatch.setattr(from_frames, "MAX_ROWS_IN_MEMORY", 1)
-    queues = [("QM1", "A  ", "", "qlocal", "disabled"), ("QM1", "B", "", "qlocal", "enabled")]
-    tables = {
-        "queue_managers": pd.DataFrame({"qmgr": ["QM1"]}),
-        "queues": spark.createDataFrame(queues, ["qmgr", "queue", "cluster", "qtype", "put"]),
-    }
-    puts = pd.DataFrame({"qmgr": "QM1", "object_name": ["A", "B"], "put_time": "2026-09-14T09:00Z"})
-    with cw.topology(tables) as topology:
-        outcomes = cw.route(puts, topology, hops=0).collect()
-    assert {row.object_name: row.reason for row in outcomes} == {"A": 2051, "B": 0}
 
 
 def test_a_table_next_to_mqsc_is_not_the_configuration(tmp_path):
@@ -195,3 +272,11 @@ def test_messages_are_routed_under_a_folder_of_tables(tmp_path):
     with cw.topology(tmp_path) as topology:
         (outcome,) = cw.route(pd.DataFrame([put]), topology, hops=0).collect()
     assert outcome.dest_qmgr == "HOST"
+
+
+def test_a_command_without_a_lake_reads_tables(tmp_path, capsys):
+    (tmp_path / "queue_managers.csv").write_text("host,owner\nQM1,us\n")
+    (tmp_path / "queues.csv").write_text("host,queue,cluster,type,put\nQM1,A,,QLOCAL,DISABLED\n")
+    options = "--from QM1 --object A --topology-map qmgr=host --ignore-columns owner"
+    cli.main(["trace", "--files", str(tmp_path), *options.split()])
+    assert "2051" in capsys.readouterr().out

@@ -100,8 +100,8 @@ class LakeOrFiles(Common):
 
     files: Sequence[Path] = flag(
         "--files PATH",
-        "Answer from this file or folder of MQSC, dumps or DISPLAY output instead of a lake. "
-        "Nothing is stored. May be repeated.",
+        "Answer from this file or folder of MQSC, dumps, DISPLAY output or tables instead of a "
+        "lake. Nothing is stored. May be repeated.",
         default=(),
         kind=list[Path],
         panel=flags.FILES_PANEL,
@@ -109,6 +109,8 @@ class LakeOrFiles(Common):
     observer: str | None = flags.observer()
     encoding: str | None = flags.encoding()
     member: Sequence[str] = flags.member()
+    topology_map: Mapping[str, str] = flags.topology_map(panel=flags.FILES_PANEL)
+    ignore_columns: Sequence[str] = flags.ignore_columns(panel=flags.FILES_PANEL)
 
 
 def execute(  # noqa: PLR0913
@@ -293,6 +295,8 @@ def _file_options(common: Common) -> LakeOrFiles | None:
         return None
     if common.files and (common.lake or common.catalog):
         raise UsageError("--files cannot be combined with --lake or --catalog; specify only one")
+    if not common.files and (common.topology_map or common.ignore_columns):
+        raise UsageError("--topology-map and --ignore-columns need --files")
     if not common.files and (common.observer or common.encoding or common.member):
         raise UsageError("--observer, --encoding and --member need --files")
     return common if common.files else None
@@ -308,7 +312,14 @@ def _read_files(context: Context, given: LakeOrFiles) -> tuple[Context, dict[str
     from clwl_spark.render.screen import note
     from clwl_spark.snapshots.from_files import Files
 
-    files = Files(given.files, given.observer, given.encoding, given.member)
+    files = Files(
+        given.files,
+        given.observer,
+        given.encoding,
+        given.member,
+        given.topology_map,
+        given.ignore_columns,
+    )
     notes: list[str] = []
     context, rejects = open_files(context, files, notes)
     for text in notes:

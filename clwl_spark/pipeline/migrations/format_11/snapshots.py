@@ -32,7 +32,7 @@ from clwl_spark.planning.plans import Planner, RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.snapshot import read_checked_topology
-from clwl_spark.snapshots.table_values import InvalidRowsError, clean_rows
+from clwl_spark.snapshots.table_values import InvalidRowsError, convert_values, repeated_keys
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import distinct_rows, frame_from_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
@@ -166,10 +166,11 @@ def _cleaned_tables(
         # Only text is cleaned, but repeated keys are found by all of their columns.
         keys = [name for name in table.keys if name not in (*names, c.SNAPSHOT_ID)]
         texts = pa.table({name: rows[name].cast(pa.string()) for name in (*names, *keys)})
-        clean = clean_rows(table, texts)
+        clean = convert_values(table, texts, are_names_checked=False)
         invalid = [row for row in clean.invalid if row.column in texts.column_names]
-        if invalid or clean.rows.num_rows != rows.num_rows:
-            raise InvalidRowsError(invalid or clean.invalid)
+        invalid += repeated_keys(table, clean.rows)
+        if invalid:
+            raise InvalidRowsError(invalid)
 
         has_changed = False
         for name in names:

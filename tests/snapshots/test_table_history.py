@@ -1,0 +1,126 @@
+"""A topology table with time columns gives its whole content at each of its times."""
+
+from datetime import UTC, datetime
+from zoneinfo import ZoneInfo
+
+import pandas as pd
+import pytest
+
+import clwl_spark as cw
+from clwl_spark.snapshots.from_frames import name_columns
+from clwl_spark.snapshots.table_history import TableHistory
+
+PARIS = ZoneInfo("Europe/Paris")
+COLUMNS = ["queue", "put", "dbt_valid_from", "dbt_valid_to"]
+
+
+def at(hour):
+    return datetime(2026, 10, 25, hour, tzinfo=UTC)
+
+
+def queues(*rows):
+    frame = pd.DataFrame(rows, columns=COLUMNS[: len(rows[0])])
+    return frame.assign(qmgr="QM1", cluster="", qtype="QLOCAL")
+
+
+def history(rows, zone=PARIS):
+    (table,) = name_columns({"queues": rows}, {"as_of": "dbt_valid_from"}, ["dbt_*"])
+    return TableHistory(table, zone)
+
+
+def states(of):
+    """Return PUT of each queue, by the hour in UTC."""
+    captures = of.read(of.fingerprints().keys())
+    assert of.invalid == []
+    return {
+        time.hour: {row["queue"]: row["put_enabled"] for row in rows.to_pylist()}
+        for time, rows in captures.items()
+    }
+
+
+@pytest.mark.parametrize("open_end", [None, "NULL", "9999-12-31 23:59:59", "2200-01-01T00:00Z"])
+def test_a_row_that_ends_is_a_deleted_object(open_end):
+    rows = queues(
+        ("A", "ENABLED", "2026-10-25 06:00", "2026-10-25 08:00"),
+        ("A", "DISABLED", "2026-10-25T07:00Z", open_end),
+        ("B", "ENABLED", "2026-10-25 06:00", "2026-10-25 10:00"),
+    )
+    expected = {5: {"A": True, "B": True}, 7: {"A": False, "B": True}, 9: {"A": False}}
+    assert states(history(rows)) == expected
+
+
+def test_the_end_of_a_row_does_not_change_the_earlier_times():
+    kept = ("B", "ENABLED", at(5), None)
+    before = history(queues(("A", "ENABLED", at(5), None), kept)).fingerprints()
+    after = history(queues(("A", "ENABLED", at(5), at(7)), kept)).fingerprints()
+    assert after.keys() == {at(5), at(7)}
+    assert after[at(5)] == before[at(5)]
+
+
+@pytest.mark.parametrize(
+    ("rows", "column"),
+    [
+        ([("A", "ENABLED", "2026-10-25 06:00")], "as_of"),
+        ([("A", "ENABLED", at(5), "2026-10-25 09:00")], "valid_to"),
+        ([("A", "ENABLED", at(5), at(4))], "valid_to"),
+        ([("A", "ENABLED", at(5), at(8)), ("A", "DISABLED", at(7), None)], "cluster"),
+    ],
+)
+def test_a_time_without_a_zone_or_an_impossible_interval_is_invalid(rows, column):
+    invalid = history(queues(*rows), zone=None)
+    invalid.read(invalid.fingerprints().keys())
+    assert [row.column for row in invalid.invalid] == [column]
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(
+    ("repeated", "uncertain"),
+    [(["ENABLED", "ENABLED"], set()), (["DISABLED"], {0}), (["DISABLED", "ENABLED"], {0, 1})],
+)
+def test_the_repeated_hour_is_uncertain_only_if_something_changes(repeated, uncertain):
+    rows = [("A", put, "2026-10-25 02:00") for put in repeated]
+    clocks_go_back = history(queues(("A", "ENABLED", "2026-10-25 01:00"), *rows))
+    first, last = ({"A": put == "ENABLED"} for put in (repeated[0], repeated[-1]))
+    assert states(clocks_go_back) == {23: {"A": True}, 0: first, 1: last}
+    assert {time.hour for time in clocks_go_back.uncertain} == uncertain
+
+
+def test_a_row_can_end_in_the_second_pass_before_the_local_time_of_its_start():
+    rows = queues(
+        ("A", "ENABLED", "2026-10-25 01:00", "2026-10-25 02:50"),
+        ("A", "DISABLED", "2026-10-25 02:50", "2026-10-25 02:10"),
+        ("A", "ENABLED", "2026-10-25 02:10", None),
+    )
+    changes = history(rows)
+    assert all(state == {"A": True} for state in states(changes).values())
+    assert at(0).replace(minute=50) in changes.uncertain
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(
+    "is_spark", [False, True, pytest.param(True, marks=pytest.mark.spark, id="apache")]
+)
+def test_intervals_give_the_same_snapshots_as_whole_exports(spark, tmp_path, is_spark):
+    far = datetime(9999, 12, 31, tzinfo=UTC)
+    rows = [("A", "ENABLED", at(5), at(7)), ("A", "DISABLED", at(7), far)]
+    rows += [("B", "ENABLED", at(5), at(9)), ("C", "ENABLED", at(9), None)]
+    intervals = queues(*([cell and str(cell) for cell in row] for row in rows))
+    if is_spark:
+        intervals = spark.createDataFrame(rows, COLUMNS)
+        intervals = intervals.selectExpr("*", "'QM1' AS qmgr", "'' AS cluster", "'local' AS type")
+    exports = [
+        (queue, put, at(hour))
+        for hour in (5, 7, 9)
+        for queue, put, start, end in rows
+        if start <= at(hour) < (end or far)
+    ]
+
+    def stored(name, table):
+        tables = {"queue_managers": pd.DataFrame({"qmgr": ["QM1"]}), "queues": table}
+        with cw.lake(tmp_path / name, spark=spark, create=True) as lake:
+            lake.ingest(tables, as_of="dbt_valid_from")
+            return sorted(lake.tables.in_memory("queues").to_pylist(), key=str)
+
+    expected = stored("exports", queues(*exports))
+    assert len(expected) == len(exports)
+    assert stored("intervals", intervals) == expected
