@@ -40,31 +40,6 @@ _ALL: Final = "all"
 _NEVER: Final = "never"
 
 
-def _parse_topology_tables(names: Sequence[str]) -> Mapping[str, Frame | str]:
-    """Parse the `[TABLE=]NAME` values of --topology-table."""
-    tables = {}
-    for text in names:
-        table, _, name = text.rpartition("=")
-        table = table or name.rpartition(".")[2].lower()
-        if table in tables:
-            raise UsageError(f"--topology-table specifies '{table}' twice; specify it once")
-        tables[table] = name
-    return tables
-
-
-def _parse_topology_map(pairs: Sequence[str]) -> Mapping[str, str]:
-    fields = {}
-    for text in pairs:
-        column, equals, field = text.partition("=")
-        if not equals:
-            raise UsageError(
-                f"invalid --topology-map {text}: use COLUMN=FIELD or TABLE.COLUMN=FIELD, such as "
-                "queues.queue=name"
-            )
-        fields[column] = field
-    return fields
-
-
 @dataclass(frozen=True)
 class DailyOptions(Options):
     topology: Sequence[Location] = flag(
@@ -162,26 +137,10 @@ class DailyOptions(Options):
     period: str | date | tuple[str | date, str | date] | None = same_flag(
         load.LoadOptions, "period"
     )
-    topology_table: Mapping[str, Frame | str] = flag(
-        "--topology-table [TABLE=]NAME",
-        "Table or view in a catalog with a part of the MQ configuration, such as main.raw.queues. "
-        "TABLE is clwl's name for it, if yours differs. Needs Apache Spark. May be repeated.",
-        default={},
-        parse=_parse_topology_tables,
-    )
-    topology_map: Mapping[str, str] = flag(
-        "--topology-map [TABLE.]COLUMN=FIELD",
-        "Specify which field of your topology tables holds one of clwl's columns, such as "
-        "queues.queue=name. COLUMN= leaves a column empty. May be repeated.",
-        default={},
-        parse=_parse_topology_map,
-    )
-    as_of: str | None = flag(
-        "--as-of COLUMN",
-        "Time column of topology tables that are histories. The rows of each time are that "
-        "table's whole content until its next time.",
-        not_blank=True,
-    )
+    topology_table: Mapping[str, Frame | str] = same_flag(ingest.IngestOptions, "topology_table")
+    topology_map: Mapping[str, str] = same_flag(ingest.IngestOptions, "topology_map")
+    ignore_columns: Sequence[str] = same_flag(ingest.IngestOptions, "ignore_columns")
+    as_of: str | None = same_flag(ingest.IngestOptions, "as_of")
     valid_from: str | datetime | None = flag(
         "--valid-from T",
         "When the topology tables without a time column were captured (ISO 8601 with Z or an "
@@ -193,8 +152,11 @@ class DailyOptions(Options):
     def __post_init__(self) -> None:
         if self.fail_on not in ("unknown", "harm", _NEVER):
             raise UsageError(f"--fail-on must be unknown, harm or never, got {self.fail_on!r}")
-        if not self.has_topology and (self.as_of or self.valid_from or self.topology_map):
-            raise UsageError("--as-of, --topology-map and --valid-from need --topology")
+        for_tables = (self.as_of, self.valid_from, self.topology_map, self.ignore_columns)
+        if not self.has_topology and any(for_tables):
+            raise UsageError(
+                "--as-of, --topology-map, --ignore-columns and --valid-from need --topology"
+            )
         if not self.has_topology and (self.snapshot or self.observer or self.member):
             raise UsageError("--member, --snapshot and --observer need --topology")
         if self.retire and not self.topology:
@@ -278,11 +240,10 @@ class DailyOptions(Options):
     def table_options(self) -> TableOptions:
         """Return the options for a configuration that comes as tables."""
         from clwl_spark.job.topology_tables import TableOptions
-        from clwl_spark.snapshots.table_columns import AS_OF
 
-        time_column = {AS_OF: self.as_of} if self.as_of else {}
-        fields = {**self.topology_map, **time_column}
-        return TableOptions(self.topology_table, fields, self._captured_at())
+        if not self.has_topology:
+            return TableOptions()
+        return replace(self.ingesting().table_options(), valid_from=self._captured_at())
 
     def _captured_at(self) -> datetime | None:
         from clwl_spark.time_options import parse_time_option
@@ -301,6 +262,10 @@ class DailyOptions(Options):
             time_zone=self.time_zone,
             encoding=self.encoding,
             member=self.member,
+            topology_table=self.topology_table,
+            topology_map=self.topology_map,
+            ignore_columns=self.ignore_columns,
+            as_of=self.as_of,
         )
 
     def loading(self) -> load.LoadOptions | None:

@@ -19,10 +19,10 @@ def ingest_topology(
     # There are inputs only if the configuration comes as tables.
     if delivery.inputs:
         return ingest_tables(context, captures, options, delivery)
-    if options.fields or options.valid_from:
+    if options.fields or options.ignore or options.valid_from:
         raise UsageError(
-            "--as-of, --topology-map and --valid-from apply only to tables, such as queues.csv. "
-            "Leave them out for MQ's own output"
+            "--as-of, --topology-map, --ignore-columns and --valid-from apply only to tables, such "
+            "as queues.csv. Leave them out for MQ's own output"
         )
     return ingest_captures(context, captures)
 

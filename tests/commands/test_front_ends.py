@@ -54,6 +54,7 @@ MODES = {
 """Options that select another method or function."""
 RENAMED = {
     "daily": {"topology_map": "topology_fields", "topology_table": "topology", "map": "fields"},
+    "ingest": {"topology_map": "topology_fields", "topology_table": "paths"},
     "load": {"map": "fields", "synthesize": "seed"},
     "shares": {"objects": "puts"},
     "what-if": {"change": "changes", "script": "scripts"},

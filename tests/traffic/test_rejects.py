@@ -121,6 +121,6 @@ def test_no_table_or_output_has_a_rejects_values_and_expiry_deletes_it(tmp_path,
 def test_the_error_about_a_malformed_topology_row_names_it_without_its_values(tmp_path, row):
     file = tmp_path / "queues.csv"
     file.write_text(f"qmgr,queue,owner\nQM1,A,somebody\n{row}\n")
-    with pytest.raises(IngestError, match="#3") as caught:
+    with pytest.raises(IngestError, match="line 3") as caught:
         read_table_files([file], None)
     assert "hush" not in str(caught.value)

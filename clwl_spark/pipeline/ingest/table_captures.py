@@ -34,6 +34,7 @@ from clwl_spark.snapshots.from_frames import in_snapshot
 from clwl_spark.snapshots.inspection import Inspection
 from clwl_spark.snapshots.losses import defined_qmgrs
 from clwl_spark.snapshots.reading import ON_DEMAND, as_table
+from clwl_spark.snapshots.table_values import complete_snapshot
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
@@ -136,7 +137,7 @@ def _assemble(snapshot: TableSnapshot, stored_rows: Callable[[str, str], pa.Tabl
         rows = in_snapshot(rows, snapshot.snapshot_id)
         schema = tables[table].schema
         tables[table] = rows.select(schema.names).cast(schema)
-    return _NewSnapshot(snapshot, tables)
+    return _NewSnapshot(snapshot, complete_snapshot(tables))
 
 
 def _expired_starts(starts: Collection[datetime], expired_until: datetime | None) -> set[datetime]:
