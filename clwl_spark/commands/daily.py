@@ -167,8 +167,6 @@ class DailyOptions(Options):
             raise UsageError("--feed and --period need --records or --table")
         if self.frame is not None and (self.table or self.time_format):
             raise UsageError("table and time_format cannot be used with a DataFrame")
-        if self.frame is not None and self.replace and self.feed is None:
-            raise UsageError("replace needs feed and period if the records are a DataFrame")
         if "-" in map(str, (*self.topology, *self.records)):
             raise UsageError("a retry cannot read standard input again; save it to a file first")
         self.table_access()  # Each step rejects its invalid options before anything is written.

@@ -183,12 +183,15 @@ def _concerns(doubt: Doubt, feed: FeedPeriod | None, changes: Changes) -> bool:
     owner = _feed_of(doubt)
     if not (feed and owner):
         return True
-    if owner == feed.feed:
-        # A backfill has not reached the later days yet.
-        is_later = doubt.since is not None and doubt.since >= feed.end
-        return not (doubt.kind == DoubtKind.FEED_GAP and is_later)
-    # A feed that has no jobs of its own is only loaded, so no other verdict would report it.
     deliveries = filter(None, map(FeedPeriod.of_load, changes.known_deliveries))
+    if owner == feed.feed:
+        # A backfill can take its days in any order, so the other days' holes are not its fault.
+        is_later = doubt.since is not None and doubt.since >= feed.end
+        is_earlier = doubt.since is not None and doubt.since < feed.start
+        is_backfill = any(other.feed == owner and other.end > feed.end for other in deliveries)
+        is_other_gap = is_later or (is_earlier and is_backfill and doubt.subject == owner)
+        return not (doubt.kind == DoubtKind.FEED_GAP and is_other_gap)
+    # A feed that has no jobs of its own is only loaded, so no other verdict would report it.
     return all(delivery.feed != owner for delivery in deliveries)
 
 

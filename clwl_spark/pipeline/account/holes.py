@@ -5,15 +5,21 @@ from collections.abc import Iterator
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.coverage.periods import SourceKind
+from clwl_spark.time_options import TimeSpan
 
 
 def needed_holes(inquiry: Inquiry, kind: DoubtKind) -> Iterator[Doubt]:
     """Yield a doubt for each hole of one kind that the inquiry's period overlaps."""
     for period in inquiry.coverage:
         hole = period.hole
-        if hole is None or hole.kind.value != kind or not period.span.overlaps(inquiry.span):
+        if hole is None or hole.kind.value != kind:
+            continue
+        until = period.until
+        if hole.needed_from and inquiry.span and inquiry.span.overlaps(TimeSpan(hole.needed_from)):
+            until = None
+        elif not period.span.overlaps(inquiry.span):
             continue
         is_feed = period.kind == SourceKind.FEED
         qmgr = "" if is_feed else period.source
         subject = hole.subject or (period.source if is_feed else "")
-        yield Doubt(kind, hole.reason, hole.remedy, period.since, period.until, qmgr, subject)
+        yield Doubt(kind, hole.reason, hole.remedy, period.since, until, qmgr, subject)

@@ -4,13 +4,14 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.coverage.feeds import feed_periods
 from clwl_spark.pipeline.coverage.periods import SourcePeriod, join_periods
 
 Deriver = Callable[[Context], Iterable[SourcePeriod]]
 """Yields the periods of one kind of source, for all time. It reads only small tables."""
 
 DERIVERS: Final[tuple[Deriver, ...]] = (
-    # Feeds:
+    feed_periods,
     # Definitions and status:
 )
 

@@ -7,6 +7,7 @@ from clwl_spark.pipeline.migrations.format_11 import (
     acceptances,
     checkpoint_state,
     faults,
+    feeds,
     hop_progress,
     hop_rows,
     hop_states,
@@ -47,6 +48,7 @@ STEPS: Final = (
     runs.add_hop_limits,
     timelines.add_zones,
     acceptances.name_causes,
+    feeds.accept_gaps,
     rejects.remove_texts,
     rejects.let_logs_expire,
     # The faults of earlier releases, which must not reach new results.
