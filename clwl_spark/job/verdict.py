@@ -2,35 +2,31 @@
 
 from dataclasses import replace
 
+from clwl_spark.checks.gates.results import GateVerdict, Severity, ValidationReport
+from clwl_spark.errors import first_names
 from clwl_spark.job.result import DailyResult
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 
 
 def with_failed_steps(result: DailyResult) -> DailyResult:
-    """Add doubts about the steps that failed, so that the verdict cannot be OK."""
+    """Add a load that failed and the gates that did not pass, so that the verdict cannot be OK."""
     account = result.puts
-    # A quarantine that already has a doubt needs no second one for its gates.
-    explained = {doubt.subject for doubt in account.doubts if doubt.kind == DoubtKind.QUARANTINED}
-    failures = [doubt for doubt in _failed_steps(result) if doubt.subject not in explained]
-    return replace(result, puts=account.with_doubts(failures))
-
-
-def _failed_steps(result: DailyResult) -> list[Doubt]:
-    """Return a doubt for a load that failed, and for each validation that did not pass."""
-    doubts = []
     if result.load_error:
         # An error's last sentence is its remedy.
         detail, _, remedy = str(result.load_error).rpartition(". ")
-        doubts.append(Doubt(DoubtKind.NOTHING_LOADED, detail, remedy))
-    for gates in result.validations:
-        # A broken gate is one that could not be evaluated.
-        if not (gates.failed or gates.broken):
-            continue
-        detail = f"snapshot {gates.subject} did not pass its gates"
-        if gates is result.validate_outcomes:
-            detail = "the outcomes did not pass their gates"
-        elif gates.quarantines:
-            detail = f"snapshot {gates.subject} is quarantined"
-        remedy = "See the failing rows"
-        doubts.append(Doubt(DoubtKind.FAILED_GATES, detail, remedy, subject=gates.subject))
-    return doubts
+        account = account.with_doubts([Doubt(DoubtKind.NOTHING_LOADED, detail, remedy)])
+    failed_gates = [
+        _describe(gates, is_of_outcomes=gates is result.validate_outcomes)
+        for gates in result.validations
+        if gates.failed or gates.broken
+    ]
+    return replace(result, puts=replace(account, failed_gates=failed_gates))
+
+
+def _describe(gates: ValidationReport, *, is_of_outcomes: bool) -> str:
+    """Name the gates that failed, and those that could not be evaluated."""
+    results = (*gates.having(GateVerdict.FAILED, Severity.ERROR), *gates.broken)
+    names = list(dict.fromkeys(result.gate for result in results))
+    subject = "the outcomes" if is_of_outcomes else f"snapshot {gates.subject}"
+    noun = "gate" if len(names) == 1 else "gates"
+    return f"{subject} did not pass the {noun} {first_names(names)}"

@@ -32,6 +32,16 @@ FIRST_HOP_ONLY: Final = Assessment(
 """The verdict of a run that has not counted final dispositions."""
 
 
+class _FailedGate(Assessment):
+    """The verdict of a job whose messages arrive, but whose gates did not pass."""
+
+    __slots__ = ()
+
+    @property
+    def sentence(self) -> str:
+        return f"GATE FAILED: {self.summary}"
+
+
 class Rejections(NamedTuple):
     """The rejected puts by error, without duplicates. `text` is blank if all are tolerated."""
 
@@ -50,6 +60,8 @@ class Account:
         accepted: the failures that the verdict leaves out. They are among the `dispositions`.
         tolerated: the doubts that it leaves out.
         new_causes: the keys of the root causes that the previous job did not report.
+        guessed_harm: the failures that `count_guessed_harm` finds.
+        failed_gates: a clause for each of a job's validations that did not pass.
     """
 
     period: CoveredPeriod = field(default_factory=CoveredPeriod)
@@ -61,10 +73,24 @@ class Account:
     accepted: Sequence[EndingCount] = ()
     tolerated: Sequence[Doubt] = ()
     new_causes: Collection[str] = ()
+    guessed_harm: float = 0.0
+    failed_gates: Sequence[str] = ()
 
     @property
     def assessment(self) -> Assessment:
-        """Whether the messages arrive. It is never OK with a doubt, or without any messages."""
+        """Whether the messages arrive. It is never OK with a doubt, a failed gate or no messages."""
+        assessment = self._of_messages
+        if not self.failed_gates:
+            return assessment
+        gates = "; ".join(self.failed_gates)
+        if assessment.verdict != Verdict.OK:
+            return replace(assessment, summary=f"{assessment.summary} In addition, {gates}.")
+        summary = f"{gates}. Apart from that, {assessment.summary}"
+        return _FailedGate(Verdict.UNKNOWN, summary, assessment.assumption)
+
+    @property
+    def _of_messages(self) -> Assessment:
+        """The verdict from the counts and the doubts."""
         counted = self._counted
         doubts = [doubt for doubt in self.doubts if doubt.kind != DoubtKind.ASSUMED_BINDING]
         assumes_binding = len(doubts) < len(self.doubts)
@@ -82,14 +108,17 @@ class Account:
     def _is_harm_in_doubt(self) -> bool:
         """Whether every message that counts as undelivered may have arrived after all.
 
-        That is so if each depends on an assumed time zone, or was put before the first capture.
+        That is so if each depends on a guess, such as an assumed time zone.
         """
         sizes = [doubt.size or 0 for doubt in self.doubts if doubt.may_have_arrived]
-        if not (sizes and self.dispositions):
+        if not (sizes or self.guessed_harm):
             return False
-        # Counts can be estimates with fractions, so the total is rounded before it is compared.
-        harmed = sum(messages for ending, messages in self.dispositions.endings if ending.is_harm)
-        return sum(sizes) >= round(harmed)
+        harmed = _harmed(self.dispositions or DispositionCounts())
+        if not harmed:
+            return False
+        # The `sizes` include accepted failures, and `guessed_harm` does not.
+        is_all_guessed = 0 < _harmed(self._not_accepted) <= round(self.guessed_harm)
+        return is_all_guessed or round(sum(sizes) + self.guessed_harm) >= harmed
 
     @property
     def _counted(self) -> Assessment | None:
@@ -177,6 +206,7 @@ class Account:
             basis=_merge_bases(self.basis, later.basis),
             accepted=_sum_by_ending([*self.accepted, *later.accepted]),
             tolerated=_merge_doubts([*self.tolerated, *later.tolerated]),
+            guessed_harm=self.guessed_harm + later.guessed_harm,
         )
 
     def to_json(self) -> Row:
@@ -190,6 +220,12 @@ class Account:
             "period": self.period.to_json(),
             "basis": self.basis.to_json() if self.basis else None,
         }
+
+
+def _harmed(counts: DispositionCounts) -> int:
+    """Return the number of messages that do not arrive. An estimate is rounded, but not to 0."""
+    messages = sum(messages for ending, messages in counts.endings if ending.is_harm)
+    return max(round(messages), 1) if messages else 0
 
 
 def _total_dispositions(runs: Sequence[Account]) -> DispositionCounts | None:

@@ -5,11 +5,12 @@ from collections.abc import Iterator
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.vocabulary import DAILY_HOPS, SnapshotStatus
+from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
+from clwl_spark.pipeline.counts.quarantined import quarantined_periods
 from clwl_spark.pipeline.ledger.intake.pending import count_backlog
-from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotHead, snapshot_catalog
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -62,15 +63,15 @@ def quarantined_snapshots(inquiry: Inquiry) -> Iterator[Doubt]:
     if not inquiry.lake.exists(SNAPSHOTS.name):
         return
     catalog = snapshot_catalog(inquiry.lake)
-    for head, span in _skipped_periods(catalog):
+    for head, span in quarantined_periods(catalog):
         if not span.overlaps(inquiry.span):
             continue
         puts = inquiry.lake.during(span).count(OUTCOMES.name)
         if puts:
             yield Doubt(
                 DoubtKind.QUARANTINED,
-                f"snapshot {head.snapshot_id} is quarantined, so the puts of its time ({puts:,}) "
-                f"were routed with {catalog.fallback_for(head)}",
+                f"snapshot {head.snapshot_id} is quarantined, so the results of the puts of its "
+                f"time ({puts:,}) are unknown. They were routed with {catalog.fallback_for(head)}",
                 f"Run `clwl validate --snapshot {head.snapshot_id} --explain`, and correct the "
                 "files. If they are right, give the gate `quarantine: false`",
                 span.since,
@@ -78,26 +79,3 @@ def quarantined_snapshots(inquiry: Inquiry) -> Iterator[Doubt]:
                 subject=head.snapshot_id,
                 size=puts,
             )
-
-
-def _skipped_periods(catalog: SnapshotCatalog) -> Iterator[tuple[SnapshotHead, TimeSpan]]:
-    """Yield each quarantined capture that no valid one replaces, with its period, newest first.
-
-    A valid capture replaces it if both have the same start. The period lasts until the next
-    capture.
-    """
-    # `changed_tables` is set only for a snapshot that events gave, which is stored as changes.
-    # Those continue the earlier snapshot, so only another capture ends a period.
-    captures = [head for head in catalog.ordered if head.changed_tables is None]
-    valid_starts = {head.valid_from for head in captures if head.is_valid}
-    next_start = None
-    for head in reversed(captures):
-        # A snapshot is also quarantined while it is being written, which is not a failed
-        # validation.
-        if head.valid_from is None or head.being_written:
-            continue
-        start = from_epoch_micros(head.valid_from)
-        is_replaced = head.valid_from in valid_starts
-        if head.status == SnapshotStatus.QUARANTINED and not is_replaced:
-            yield head, TimeSpan(start, next_start)
-        next_start = start

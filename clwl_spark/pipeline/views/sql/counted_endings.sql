@@ -39,7 +39,8 @@ SELECT
   {progress} AS progress,
   CASE WHEN {is_late} THEN {seconds h.delayed_until - h.put_time} END AS longest_delay_seconds,
   h.first_plan_id, e.subscription
-FROM hop_endings AS e
-JOIN counted_current AS h ON h.ending_id = e.ending_id
+FROM counted_current AS h
+LEFT JOIN quarantined_periods AS q ON h.last_put >= q.since AND (q.until IS NULL OR h.last_put < q.until)
+JOIN known_endings AS e ON e.ending_id = h.ending_id AND e.is_quarantined = (q.since IS NOT NULL)
 LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id
 WHERE {is_final}

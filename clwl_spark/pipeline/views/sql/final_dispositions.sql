@@ -14,7 +14,7 @@
 -- column subscription: Subscription that gets the copy; null = none, or not known
 -- column copies: Sum this to count messages. It is 1 unless is_expected is true
 -- column disposition: delivered, no_reader, refused, waiting, dead_lettered, blocking, discarded,
---   no_subscriber, looping or unknown
+--   no_subscriber, looping or unknown. It is unknown while the snapshot of put_time is quarantined
 -- column final_qmgr: Queue manager where the message ends
 -- column final_queue: Queue that holds it; blank = none, or not known
 -- column final_reason: MQ reason code (MQRC) of the put that failed; 0 = none
@@ -66,8 +66,9 @@ SELECT
   {progress} AS progress,
   CASE WHEN {is_late} THEN {seconds h.delayed_until - h.put_time} END AS delay_seconds,
   coalesce(d.evidence, 'predicted') AS evidence
-FROM hop_endings AS e
-JOIN current_hops AS h ON h.ending_id = e.ending_id
+FROM current_hops AS h
+LEFT JOIN quarantined_periods AS q ON h.put_time >= q.since AND (q.until IS NULL OR h.put_time < q.until)
+JOIN known_endings AS e ON e.ending_id = h.ending_id AND e.is_quarantined = (q.since IS NOT NULL)
 LEFT JOIN route_plans AS p ON p.plan_id = h.first_plan_id
 LEFT JOIN recorded AS d ON d.qmgr = h.qmgr AND d.put_seq = h.put_seq AND d.put_time = h.put_time
 WHERE {is_final}

@@ -10,7 +10,8 @@
 -- column dest_qmgr: Destination of the first hop, as reallocated or recorded; null = none, or a
 --   publication with several
 -- column disposition: As in final_dispositions. It is unknown until `clwl route --hops` has followed
---   the message, not_routed before any run, and rejected for a row of rejected_messages
+--   the message and while its snapshot is quarantined, not_routed before any run,
+--   and rejected for a row of rejected_messages
 -- column final_qmgr: Queue manager where the message ends; null = not known
 -- column final_queue: Queue that holds it; null = none, or not known
 -- column subscription: Subscription that gets the copy; null = none, or not known
@@ -66,6 +67,8 @@ known AS (
     '' AS cause_object, CASE WHEN o.reason <> 0 THEN 'failed' END AS progress,
     CAST(NULL AS DOUBLE) AS delay_seconds, 'predicted' AS evidence, false AS is_final
   FROM outcomes AS o
+  LEFT JOIN quarantined_periods AS q ON o.put_time >= q.since AND (q.until IS NULL OR o.put_time < q.until)
+  WHERE q.since IS NULL
 ),
 endings AS (
   -- Not an anti-join: Spark would not pass a filter on put_time through it, and read all of hops.
@@ -121,7 +124,11 @@ SELECT
   m.object_type,
   m.object_name,
   m.object_qmgr,
-  CASE WHEN v.qmgr IS NULL THEN coalesce(e.dest_qmgr, h.dest_qmgr) ELSE nullif(v.dest_qmgr, '') END AS dest_qmgr,
+  CASE
+    WHEN e.cause = 'QUARANTINED' THEN NULL
+    WHEN v.qmgr IS NULL THEN coalesce(e.dest_qmgr, h.dest_qmgr)
+    ELSE nullif(v.dest_qmgr, '')
+  END AS dest_qmgr,
   CASE
     WHEN e.disposition IS NOT NULL THEN e.disposition
     WHEN h.qmgr IS NOT NULL THEN 'unknown'
