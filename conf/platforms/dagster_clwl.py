@@ -7,6 +7,8 @@ Set these environment variables:
     CLWL_REPORTS    the folder for the report
     CLWL_TIME_ZONE  the time zone of the queue managers, such as Europe/Paris or UTC
     CLWL_PUTS       a file or folder with all puts of one day, such as /data/puts/{day}
+    CLWL_READY      optional: a file that the export writes last, such as /data/puts/{day}/_SUCCESS
+    CLWL_HOUR       optional: the hour at which a run starts, in CLWL_TIME_ZONE. The default is 4
     CLWL_FEED       optional: the name of their source. The default is `puts`
     CLWL_RECORDS    optional: the folder of MQ's traffic records or, without CLWL_PUTS, of any puts
     CLWL_GATES      optional: a file or folder of your own gates
@@ -14,8 +16,9 @@ Set these environment variables:
     CLWL_RETENTION  optional: delete the puts that are older than this age, such as 90d
     CLWL_PYTHON     optional: a Python with clwl installed, if the scheduler's has none
 
-Each run loads the day in its tag `day`, or else yesterday. To correct a day, export it again and
-re-execute its run.
+Each run loads the day in its tag `day`, or else yesterday. It waits up to six hours for
+CLWL_READY, or else for CLWL_PUTS, to exist. To correct a day, export it again and re-execute its
+run.
 
 Exit codes 1 (a verdict or a failed gate) and 2 (invalid input, or another run has locked the lake)
 fail the run without a retry. Others are retried. The lake is maintained after a bad day too.
@@ -25,6 +28,8 @@ import os
 import subprocess
 import sys
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from time import sleep
 from zoneinfo import ZoneInfo
 
 from dagster import (
@@ -52,12 +57,15 @@ LANDING = os.environ.get("CLWL_LANDING", "/data/landing")
 INVENTORY = os.environ.get("CLWL_INVENTORY", "")
 REPORTS = os.environ.get("CLWL_REPORTS", "/data/reports")
 PUTS = os.environ.get("CLWL_PUTS", "")
+READY = os.environ.get("CLWL_READY", "")
+HOUR = int(os.environ.get("CLWL_HOUR", "4"))
 FEED = os.environ.get("CLWL_FEED", "puts")
 RECORDS = os.environ.get("CLWL_RECORDS", "")
 TIME_ZONE = os.environ.get("CLWL_TIME_ZONE", "")
 GATES = os.environ.get("CLWL_GATES", "")
 RETENTION = os.environ.get("CLWL_RETENTION", "")
 PYTHON = os.environ.get("CLWL_PYTHON", sys.executable)
+HOURS_TO_WAIT = 6
 NOT_WORTH_A_RETRY = (1, 2)
 BAD_DAY = 1
 UNDER_WAY = [DagsterRunStatus.QUEUED, DagsterRunStatus.STARTING, DagsterRunStatus.STARTED]
@@ -80,6 +88,20 @@ def day_before(time: datetime) -> str:
     return str(time.astimezone(ZoneInfo(TIME_ZONE or "UTC")).date() - timedelta(days=1))
 
 
+def wait_for_export(day: str) -> None:
+    """Wait until the day's export exists, for up to HOURS_TO_WAIT after the run was due.
+
+    The job then runs anyway, and reports what is missing. A URI cannot be checked here.
+    """
+    path = (READY or PUTS).replace("{day}", day)
+    if not path or "://" in path:
+        return
+    start_of_day = datetime.fromisoformat(day).replace(tzinfo=ZoneInfo(TIME_ZONE or "UTC"))
+    deadline = start_of_day + timedelta(days=1, hours=HOUR + HOURS_TO_WAIT)
+    while not Path(path).exists() and datetime.now(UTC) < deadline:
+        sleep(60)
+
+
 def feed_arguments(day: str) -> list[str]:
     """State that the export has all of a day's puts, so that a rerun replaces them."""
     if not PUTS:
@@ -98,7 +120,9 @@ def clwl(*words: str, tolerated: int = 0) -> OpDefinition:
         command = [PYTHON, "-m", "clwl_spark", *words, "--lake", LAKE, "--log", "json"]
         command.append(f"--set=time_zone={TIME_ZONE}")
         if words[0] == "daily":
-            command += feed_arguments(context.run.tags.get("day") or day_before(datetime.now(UTC)))
+            day = context.run.tags.get("day") or day_before(datetime.now(UTC))
+            wait_for_export(day)
+            command += feed_arguments(day)
         code = subprocess.run(command, check=False).returncode
         if code not in (0, tolerated):
             raise Failure(
@@ -131,13 +155,18 @@ def clwl_job() -> None:
     passed(code=code, after=maintained)
 
 
-@schedule(job=clwl_job, cron_schedule="0 0 * * *", default_status=DefaultScheduleStatus.STOPPED)
+@schedule(
+    job=clwl_job,
+    cron_schedule=f"0 {HOUR} * * *",
+    execution_timezone=TIME_ZONE or "UTC",
+    default_status=DefaultScheduleStatus.STOPPED,
+)
 def daily(context: ScheduleEvaluationContext) -> RunRequest | SkipReason:
     """Start a run every day unless one is in progress: a lake allows one writer at a time."""
     wanted = RunsFilter(job_name=clwl_job.name, statuses=UNDER_WAY)
     if context.instance.get_runs(wanted, limit=1):
         return SkipReason("another run is in progress")
-    return RunRequest(tags={"day": day_before(datetime.now(UTC))})
+    return RunRequest(tags={"day": day_before(context.scheduled_execution_time)})
 
 
 defs = Definitions(jobs=[clwl_job], schedules=[daily])

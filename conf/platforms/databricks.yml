@@ -55,32 +55,24 @@ resources:
             # spark_env_vars:       # for an inventory with password_env: MQ_PASSWORD
             #   MQ_PASSWORD: "{{secrets/mq/password}}"
       tasks:
-        - task_key: day
+        - task_key: daily
+          # depends_on: [{task_key: collect}]
           job_cluster_key: main
+          libraries: &libraries     # the slim wheel keeps the runtime's Spark, Delta and pandas
+            - whl: ./dist/clwl_spark_slim-*.whl
+          max_retries: 0            # Databricks would retry a verdict and invalid input too
           spark_python_task:
             python_file: ./databricks_day.py
             parameters:
               - --day={{job.parameters.day}}
               - --started={{job.start_time.timestamp_ms}}
               - --time-zone=${var.time_zone}
-        - task_key: daily
-          depends_on:
-            - task_key: day
-            # - task_key: collect
-          job_cluster_key: main
-          libraries: &libraries     # the slim wheel keeps the runtime's Spark, Delta and pandas
-            - whl: ./dist/clwl_spark_slim-*.whl
-          max_retries: 0            # Databricks would retry a verdict and invalid input too
-          python_wheel_task:
-            package_name: clwl-spark-slim
-            entry_point: task
-            parameters:
               - daily
               - --topology=${var.landing}
               - --records=${var.records}    # remove this line if you have none
-              - --records=${var.puts}/{{tasks.day.values.day}}
+              - --records=${var.puts}/{day}
               - --feed=puts
-              - --period={{tasks.day.values.day}}
+              - --period={day}
               - --set=time_zone=${var.time_zone}
               - --report=${var.reports}
               - --set=checkpoints=${var.checkpoints}

@@ -46,10 +46,11 @@ def test_its_job_is_one_that_databricks_knows_field_for_field():
 
 
 def words_of(task, variables):
-    """A task's parameters, with what the platform puts for `${var.x}` and `{{job.x}}`."""
+    """A task's command, with the values of `${var.x}` and `{day}`."""
+    words = (task.get("python_wheel_task") or task["spark_python_task"])["parameters"]
     return [
-        re.sub(r"\$\{var\.(\w+)\}|\{\{([\w.]+)\}\}", lambda x: str(variables[x[1] or x[2]]), word)
-        for word in task["python_wheel_task"]["parameters"]
+        re.sub(r"\$\{var\.(\w+)\}|\{(day)\}", lambda x: str(variables[x[1] or x[2]]), word)
+        for word in words[words.index(task["task_key"]) :]
     ]
 
 
@@ -59,13 +60,13 @@ def test_its_tasks_run_in_the_platform_s_python_and_a_retry_adds_no_snapshot(tmp
         "catalog": "spark_catalog", "schema": "mq", "landing": ROOT / "data/samples/topology",
         "checkpoints": tmp_path / "checkpoints", "reports": tmp_path / "reports",
         "records": ROOT / "data/samples/records", "time_zone": "UTC",
-        "puts": tmp_path / "puts", "tasks.day.values.day": "2026-09-15",
+        "puts": tmp_path / "puts", "day": "2026-09-15",
     }  # fmt: skip
     export = tmp_path / "puts" / "2026-09-15" / "puts.csv"
     export.parent.mkdir(parents=True)
     export.write_text("qmgr,put_time,object_name\nSHOP1,2026-09-15T09:00:00Z,PARCEL.IN\n")
-    tasks = {x["task_key"]: x for x in JOB["tasks"] if "python_wheel_task" in x}
-    entry = [tasks["daily"]["python_wheel_task"][x] for x in ("package_name", "entry_point")]
+    tasks = {x["task_key"]: x for x in JOB["tasks"]}
+    entry = [tasks["maintain"]["python_wheel_task"][x] for x in ("package_name", "entry_point")]
     session = SESSION.format(config=str(hive_settings(tmp_path)))
     with wheel_tasks(tmp_path, session, seconds=900) as run:
 

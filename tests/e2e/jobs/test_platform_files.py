@@ -39,10 +39,10 @@ def test_the_asset_bundle_runs_commands_one_run_at_a_time():
     (job,) = bundle["resources"]["jobs"].values()
     assert job["max_concurrent_runs"] == 1
     tasks = {x["task_key"]: x for x in job["tasks"]}
-    assert tasks.pop("day")["spark_python_task"]
     for name, task in tasks.items():
-        assert parses(task["python_wheel_task"]["parameters"]) == name
-        assert {x["task_key"] for x in task["depends_on"]} <= {"day", *tasks}
+        if name != "daily":
+            assert parses(task["python_wheel_task"]["parameters"]) == name
+            assert {x["task_key"] for x in task["depends_on"]} <= {*tasks}
     assert list(tasks) == ["daily", "conform", "maintain", "snapshots"]
     assert not any(task.get("max_retries") for task in tasks.values())
     # Only the last tasks decide a run's result, so one of them must fail with `daily`.
@@ -61,37 +61,39 @@ def test_the_asset_bundle_runs_commands_one_run_at_a_time():
 )
 def test_the_bundle_replaces_the_last_whole_day_or_the_given_one(given, zone, day, monkeypatch):
     (job,) = yaml.safe_load((FOLDER / "databricks.yml").read_text())["resources"]["jobs"].values()
-    script, daily = job["tasks"][0]["spark_python_task"], job["tasks"][1]["python_wheel_task"]
+    script = job["tasks"][0]["spark_python_task"]
     started = datetime(2026, 9, 24, 1, tzinfo=UTC)
     values = {
         "{{job.parameters.day}}": given,
         "{{job.start_time.timestamp_ms}}": str(int(started.timestamp() * 1000)),
         "${var.time_zone}": zone,
+        "${var.puts}": "puts",
     }
-    arguments = [PLACE.sub(lambda place: values[place[0]], word) for word in script["parameters"]]
-    runtime = MagicMock()
-    monkeypatch.setitem(sys.modules, "databricks.sdk.runtime", runtime)
+    arguments = [PLACE.sub(lambda x: values.get(x[0], "x"), word) for word in script["parameters"]]
+    command = []
+    monkeypatch.setattr("clwl_spark.cli.task", lambda: command.extend(sys.argv[1:]))
     monkeypatch.setattr(sys, "argv", ["day", *arguments])
 
     runpy.run_path(str(FOLDER / script["python_file"]))
 
-    runtime.dbutils.jobs.taskValues.set.assert_called_once_with("day", day)
-    assert {"--feed=puts", "--period={{tasks.day.values.day}}"} <= {*daily["parameters"]}
+    assert parses(command) == "daily"
+    assert {"--feed=puts", f"--period={day}", f"--records=puts/{day}"} <= {*command}
 
 
 def test_the_bundle_collects_once_its_optional_lines_are_uncommented():
     optional = re.compile(r"^( +)# (?=\s|- |\w+:)", re.MULTILINE)
     bundle = yaml.safe_load(optional.sub(r"\1", (FOLDER / "databricks.yml").read_text()))
     (job,) = bundle["resources"]["jobs"].values()
-    assert parses(job["tasks"][2]["python_wheel_task"]["parameters"]) == "collect"
+    assert parses(job["tasks"][1]["python_wheel_task"]["parameters"]) == "collect"
     assert "MQ_PASSWORD" in job["job_clusters"][0]["new_cluster"]["spark_env_vars"]
 
 
 def test_the_bundle_installs_only_the_slim_wheel():
     slim = tomllib.loads((FOLDER.parents[1] / "slim" / "pyproject.toml").read_text())["project"]
     (job,) = yaml.safe_load((FOLDER / "databricks.yml").read_text())["resources"]["jobs"].values()
-    for task in job["tasks"][1:]:
+    for task in job["tasks"]:
         assert task["libraries"] == [{"whl": f"./dist/{slim['name'].replace('-', '_')}-*.whl"}]
+    for task in job["tasks"][1:]:
         assert task["python_wheel_task"]["package_name"] == slim["name"]
 
 
@@ -188,6 +190,22 @@ def test_a_scheduler_delivers_the_last_whole_day_of_the_stated_zone(name, monkey
     arguments = template["feed_arguments"](day)
     assert arguments == ["--records=puts/2026-09-22", "--feed=puts", "--period=2026-09-22"]
     assert parses(["daily", *template["daily_arguments"](), *arguments]) == "daily"
+
+
+@pytest.mark.parametrize("name", ["airflow_clwl.py", "dagster_clwl.py"])
+def test_a_scheduler_waits_for_a_recent_export_but_not_for_an_old_one(name, monkeypatch, tmp_path):
+    for module in ("airflow.sdk", "airflow.sdk.exceptions", "dagster"):
+        monkeypatch.setitem(sys.modules, module, MagicMock())
+    today = str(datetime.now(UTC).date())
+    monkeypatch.setenv("CLWL_READY", str(tmp_path / "{day}.done"))
+    sleep = MagicMock(side_effect=lambda _: (tmp_path / f"{today}.done").touch())
+    monkeypatch.setattr("time.sleep", sleep)
+    template = runpy.run_path(str(FOLDER / name))
+
+    template["wait_for_export"]("2020-01-01")
+    assert not sleep.called
+    template["wait_for_export"](today)
+    assert sleep.call_count == 1
 
 
 def test_the_container_file_copies_what_a_checkout_has():
