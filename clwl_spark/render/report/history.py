@@ -18,12 +18,14 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Finding, Impact, put_names
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, assess
+from clwl_spark.pipeline.account.guesses import count_guessed_harm
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import ACCOUNT_TABLES, read_account
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.covered_period import covered_period
 from clwl_spark.pipeline.counts.dispositions import describe_undelivered, format_amount
+from clwl_spark.pipeline.coverage.periods import SourcePeriod
 from clwl_spark.render.diagrams import Stream, map_streams
 from clwl_spark.render.flow_map import FlowMap, all_flows, flows_of_cause
 from clwl_spark.render.report.causes import ListedCause, Present, list_causes
@@ -59,6 +61,7 @@ class History:
     present: Present | None = None
     causes: Sequence[ListedCause] = ()
     account: Account = field(default_factory=Account)
+    coverage: Sequence[SourcePeriod] = ()
 
     @property
     def doubts(self) -> Sequence[Doubt]:
@@ -214,6 +217,7 @@ class History:
             "basis": self.routed.basis.text if self.routed.basis else "",
             "evidence": self.routed.basis and self.routed.basis.trust.to_json(),
             "outages": [*self.routed.outages],
+            "coverage": [period.to_json() for period in self.coverage],
             "causes": [cause.to_json() for cause in self.causes],
             **timeline_json(self.routed, self.causes, present.catalog.refs if present else ()),
         }
@@ -262,10 +266,13 @@ def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -
     """Check a period's causes against the latest valid snapshot, whose engine is `paths`."""
     # The messages are already counted, so only the doubts and the accepted failures are read.
     inquiry = Inquiry(context, known_dispositions=routed.counts)
-    account = replace(read_account(inquiry, counts=False), accepted=inquiry.accepted)
+    account = read_account(inquiry, counts=False)
+    guessed_harm = count_guessed_harm(inquiry, account.doubts)
+    account = replace(account, accepted=inquiry.accepted, guessed_harm=guessed_harm)
+    coverage = [period for period in inquiry.coverage if period.span.overlaps(inquiry.span)]
     accepted = _accepted_flows(inquiry)
     present = _read_present(context, routed, paths, accepted) if paths else None
-    return History(routed, present, _list_marked(routed, present, accepted), account)
+    return History(routed, present, _list_marked(routed, present, accepted), account, coverage)
 
 
 def _read_present(

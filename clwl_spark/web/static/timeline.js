@@ -1,5 +1,6 @@
 // Arrivals and failures over time, by cause, with the snapshots marked. In the explorer it selects the period.
 
+import { coverageKey, coverageLanes } from "./coverage.js";
 import { byId, fill, h, onSubmit, roving } from "./dom.js";
 import { doubtBands } from "./doubts.js";
 import { backlogLane } from "./outages.js";
@@ -165,7 +166,8 @@ function chart({ history, doubts }, now, pixels) {
   return section("Arrivals and failures", columns, history.bars,
     h(`div.frame${history.outages.length ? ".held" : ""}`, {}, doubtBands(doubts, scale), h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause),
       history.outages.length > 0 && backlogLane(history.outages, scale), h("p", {}, `Per ${length(scale.width)}`), axis(scale)),
-    roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), doubts.length > 0 && h("li", {}, h("i.fill.doubtful"), " doubtful period"), !SAVED && h("li.how", {}, "To select a period, drag or click the axis"))));
+    coverageLanes(history.coverage, scale),
+    roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), doubts.length > 0 && h("li", {}, h("i.fill.doubtful"), " doubtful period"), coverageKey(history.coverage), !SAVED && h("li.how", {}, "To select a period, drag or click the axis"))));
 }
 
 let drawn = [];
