@@ -25,6 +25,7 @@ from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.model import StoredCause
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
+from clwl_spark.pipeline.account.guesses import count_guessed_harm
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import FINDERS, read_account
@@ -358,6 +359,9 @@ def _account_of_puts(inquiry: Inquiry, puts: _CurrentPuts, ends: DispositionCoun
     doubts_since = min(puts.first, puts.last - DAY)
     doubt_period = context.lake.span or TimeSpan(from_epoch_micros(doubts_since))
     account = read_account(Inquiry(context.during(doubt_period)), counts=False).with_counts(ends)
+    if account.doubts and account.assessment.verdict == Verdict.HARM:
+        covered = Inquiry(context.during(TimeSpan(from_epoch_micros(puts.first))))
+        account = replace(account, guessed_harm=count_guessed_harm(covered, account.doubts))
     # The user has accepted no failures.
     if not inquiry.tolerance.values:
         return account

@@ -78,7 +78,7 @@ class Account:
 
     @property
     def assessment(self) -> Assessment:
-        """Whether the messages arrive. It is never OK with a doubt, a failed gate or no messages."""
+        """Whether the messages arrive. OK needs some messages, no doubt and no failed gate."""
         assessment = self._of_messages
         if not self.failed_gates:
             return assessment

@@ -30,8 +30,9 @@ def write_gate(sql, **options):
 def test_a_failure_in_the_repeated_hour_is_unknown_unless_it_fails_in_both(lake):
     for hour, put in ((0, "DISABLED"), (1, "ENABLED")):
         queue = {"qmgr": "A", "queue": "Q", "qtype": "QLOCAL", "cluster": "", "put": put}
+        queues = pd.DataFrame([queue, queue | {"queue": "OFF", "put": "DISABLED"}])
         start = datetime(2026, 10, 25, hour, tzinfo=UTC)
-        lake.ingest_frames({"queues": pd.DataFrame([queue])}, f"at{hour}", valid_from=start)
+        lake.ingest_frames({"queues": queues}, f"at{hour}", valid_from=start)
 
     def verdict(*names):
         rows = "".join(f"A,2026-10-25 02:30:00,{name}\n" for name in names)
@@ -39,7 +40,7 @@ def test_a_failure_in_the_repeated_hour_is_unknown_unless_it_fails_in_both(lake)
         options = {"feed": "puts", "period": "2026-10-25", "time_zone": "Europe/Paris"}
         return lake.daily(records="puts.csv", **options).verdict
 
-    assert [verdict("Q"), verdict("Q", "TYPO")] == ["unknown", "harm"]
+    assert [verdict("Q"), verdict("Q", "OFF")] == ["unknown", "harm"]
 
 
 def test_an_outage_that_one_of_two_undated_statuses_shows_is_unknown(lake):
@@ -73,8 +74,8 @@ def test_the_puts_of_a_quarantined_snapshot_are_unknown_until_it_is_valid(lake):
     job = lake.daily(dumps, write_puts(1), gates=gate, report="pages")
     assert (job.verdict, job.failed, job.progress["arrived"]) == ("unknown", True, 0)
     assert results_by_day(lake) == {(4, "arrived"): 20, (5, "unknown"): 20}
-    assert lake.ask("arrivals").to_json()["rows"][-1]["arrived"] in (0, 20)
-    assert lake.report("whole").to_json()["verdict"] == "unknown"
+    shares = lake.view("host_shares").where("put_date = '2026-05-05'")
+    assert shares.groupBy().sum("arrived", "failed").first() == (0, 0)
 
     write_gate("SELECT queue FROM queues WHERE NOT put_enabled", quarantine=False)
     assert lake.daily(dumps, gates=gate).verdict == "harm"

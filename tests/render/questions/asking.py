@@ -10,7 +10,7 @@ from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.render.questions.running import run_question
 from clwl_spark.render.questions.sql import Question, empty_table_sql
 from clwl_spark.spark.frames import NamedFrames
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, ROUTE_CANDIDATES, RUNS, TABLES
+from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, ROUTE_CANDIDATES, RUNS, SNAPSHOTS, TABLES
 from clwl_spark.tables.backlogs import HELD_MESSAGES, HELD_PATHS
 
 LATE = 5
@@ -36,13 +36,10 @@ def all_rows(named: NamedFrames, question: Question) -> list[dict[str, object]]:
 def required(table):
     """The table as others may write it: without the columns that are this package's own.
 
-    SQL names optional columns of seven tables, which the printed script adds if they are missing.
+    SQL names optional columns of eight tables, which the printed script adds if they are missing.
     """
-    own = (
-        ()
-        if table in (MESSAGES, OUTCOMES, HOPS, HELD_MESSAGES, HELD_PATHS, ROUTE_CANDIDATES, RUNS)
-        else [x for x in table.columns if x.optional]
-    )
+    named = (MESSAGES, OUTCOMES, HOPS, HELD_MESSAGES, HELD_PATHS, ROUTE_CANDIDATES, RUNS, SNAPSHOTS)
+    own = () if table in named else [x for x in table.columns if x.optional]
     return replace(table, columns=tuple(x for x in table.columns if x not in own))
 
 
