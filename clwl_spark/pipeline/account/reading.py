@@ -27,6 +27,7 @@ from clwl_spark.pipeline.account import (
     unfinished,
 )
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, ToleratedDoubt, by_urgency
+from clwl_spark.pipeline.account.guesses import count_guessed_harm
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.unplaced import unplaced_changes
@@ -135,7 +136,12 @@ def read_account(
     # If no message was counted, `dispositions` stays None, so that the verdict cannot be OK.
     if not inquiry.dispositions.totals:
         return account
-    return replace(account, dispositions=inquiry.dispositions, accepted=inquiry.accepted)
+    return replace(
+        account,
+        dispositions=inquiry.dispositions,
+        accepted=inquiry.accepted,
+        guessed_harm=count_guessed_harm(inquiry, account.doubts),
+    )
 
 
 def find_doubts(
