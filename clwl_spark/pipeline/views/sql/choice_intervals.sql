@@ -44,15 +44,18 @@ SELECT
   CASE WHEN c.is_delayed THEN n.messages ELSE 0 END AS delayed,
   CASE WHEN c.is_rerouted AND NOT c.is_bound THEN n.messages ELSE 0 END AS rerouted,
   CASE WHEN c.ends = 0 THEN n.messages ELSE 0 END AS forwarded,
-  n.messages * c.arrived AS arrived,
-  n.messages * c.waiting AS waiting,
-  n.messages * c.failed AS failed,
-  n.messages * round(c.ends - c.arrived - c.waiting - c.failed, 12) AS unknown,
+  n.known * c.arrived AS arrived,
+  n.known * c.waiting AS waiting,
+  n.known * c.failed AS failed,
+  n.known * round(c.ends - c.arrived - c.waiting - c.failed, 12) + (n.messages - n.known) * c.ends AS unknown,
   c.cause, c.detail, c.doubt, n.first_put, n.last_put
 FROM choice_paths AS c
 LEFT JOIN (
   SELECT
     path_id, put_time, put_date, messages, first_put, last_put,
-    put_time = min(put_time) OVER (PARTITION BY path_id) AS is_earliest
+    put_time = min(put_time) OVER (PARTITION BY path_id) AS is_earliest,
+    CASE WHEN q.since IS NULL THEN messages ELSE 0 END AS known
   FROM current_counts
+  -- The puts of a quarantined snapshot were routed with an older one, so their end is not known.
+  LEFT JOIN quarantined_periods AS q ON last_put >= q.since AND (q.until IS NULL OR last_put < q.until)
 ) AS n ON n.path_id = c.path_id AND c.happens
