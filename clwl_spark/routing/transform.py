@@ -27,6 +27,7 @@ from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.choice.bindings import BindingRules
 from clwl_spark.routing.choice.bucket import Bucket
 from clwl_spark.routing.choice.duplicates import IS_LOOKED_UP, RoutedKeys
+from clwl_spark.routing.choice.recent_puts import RECENT_PUTS, RecentPuts
 from clwl_spark.routing.links.transitions import Transitions
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.plans.classes import facts_for_other_sender
@@ -125,6 +126,7 @@ class BucketOptions:
         user_columns: the columns that go to those tasks without passing the walk.
         saves_days: whether to save the states at the end of each day, as a lake does.
         state_schema: the schema of a bucket's row in a stream's state store.
+        recent_puts: how many messages a stream's bucket keeps, to reject duplicates; 0 = none.
     """
 
     refs: Sequence[SnapshotRef]
@@ -142,6 +144,7 @@ class BucketOptions:
     user_columns: Sequence[str] = ()
     saves_days: bool = True
     state_schema: str = STATE_SCHEMA
+    recent_puts: int = 0
 
 
 class _InputRow(NamedTuple):
@@ -290,12 +293,15 @@ def _route_rows(
     if options.other_sender:
         senders.fill_missing_facts(options.other_sender)
 
-    earlier_keys = None
+    recent = RecentPuts(states.get(RECENT_PUTS, b""), options.recent_puts)
+    earlier_keys: RoutedKeys | RecentPuts | None = recent if options.recent_puts else None
     if options.rejects_duplicates:
         looked_up = dict.fromkeys(senders.looked_up, ())
         earlier_keys = RoutedKeys(looked_up, options.duplicates_by_id, is_joined=True)
     walker = partial(Walker, options.transitions) if options.transitions else None
     yield from bucket.route(senders.facts, earlier_keys, walker)
+    if recent.hashes:
+        states[RECENT_PUTS] = recent.hashes
 
     changed_states = ((qmgr, states[qmgr]) for qmgr in sorted(bucket.routed))
     for group in in_bounded_groups(changed_states):

@@ -175,7 +175,7 @@ def test_numbers_continue_from_the_state_and_pass_the_gates(topology):
 
 
 def puts(changes):
-    put = {"qmgr": "APP", "put_time": NOON, "object_name": "GROUPED"}
+    put = {"qmgr": "APP", "put_time": NOON, "object_name": "GROUPED", "operation": "MQPUT"}
     return pd.DataFrame([{**put, "put_seq": at, **x} for at, x in enumerate(changes)])
 
 
@@ -196,7 +196,9 @@ def test_an_unusable_value_gets_an_error_and_no_reason_code(topology):
         ({"group_id": "NULL"}, None),
         ({"group_id": "4.14E+47"}, "BAD_GROUP_ID"),
         ({"operation": "MQGET"}, "NOT_A_PUT"),
-        ({"operation": "GET", "scope": "retail"}, None),
+        ({"operation": "GET"}, "NOT_A_PUT"),
+        ({"operation": None}, "NOT_A_PUT"),
+        ({"scope": "retail"}, None),
     ]
     rows = cw.route(puts(x for x, _ in cases), topology, hops=0).orderBy("put_seq").collect()
     assert [(x.error, x.reason) for x in rows] == [(x, None if x else 0) for _, x in cases]

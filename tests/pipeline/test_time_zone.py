@@ -109,8 +109,8 @@ def test_later_calls_use_the_first_zone_for_dates_and_local_times(lake, tmp_path
     loaded = lake.load(file, feed="tokyo", period=period, time_zone="Asia/Tokyo")
     assert loaded.first == datetime.fromisoformat("2026-03-09T14:30Z")
     assert lake_zone(lake.tables).key == NEW_YORK
-    with pytest.raises(UsageError, match="time zone"):
-        lake.load_frame(hourly("2026-03-10").assign(put_time=pd.Timestamp("2026-03-10 09:00")))
+    lake.load_frame(hourly("2026-03-10").assign(put_time=pd.Timestamp("2026-03-10 09:00")))
+    assert lake.table("messages").where("put_time = '2026-03-10T13:00:00Z'").count() == 24
 
 
 def test_a_date_takes_no_puts_of_a_delivery_with_other_midnights(lake):

@@ -115,7 +115,7 @@ def test_pandas_and_spark_dataframes_with_the_same_rows_are_loaded_once(context,
         {
             "qmgr": pd.Categorical(["APP", "APP"]),
             "put_seq": [1.0, 2.0],
-            "put_time": pd.Timestamp("2026-01-01T12:00:00"),
+            "put_time": pd.Timestamp("2026-01-01T12:00:00Z"),
             "object_name": "ORDERS",
             "open_id": float("nan"),
             "payload": [{}, 3],
@@ -133,9 +133,9 @@ def test_messages_that_cannot_be_stored_are_not_loaded(context, spark):
     with pytest.raises(MissingColumnsError, match="put_time"):
         load_frame(context.lake, frame.drop("put_time"))
     bad_time = F.when(F.col("put_seq") == 2, "noon").otherwise(F.col("put_time"))
-    with pytest.raises(InputError, match=r"put_seq=2 .*put_time"):
-        load_frame(context.lake, frame.withColumn("put_time", bad_time))
-    assert not context.lake.exists("messages")
+    loaded = load_frame(context.lake, frame.withColumn("put_time", bad_time))
+    assert [reject.line for reject in loaded.rejects] == [2]
+    assert put_seqs(context.lake.read("messages")) == [1]
 
 
 def test_rows_with_the_lakes_arrow_schema_can_be_appended_by_delta_rs(context):

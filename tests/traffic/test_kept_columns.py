@@ -19,7 +19,6 @@ import clwl_spark as cw
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.traffic.dataframes.fingerprint import with_kept_values
 from clwl_spark.traffic.kept.by_arrow import KeptFields
-from clwl_spark.traffic.kept.by_spark import accept_with_kept_values
 from clwl_spark.traffic.kept.columns import KeptColumn, common_type, parse_keep_columns
 from clwl_spark.traffic.tabular.file_table import FileTable
 
@@ -217,11 +216,10 @@ def test_repeated_rows_and_retries_are_recognized_after_a_type_widens(spark, tmp
 
 
 @pytest.mark.full
-def test_python_objects_of_mixed_types_are_kept_as_text(spark):
-    frame = puts(1, 3).to_pandas().assign(own=[1, "two", None])
-    kept = accept_with_kept_values(spark, frame, {}, [KeptColumn("own", "own")])
-    assert kept.types == {"own": "string"}
-    assert [row.kept_values for row in kept.rows.collect()] == [
+def test_python_objects_of_mixed_types_are_kept_as_text(spark, tmp_path):
+    lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
+    lake.load_frame(puts(1, 3).to_pandas().assign(own=[1, "two", None]), keep_columns="own")
+    assert [row.kept_values for row in lake.table("messages").orderBy("put_time").collect()] == [
         '{"own":"1"}',
         '{"own":"two"}',
         None,
@@ -410,12 +408,9 @@ def test_a_batch_that_lacks_a_kept_column_is_not_taken_for_a_repeat(spark, tmp_p
 
 @pytest.mark.full
 @pytest.mark.slow
-def test_the_jobs_time_zone_rejects_only_a_dataframe_without_offsets(spark, scripts, tmp_path):
+def test_the_jobs_time_zone_applies_to_a_dataframes_times_without_offsets(spark, scripts, tmp_path):
     lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
-    names = ["qmgr", "put_time", "object_name"]
-    local = spark.createDataFrame([("APP", "2026-03-02T12:00:00", "IN")], names)
-    with pytest.raises(cw.UsageError, match="time zone"):
-        lake.daily(scripts, local, time_zone="Europe/Paris")
-    zoned = spark.createDataFrame([("APP", "2026-03-02T13:00:00+01:00", "IN")], names)
-    lake.daily(scripts, zoned, time_zone="Europe/Paris")
-    assert lake.table("messages").where("put_time = '2026-03-02T12:00:00Z'").count() == 1
+    rows = [("APP", "2026-03-02T13:00:00", "IN"), ("APP", "2026-03-02T14:00:00+02:00", "IN")]
+    frame = spark.createDataFrame(rows, ["qmgr", "put_time", "object_name"])
+    lake.daily(scripts, frame, time_zone="Europe/Paris")
+    assert lake.table("messages").where("put_time = '2026-03-02T12:00:00Z'").count() == 2

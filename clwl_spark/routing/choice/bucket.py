@@ -26,6 +26,7 @@ from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.choice.bindings import BindingRules, Bindings, BoundTo
 from clwl_spark.routing.choice.duplicates import DuplicateFilter, RoutedKeys
 from clwl_spark.routing.choice.message_exit import ExitInput, MessageExit, load_message_exit
+from clwl_spark.routing.choice.recent_puts import RecentFilter, RecentPuts
 from clwl_spark.routing.choice.recorded import RecordReader
 from clwl_spark.routing.choice.sender import Sender
 from clwl_spark.routing.plans.bucket_plans import read_facts, snapshot_schedule
@@ -158,7 +159,7 @@ class Bucket:
     def route(
         self,
         facts: Mapping[str, str | Mapping[str, Any]],
-        earlier: RoutedKeys | None = None,
+        earlier: RoutedKeys | RecentPuts | None = None,
         walker: "Callable[[BucketInput], BucketBatch] | None" = None,
     ) -> Iterator[RoutedBlock]:
         """Route the stored blocks, yield the results, and update the senders' routing states.
@@ -256,10 +257,13 @@ class BucketBatch:
         """By block, the messages that were put ON_OPEN without an open_id."""
         self.chosen: dict[str, pa.Table] = {}
 
-    def reject_duplicates(self, earlier: RoutedKeys) -> None:
+    def reject_duplicates(self, earlier: RoutedKeys | RecentPuts) -> None:
         """Turn on the rejection of duplicate messages, given the keys of earlier batches."""
         highest = [self._states[qmgr].highest_put_seq for qmgr in self._plans.qmgrs]
-        self._duplicates = DuplicateFilter(self._plans.qmgrs, highest, earlier)
+        if isinstance(earlier, RecentPuts):
+            self._duplicates = RecentFilter(self._plans.qmgrs, highest, earlier)
+        else:
+            self._duplicates = DuplicateFilter(self._plans.qmgrs, highest, earlier)
 
     def route(self, spool: Spool) -> Iterator[RoutedBlock]:
         """Route a batch's messages. Yield the routed blocks, and then the balancing history."""

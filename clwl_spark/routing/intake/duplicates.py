@@ -1,19 +1,22 @@
 """Reject the duplicates in a user's batch, before it is routed.
 
-A lake finds its duplicates while it routes: see `routing.choice.duplicates`.
+A lake and a stream find their duplicates while they route: see `routing.choice.duplicates` and
+`routing.choice.recent_puts`.
 """
 
 from typing import Final
 
-from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.planning.plans import plan_id
+from clwl_spark.routing.choice.recent_puts import OPENED_PARTS
+from clwl_spark.routing.intake.entrance import has_id
 from clwl_spark.routing.intake.messages import bind_code, opened_column
 from clwl_spark.routing.intake.user_frame import tie_breakers
 from clwl_spark.routing.links.hops import empty_bytes
-from clwl_spark.routing.transport.blocks import OPENED
+from clwl_spark.routing.transport.blocks import OPENED, REPEAT_KEY
 from clwl_spark.tables import columns as c
 
 _ID_OR_EMPTY: Final = "own_id"
@@ -46,11 +49,16 @@ def mark_duplicates(
 
     is_duplicate = was_routed | is_repeated
     if by_id:
-        is_duplicate &= _has_id()
+        is_duplicate &= has_id(F.col(_ID_OR_EMPTY))
     duplicate = F.when(is_duplicate, RejectError.DUPLICATE.value)
     return rows.withColumn(c.ERROR, F.coalesce(c.ERROR, duplicate))
 
 
-def _has_id() -> Column:
-    """MQMI_NONE is all zero bytes, and exports also write it as blanks."""
-    return ~F.hex(_ID_OR_EMPTY).rlike("^(00|20)*$")
+def with_repeat_keys(messages: DataFrame) -> DataFrame:
+    """Add the columns by which a stream's bucket detects and rejects duplicates."""
+    # Checkpoints store these hashes, so their columns must not change.
+    key = F.xxhash64(c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, opened_column(by_id=True))
+    names = (F.coalesce(name, F.lit("")) for name in OPENED_PARTS)
+    return messages.withColumns(
+        {REPEAT_KEY: F.when(has_id(F.col(c.MESSAGE_ID)), key), OPENED: F.concat_ws("@", *names)}
+    )

@@ -44,6 +44,8 @@ WAS_ROUTED: Final = "was_routed"
 """Whether an earlier batch routed a message with the same key."""
 OPENED: Final = "opened_names"
 """A put's object name and object queue manager as one value, for the duplicate check."""
+REPEAT_KEY: Final = "repeat_key"
+"""In a stream, a hash that a message shares with its duplicates; null if it has no ID."""
 
 BIND_CODES: Final = {"AS_Q_DEF": 0, "ON_OPEN": 1, "NOT_FIXED": 2, "ON_GROUP": 3}
 """The codes of MQOO_BIND options in blocks."""

@@ -23,6 +23,7 @@ from clwl_spark.routing.transport.blocks import (
     DOCUMENT,
     FOR_COUNTS,
     OPENED,
+    REPEAT_KEY,
     SPLIT_ROW,
     WAS_ROUTED,
     BlockForm,
@@ -274,7 +275,8 @@ class Payloads:
     def carried_names(self, block: int) -> list[str]:
         """List the columns that travel with a block's messages, other than IDs and bookkeeping."""
         names = pa.ipc.open_stream(self.spool.payload(block)).schema.names
-        internal = (c.MESSAGE_ID, SPLIT_ROW, DOCUMENT, WAS_ROUTED, OPENED, *FOR_COUNTS.values())
+        for_duplicates = (DOCUMENT, WAS_ROUTED, OPENED, REPEAT_KEY)
+        internal = (c.MESSAGE_ID, SPLIT_ROW, *for_duplicates, *FOR_COUNTS.values())
         return [name for name in names if name not in internal]
 
     def lookup_message_ids(self, window: Window) -> pa.Array:

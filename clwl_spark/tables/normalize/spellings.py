@@ -95,7 +95,8 @@ OTHER_VERBS: Final = (
     "STAT|CALLBACK|CRTMH|DLTMH|DLTMP|BUFMH|MHBUF|XA[A-Z]+"
 )
 PUT1: Final = _spelled("(?:MQ(?:XF)?_)?PUT1(?:[(][)])?")
-OTHER_CALL: Final = _spelled(f"MQ(?:XF)?_(?:{OTHER_VERBS})(?:[(][)])?")
+UNKNOWN_CALL: Final = "MQXF_UNKNOWN"
+OTHER_CALL: Final = _spelled(f"MQ(?:XF)?_(?:{OTHER_VERBS}|UNKNOWN)(?:[(][)])?")
 """The prefix is required, because a user's own column of this name may have HTTP methods."""
 OF_PUT1: Final[Mapping[str, str | None]] = {c.BIND: Bind.NOT_FIXED.value, c.OPEN_ID: None}
 """An MQPUT1 has no handle and ignores DEFBIND."""

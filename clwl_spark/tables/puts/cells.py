@@ -55,6 +55,7 @@ _NAME_RULE: Final = f"is not a valid MQ name (up to {NAME_LENGTH} letters, digit
 _NO_HANDLE: Final = pa.array([0, -1])
 """MQHO_NONE and MQHO_UNUSABLE_HOBJ."""
 _MAX_QUOTED: Final = 80
+NO_ZONE: Final = "has no time zone: use --time-zone or the setting time_zone"
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +99,7 @@ class ConvertedRows:
         remarks: by a key that is the same for the same kind of remark.
         other_calls: the rows that record a call other than a put. They are not usable.
         closes: those of them that record an MQCLOSE.
+        unreadable: by column, the rows whose value in it is invalid.
         later_times: for a local time that occurs twice, its second occurrence; otherwise null.
     """
 
@@ -107,6 +109,7 @@ class ConvertedRows:
     remarks: dict[str, Remark] = field(default_factory=dict)
     other_calls: Mask | None = None
     closes: Mask | None = None
+    unreadable: dict[str, pa.Array] = field(default_factory=dict)
     later_times: pa.Array | None = None
 
     def reject(self, where: pa.Array, why: str | Callable[[int], str]) -> None:
@@ -143,6 +146,19 @@ def convert_to_messages(
     Raises:
         DateOrderError: the order of day and month is ambiguous.
     """
+    columns, result = convert_fields(rows, fields, options, clock)
+    # This trims names, unifies the spelling of options and splits JMS URIs into their names. It
+    # also makes an MQPUT1 NOT_FIXED, and clears its open_id.
+    columns = normalize(columns)
+    _reject_unroutable(columns, result)
+    result.rows = pa.table(columns, schema=_SCHEMA)
+    return result
+
+
+def convert_fields(
+    rows: pa.Table, fields: Mapping[str, str], options: ReadOptions, clock: TimestampReader | None
+) -> tuple[dict[str, pa.Array], ConvertedRows]:
+    """Parse some fields, and return the typed columns of `messages` with what was found."""
     cells = {name: decode_cells(rows[field].combine_chunks()) for name, field in fields.items()}
     result = ConvertedRows(_SCHEMA.empty_table(), usable=np.ones(rows.num_rows, dtype=np.bool_))
     columns = {column.name: pa.nulls(rows.num_rows, column.type) for column in _SCHEMA}
@@ -160,13 +176,7 @@ def convert_to_messages(
     columns |= _parse_destinations(texts, columns[c.OBJECT_TYPE], result)
     qmgrs = _clean_names(texts[c.QMGR])
     columns[c.QMGR] = qmgrs.fill_null(options.observer) if options.observer else qmgrs
-
-    # This trims names, unifies the spelling of options and splits JMS URIs into their names. It
-    # also makes an MQPUT1 NOT_FIXED, and clears its open_id.
-    columns = normalize(columns)
-    _reject_unroutable(columns, result)
-    result.rows = pa.table(columns, schema=_SCHEMA)
-    return result
+    return columns, result
 
 
 def _convert_independent_columns(
@@ -246,6 +256,7 @@ def _keep_puts(operations: pa.Array, result: ConvertedRows) -> pa.Array:
     """
     texts = cells_as_text(operations).fill_null("")
     calls, _ = convert_distinct(texts, values.parse_mqi_call, pa.string())
+    result.unreadable[OPERATION] = calls.is_null()
     result.reject(
         calls.is_null(),
         lambda row: (
@@ -278,7 +289,8 @@ def convert_column(name: str, cells: pa.Array) -> tuple[pa.Array, pa.Array]:
 
     # The other columns are integers. Arrow's cast is fast, but takes only plain digits.
     try:
-        numbers = cells if pa.types.is_integer(cells.type) else cells_as_text(cells)
+        is_number = pa.types.is_integer(cells.type) or pa.types.is_float64(cells.type)
+        numbers = cells if is_number else cells_as_text(cells)
         return numbers.cast(arrow_type), none_invalid
     except pa.ArrowInvalid:
         parse = partial(values.parse_integer, arrow_type.bit_width)
@@ -299,8 +311,9 @@ def _convert_and_check(name: str, cells: pa.Array, result: ConvertedRows) -> pa.
         # it also tests whether a field is an ID, and then every text field would pass.
         column, is_invalid = with_own_identifiers(column, is_invalid, clean_cells(texts))
 
-    def why(row: int) -> str:
+    result.unreadable[name] = is_invalid
 
+    def why(row: int) -> str:
         return f"{name} {_quote(texts, row)} {_explain_invalid_value(name, texts[row].as_py())}"
 
     if name in _NOT_FOR_ROUTING:
@@ -363,15 +376,16 @@ def _reject_unread_times(
     texts = clean_cells(cells_as_text(times))
     if dates is not None:
         texts = pc.binary_join_element_wise(cells_as_text(dates).fill_null(""), texts, " ")
+    result.unreadable[c.PUT_TIME] = pc.and_(is_unread, texts.is_valid())
     if not clock.zone:
         # A time that can be read once it has a zone lacks only that.
         in_utc = replace(clock, zone=ZoneInfo("UTC")).read(times, dates)
         result.reject(
             pc.and_(is_unread, in_utc.is_valid()),
-            lambda row: f"put_time {_quote(texts, row)} has no time zone: use --time-zone",
+            lambda row: f"put_time {_quote(texts, row)} {NO_ZONE}",
         )
     result.reject(
-        pc.and_(is_unread, texts.is_valid()),
+        result.unreadable[c.PUT_TIME],
         lambda row: (
             f"put_time {_quote(texts, row)} is not a recognized timestamp: write it like "
             "2026-09-14T08:00:00Z, or use --time-format"

@@ -16,9 +16,8 @@ from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.errors import PySparkTypeError
 
-from clwl_spark.tables.declare import from_arrow_schema
+from clwl_spark.spark.user_frames import spark_type_name
 from clwl_spark.tables.puts.values import (
     cells_as_text,
     cells_matching,
@@ -54,8 +53,6 @@ _ARROW_TYPES: Final[Mapping[str, pa.DataType]] = {
     "date": pa.date32(),
     "timestamp": pa.timestamp("us", "UTC"),
 }
-_SIGNED: Final = {8: "smallint", 16: "int", 32: "bigint", 64: "decimal(20,0)"}
-"""Spark has no unsigned integers. These hold one of so many bits."""
 _NEEDS_ESCAPE: Final = r'["\\\x00-\x1f]'
 _NOT_JUST_A_NUMBER: Final = r"^[+-]?0\d|^0[xX]"
 """As a number, an ID such as 007 would lose its zeros."""
@@ -134,27 +131,7 @@ def _type_of_cells(cells: pa.ChunkedArray) -> str:
         extremes = pc.min_max(cells).as_py().values()
         if any(re.match(LONG_NUMBER, str(number)) for number in extremes):
             return LONG_BIGINT
-    return kept_type(_spark_type(cells.type))
-
-
-def _spark_type(kind: pa.DataType) -> str:
-    """Return the name of the Spark type that holds an Arrow type, or else Arrow's own name."""
-    if pa.types.is_dictionary(kind):
-        kind = kind.value_type
-    if is_bytes(kind):
-        return "binary"
-    if kind == pa.string_view():
-        return STRING
-    # Spark has no unsigned integers, so a wider signed type is used.
-    if pa.types.is_unsigned_integer(kind):
-        return _SIGNED[kind.bit_width]
-    if pa.types.is_date(kind):
-        return "date"
-    try:
-        schema = from_arrow_schema(pa.schema([("cells", kind)]))
-    except PySparkTypeError:
-        return str(kind)
-    return schema["cells"].dataType.simpleString()
+    return kept_type(spark_type_name(cells.type))
 
 
 def _can_cast(texts: pa.Array, type_: str) -> bool:

@@ -20,23 +20,24 @@ from typing import Any, Final
 
 import pyarrow as pa
 from pyspark.errors import PySparkException, PythonException
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, InputError, UsageError
 from clwl_spark.pipeline.ledger.intake.stream import ANY_AGE
-from clwl_spark.spark.conf import capabilities, with_settings
+from clwl_spark.spark.conf import ONE_JOB_ROWS, capabilities, tuned_for, with_settings
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.spark.user_frames import quoted_column, timestamp_examples
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.loading import LINE
 from clwl_spark.tables.puts.mapping import COLUMNS, COUNT, PUT_DATE
-from clwl_spark.tables.puts.timestamps import NUMERIC_DATE
 from clwl_spark.text import limits
 from clwl_spark.traffic.kept.by_arrow import KeptFields
+from clwl_spark.traffic.kept.by_spark import long_number_types
 from clwl_spark.traffic.loaded.ledger import LoadedContents, NewPart
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.read.closed_handles import (
@@ -57,7 +58,6 @@ from clwl_spark.traffic.tabular.own_values import QUOTED_VALUE
 SAMPLE_ROWS: Final = 1_000
 _READING: Final = {**ANY_AGE, "spark.sql.files.ignoreMissingFiles": "false"}
 """An old version is read for as long as it has its files, and never in part."""
-_MAX_SPELLINGS: Final = 100_000
 _PARTITION_SHIFT: Final = 33
 """`monotonically_increasing_id` has the partition above these bits, and the row within them."""
 _REJECT: Final = "reject"
@@ -73,8 +73,14 @@ _SCHEMA: Final = pa.schema(
 """A row is a put, a rejected row as JSON, or a partition's totals as JSON."""
 
 
-def add_frame_puts(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
+def add_frame_puts(
+    file: LoadFile, rows: DataFrame, options: FileOptions, *, has_versions: bool = True
+) -> None:
     """Convert a user's DataFrame to rows of `messages`, and attach them to the input `file`.
+
+    Args:
+        has_versions: its kept values are compared as text with those of other versions. Spark
+            spells some numbers and times differently, so it must not write them then.
 
     Raises:
         UnreadableFileError: none of it can be used.
@@ -101,34 +107,22 @@ def add_frame_puts(file: LoadFile, rows: DataFrame, options: FileOptions) -> Non
     used_fields = [name for name in rows.columns if name in wanted]
     file.fields = fields
     file.unused = [name for name in filled_fields if name not in used_fields]
-    file.kept_types = kept.types
-    rows = rows.select(*map(_quoted_column, used_fields))
-    sample = pa.concat_tables([sample.select(used_fields), *_timestamp_examples(rows, fields)])
+    file.kept_types = kept.types | long_number_types(rows, kept.fields)
+    rows = rows.select(*map(quoted_column, used_fields))
+    sample = sample.select(used_fields)
 
-    if kept.fields:
-        # Unmap all other columns with ''. The executors could otherwise map a kept field to one of
-        # them because of its name, although the driver did not.
-        fields = dict.fromkeys(COLUMNS, "") | fields
-    _add_mapped_puts(
-        file, rows, sample, replace(options, fields=fields), has_kept_fields=bool(kept.fields)
-    )
+    # The rows may need no conversion at all.
+    if not (kept.fields and has_versions):
+        tidy = tidy_puts(file, rows, sample, replace(options, fields=fields), kept.fields)
+        if tidy is not None:
+            file.frames[MESSAGES.name] = tidy
+            return
 
-
-def _add_mapped_puts(
-    file: LoadFile,
-    rows: DataFrame,
-    sample: pa.Table,
-    options: FileOptions,
-    *,
-    has_kept_fields: bool,
-) -> None:
-    """Convert rows on the executors, as `options.fields` maps them, and add them to `file`."""
-    # Without kept fields, the rows may need no conversion at all.
-    tidy = None if has_kept_fields else tidy_puts(file, rows, sample, options)
-    if tidy is not None:
-        file.frames[MESSAGES.name] = tidy
-        return
-
+    time_fields = [fields[column] for column in (c.PUT_TIME, PUT_DATE) if column in fields]
+    sample = pa.concat_tables([sample, *timestamp_examples(rows, sample, time_fields)])
+    # Unmap all other columns with ''. The executors could otherwise map a kept field to one of them
+    # because of its name, although the driver did not.
+    options = replace(options, fields=dict.fromkeys(COLUMNS, "") | fields)
     converter = _Converter(file.name, file.part, sample, options)
     # The added ID orders the rows, and gives the rejects their row numbers.
     numbered = rows.select("*", F.monotonically_increasing_id())
@@ -144,7 +138,7 @@ def _with_values_of_each(sample: pa.Table, rows: DataFrame, fields: Sequence[str
     """
     for name in fields:
         if sample[name].null_count == sample.num_rows:
-            more = rows.where(_quoted_column(name).isNotNull()).limit(SAMPLE_ROWS)
+            more = rows.where(quoted_column(name).isNotNull()).limit(SAMPLE_ROWS)
             sample = pa.concat_tables([sample, to_arrow(more)])
     return sample
 
@@ -156,35 +150,10 @@ def _fields_with_values(rows: DataFrame, sample: pa.Table) -> list[str]:
     """
     empty_fields = [name for name in rows.columns if sample[name].null_count == sample.num_rows]
     if empty_fields:
-        (counts,) = rows.agg(*(F.count(_quoted_column(name)) for name in empty_fields)).collect()
+        with tuned_for(rows.sparkSession, ONE_JOB_ROWS):
+            (counts,) = rows.agg(*(F.count(quoted_column(name)) for name in empty_fields)).collect()
         empty_fields = [name for name, count in zip(empty_fields, counts, strict=True) if not count]
     return [name for name in rows.columns if name not in empty_fields]
-
-
-def _quoted_column(name: str) -> Column:
-    """Refer to a column whose name may contain dots or backticks."""
-    return F.col(f"`{name.replace('`', '``')}`")
-
-
-def _timestamp_examples(rows: DataFrame, fields: Mapping[str, str]) -> Iterator[pa.Table]:
-    """Yield sample rows that show every way in which a DataFrame writes its times.
-
-    There is one row for each combination of a numeric date, such as 03/04/2026, and a layout. The
-    layout is the text with each digit replaced by 0, such as 00/00/0000 00:00.
-    """
-    types = dict(rows.dtypes)
-    time_fields = [fields[column] for column in (c.PUT_TIME, PUT_DATE) if column in fields]
-    for name in time_fields:
-        # A field with a type of its own has no spellings.
-        if types[name].startswith(("timestamp", "date")):
-            continue
-        text = _quoted_column(name).cast("string")
-        # Java does not read Python's syntax for a named group.
-        date = F.regexp_extract(text, NUMERIC_DATE.replace("?P<date>", ""), 1)
-        layout = F.regexp_replace(text, r"\d", "0")
-        first_row = F.first(F.struct("*")).alias("row")
-        examples = rows.groupBy(date, layout).agg(first_row).select("row.*")
-        yield to_arrow(examples.limit(_MAX_SPELLINGS))
 
 
 @dataclass

@@ -17,7 +17,8 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.spark.conf import in_few_tasks
+from clwl_spark.spark.conf import ONE_JOB_ROWS, in_few_tasks, tuned_for
+from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.user_frames import quoted_column
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -26,20 +27,29 @@ from clwl_spark.tables.normalize.by_spark import normalize
 from clwl_spark.tables.portable import nullif
 from clwl_spark.tables.puts.cells import is_handle_field
 from clwl_spark.tables.require import cast_to_table
+from clwl_spark.tables.routing import KEPT_VALUES
+from clwl_spark.traffic.kept.by_spark import kept_values
+from clwl_spark.traffic.kept.columns import INTEGERS, KeptColumn
 from clwl_spark.traffic.loaded.ledger import NewPart
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile
 from clwl_spark.traffic.read.put_tables import add_table_puts
 from clwl_spark.traffic.tabular.file_table import FileTable, UnreadableFileError
 
 _TYPES: Final = {column.name: column.type for column in MESSAGES.columns}
+_DRIVER_ROWS: Final = 20_000
 
 
 def tidy_puts(
-    file: LoadFile, rows: DataFrame, sample: pa.Table, options: FileOptions
+    file: LoadFile,
+    rows: DataFrame,
+    sample: pa.Table,
+    options: FileOptions,
+    kept: Mapping[KeptColumn, str],
 ) -> CountedFrame | None:
     """Return the rows with the columns of `messages` and LINE; None if any needs converting.
 
-    `options.fields` is the whole mapping, and `sample` has some of the rows.
+    `options.fields` is the whole mapping, and `sample` has some of the rows. `kept` has the field
+    of each kept column.
     """
     fields = options.fields
     # Only the converter leaves out rows by time: those outside --since and --until, and those that
@@ -50,41 +60,57 @@ def tidy_puts(
 
     # Any bytes are a valid ID, so the binary columns need no check.
     checked = {column: field for column, field in fields.items() if _TYPES[column] != "binary"}
-    check = _Check(file.name, file.part, replace(options, fields=checked))
+    check = _Check(file.name, file.part, replace(options, fields=checked, kept=()))
     # The sample rules out most untidy tables without a Spark job.
     if not check.is_unchanged(sample):
         return None
-    extremes = _extreme_rows(rows, checked)
-    with in_few_tasks(rows.sparkSession):
-        results = extremes.mapInArrow(check, "is_unchanged boolean, puts bigint").collect()
-    if not all(result.is_unchanged for result in results):
-        return None
-
-    return CountedFrame(_as_messages(rows, fields), sum(result.puts for result in results))
+    puts = _count_unchanged(_extreme_rows(rows, checked), check)
+    return None if puts is None else CountedFrame(_as_messages(rows, fields, kept), puts)
 
 
-def _as_messages(rows: DataFrame, fields: Mapping[str, str]) -> DataFrame:
+def _count_unchanged(extremes: DataFrame, check: "_Check") -> int | None:
+    """Return the number of puts that `_extreme_rows` stand for; None if the check changes any."""
+    spark = extremes.sparkSession
+    # Checking a few rows here is much cheaper than starting Python on the executors.
+    with tuned_for(spark, ONE_JOB_ROWS):
+        first_rows = to_arrow(extremes.limit(_DRIVER_ROWS))
+    if first_rows.num_rows < _DRIVER_ROWS:
+        results = pa.Table.from_batches(check(first_rows.to_batches()))
+    else:
+        with in_few_tasks(spark):
+            results = to_arrow(extremes.mapInArrow(check, "is_unchanged boolean, puts bigint"))
+    return pc.sum(results["puts"]).as_py() if pc.all(results["is_unchanged"]).as_py() else None
+
+
+def _as_messages(
+    rows: DataFrame, fields: Mapping[str, str], kept: Mapping[KeptColumn, str]
+) -> DataFrame:
     """Give tidy rows the columns of `messages`, with blank text as null, and LINE."""
     # put_seq stays null unless a field supplies it.
     columns = {c.PUT_SEQ: F.lit(None).cast(_TYPES[c.PUT_SEQ])}
+    if kept:
+        columns[KEPT_VALUES] = kept_values(rows, kept)
     for column, field in fields.items():
-        cells = quoted_column(field)
+        cells = quoted_column(field).cast(_TYPES[column])
         columns[column] = nullif(cells, F.lit("")) if _TYPES[column] == "string" else cells
     named = rows.select(*(cells.alias(column) for column, cells in columns.items()))
     typed = cast_to_table(named, MESSAGES)
     # Only group_id is normalized: it is binary, and so was not checked with the converter.
-    return normalize(typed, {c.GROUP_ID}).withColumn(LINE, F.monotonically_increasing_id())
+    if c.GROUP_ID in fields:
+        typed = normalize(typed, {c.GROUP_ID})
+    return typed.withColumn(LINE, F.monotonically_increasing_id())
 
 
 def _has_stored_types(rows: DataFrame, fields: Mapping[str, str]) -> bool:
-    """Return whether every field is mapped, and already has the type of its column.
+    """Return whether every field already has the type of its column, apart from integers' width.
 
     A field of object handles does not qualify, because the converter turns some handles into null.
     """
     types = dict(rows.dtypes)
-    if types.keys() != set(fields.values()):
-        return False
-    has_types = all(_TYPES.get(column) == types[field] for column, field in fields.items())
+    has_types = all(
+        _TYPES.get(column) == types[field] or {_TYPES.get(column), types[field]} <= {*INTEGERS}
+        for column, field in fields.items()
+    )
     return has_types and not is_handle_field(fields.get(c.OPEN_ID, ""))
 
 

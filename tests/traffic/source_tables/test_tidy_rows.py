@@ -59,7 +59,7 @@ def loaded(spark, change, renamed=None):
     rows = pa.Table.from_pylist(puts, SCHEMA).rename_columns(renamed or {})
     options = FileOptions(fields=dict(zip(SCHEMA.names, rows.column_names, strict=True)))
     file = LoadFile("source", NewPart(0, "content"), 0)
-    tidy = tidy_puts(file, frame_from_arrow(spark, rows), rows[:2], options)
+    tidy = tidy_puts(file, frame_from_arrow(spark, rows), rows[:2], options, {})
     add_table_puts(file, FileTable(rows), options)
     return tidy, file.rows[MESSAGES.name]
 

@@ -1,0 +1,110 @@
+"""Reject the duplicates of a stream, which cannot look up what it has routed before.
+
+Each message with an ID brings a hash of what makes it a duplicate (REPEAT_KEY). A bucket keeps the
+hashes of its latest messages in Spark's state, next to its senders' states. A checkpoint without
+them continues with none.
+"""
+
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from numpy.typing import NDArray
+
+from clwl_spark.mq.vocabulary import RejectError
+from clwl_spark.routing.choice.duplicates import DuplicateFilter
+from clwl_spark.routing.results.output import RoutedBlock
+from clwl_spark.routing.transport.blocks import (
+    KIND_REJECTS,
+    OPENED,
+    REJECT,
+    REPEAT_KEY,
+    from_ipc,
+    to_ipc,
+)
+from clwl_spark.routing.transport.window import Payloads, Window, has_tied_neighbour
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import from_epoch_micros
+
+RECENT_PUTS: Final = "\0recent puts"
+"""The name of the hashes among a bucket's states. No queue manager can have it."""
+OPENED_PARTS: Final = (c.OBJECT_TYPE, c.OBJECT_QMGR, c.OBJECT_NAME)
+"""A stream's OPENED has these, joined by @. Only a topic string can contain that, so it is last."""
+_HASH: Final = "<i8"
+
+
+@dataclass
+class RecentPuts:
+    """The hashes of a bucket's latest messages that have an ID, oldest first."""
+
+    hashes: bytes
+    limit: int
+
+    def has(self, hashes: NDArray[np.int64]) -> NDArray[np.bool_]:
+        """Return whether each hash is among them."""
+        known = pa.array(np.frombuffer(self.hashes, _HASH))
+        # The set is built from the new hashes, which are usually few.
+        found = known.filter(pc.is_in(known, pa.array(hashes)))
+        return np.isin(hashes, found.to_numpy())
+
+    def add(self, hashes: NDArray[np.int64]) -> None:
+        """Append some hashes, and forget the oldest beyond the limit."""
+        kept_bytes = self.limit * np.dtype(_HASH).itemsize
+        self.hashes = (self.hashes + hashes.astype(_HASH).tobytes())[-kept_bytes:]
+
+
+class RecentFilter(DuplicateFilter):
+    """Removes the messages that repeat one of their micro-batch, or one of the `RecentPuts`."""
+
+    def __init__(self, qmgrs: Sequence[str], highest: Sequence[int], recent: RecentPuts) -> None:
+        super().__init__(qmgrs, highest, earlier=None)
+        self._recent = recent
+
+    def remove_from(self, window: Window, payloads: Payloads) -> Window:
+        """Return sorted messages without the duplicates, which are rejected."""
+        keys = payloads.lookup_columns(window, [c.MESSAGE_ID, REPEAT_KEY])[REPEAT_KEY]
+        has_id = keys.is_valid().to_numpy()
+        hashes = keys.fill_null(0).to_numpy()
+
+        tied = np.flatnonzero(has_id & has_tied_neighbour(window))
+        _, firsts = np.unique(hashes[tied], return_index=True)
+        is_duplicate = np.zeros(len(hashes), np.bool_)
+        is_duplicate[np.delete(tied, firsts)] = True
+        is_late = has_id & (window.put_seq <= self._highest[window.sender])
+        is_duplicate[is_late] |= self._recent.has(hashes[is_late])
+
+        self._recent.add(hashes[has_id & ~is_duplicate])
+        duplicates = window.taken(is_duplicate)
+        for block in np.unique(duplicates.block).tolist():
+            self._reject_from(block, duplicates.taken(duplicates.block == block), payloads)
+        return window.taken(~is_duplicate)
+
+    def _reject_from(self, block: int, duplicates: Window, payloads: Payloads) -> None:
+        """Reject some messages of one block, with the columns that they carry."""
+        carried = from_ipc(payloads.spool.payload(block)).take(pa.array(duplicates.row))
+        puts = zip(
+            self._qmgrs.take(pa.array(duplicates.sender)).to_pylist(),
+            duplicates.put_seq.tolist(),
+            duplicates.put_time.tolist(),
+            carried[OPENED].to_pylist(),
+            strict=True,
+        )
+        rejects = carried.append_column(REJECT, pa.array([_document(*put) for put in puts]))
+        self.rows[block] += len(rejects)
+        self._pending.append(RoutedBlock(KIND_REJECTS, len(rejects), payload=to_ipc(rejects)))
+
+
+def _document(qmgr: str, put_seq: int, put_time: int, opened: str) -> str:
+    """Return a duplicate's REJECT."""
+    put = {
+        c.QMGR: qmgr,
+        c.PUT_SEQ: put_seq,
+        c.PUT_TIME: from_epoch_micros(put_time).isoformat(),
+        c.ERROR: RejectError.DUPLICATE.value,
+    }
+    names = zip(OPENED_PARTS, opened.split("@", len(OPENED_PARTS) - 1), strict=True)
+    return json.dumps(put | {name: text or None for name, text in names})
