@@ -12,9 +12,9 @@ from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.user_frames import Frame
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
-from clwl_spark.traffic.dataframes.daily_frame import require_zoned_times
 from clwl_spark.traffic.dataframes.fingerprint import SOURCE
-from clwl_spark.traffic.dataframes.user_frames import FrameLoadResult, read_frame
+from clwl_spark.traffic.dataframes.reading import read_frame
+from clwl_spark.traffic.dataframes.user_frames import FrameLoadResult
 from clwl_spark.traffic.feeds.model import Delivery
 from clwl_spark.traffic.feeds.replace import replace_period
 from clwl_spark.traffic.kept.columns import changed_types, with_stored_types
@@ -29,27 +29,30 @@ def load_feed_frame(
     lake: Lake, messages: Frame, period: FeedPeriod, options: FileOptions
 ) -> LoadSummary:
     """Replace a feed's period with the rows of a DataFrame, which are read as by `load_frame`."""
-    require_zoned_times(messages, options)
     kept = with_stored_types(lake, options.kept)
-    batch, kept_types, unused = read_frame(lake, messages, options.fields, kept)
+    batch = read_frame(lake, messages, replace(options, kept=kept))
+    file = batch.file
     # If the DataFrame lists MQI calls, a put whose handle an earlier load closed gets a new
     # open_id.
-    puts = with_earlier_closes(lake, batch.puts, period.load_id) if batch.has_calls else batch.puts
+    puts = with_earlier_closes(lake, batch.puts, period.load_id) if file.has_calls else batch.puts
     delivery = Delivery(
         period,
         puts,
-        # `is_numbered` means that the DataFrame has no put_seq of its own.
-        fills_put_seq=batch.is_numbered,
+        rejects=file.rejects,
         closes=[] if batch.closes is None else [batch.closes],
         kept=kept,
         may_have_fewer=options.replace,
-        kept_types=changed_types(lake, kept, [(f"the {SOURCE}", kept_types)]),
+        kept_types=changed_types(lake, kept, [(f"the {SOURCE}", file.kept_types)]),
     )
     replaced = replace_period(lake, delivery, keep_repeated=options.keep_repeated)
     for warning in replaced.warnings:
         structlog.get_logger().warning("repeated puts", load_id=period.load_id, why=warning.message)
     return replace(
-        replaced, unused={SOURCE: unused} if unused else {}, loads={SOURCE: period.load_id}
+        replaced,
+        rejects=tuple(file.rejects),
+        warnings=(*file.warnings, *replaced.warnings),
+        unused={SOURCE: tuple(file.unused)} if file.unused else {},
+        loads={SOURCE: period.load_id},
     )
 
 
@@ -65,4 +68,5 @@ def as_frame_result(summary: LoadSummary) -> FrameLoadResult:
         late=summary.late,
         warnings=tuple(warning.message for warning in summary.warnings),
         feed=summary.feed,
+        rejects=summary.rejects,
     )
