@@ -52,7 +52,3 @@ def load_daily_frame(lake: Lake, messages: Frame, options: FileOptions) -> LoadS
         renumbered=loaded.renumbered,
         loads={SOURCE: str(loaded.load_id)},
     )
-
-
-def require_zoned_times(*_: object) -> None:
-    """Unused."""

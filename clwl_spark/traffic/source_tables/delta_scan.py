@@ -49,8 +49,10 @@ def scan_table(table: DeltaTable, condition: str = "true") -> Iterator[pa.Table]
     yield from _select_puts(query, condition, arrow_schema(table))
 
 
-def scan_files(table: DeltaTable, files: Iterable[AddedFile]) -> Iterator[pa.Table]:
-    """Yield the rows of some data files of a table.
+def scan_files(
+    table: DeltaTable, files: Iterable[AddedFile], condition: str = "true"
+) -> Iterator[pa.Table]:
+    """Yield the rows of some data files of a table that meet a condition.
 
     The files can belong to any version that has the table's current columns. delta-rs cannot scan
     selected files, so a temporary table is created whose log lists only these files.
@@ -70,7 +72,7 @@ def scan_files(table: DeltaTable, files: Iterable[AddedFile]) -> Iterator[pa.Tab
         # Registering the original gives the query its object store, with the credentials.
         query = QueryBuilder(_IN_ORDER).register("original", table)
         query.register("puts", DeltaTable(clone))
-        yield from _select_puts(query, "true", arrow_schema(table))
+        yield from _select_puts(query, condition, arrow_schema(table))
 
 
 def _select_puts(query: QueryBuilder, condition: str, schema: pa.Schema) -> Iterator[pa.Table]:

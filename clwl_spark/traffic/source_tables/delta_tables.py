@@ -4,7 +4,9 @@ A `history` lists the commits since the table's last load. A "run" is a series o
 commits that write rows, with the versions from `after` + 1 to `last`.
 """
 
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Sequence
+from itertools import starmap
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
@@ -14,7 +16,7 @@ from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 
 from clwl_spark.filesystem.access import delta_options
-from clwl_spark.filesystem.files import as_store_error, read_texts
+from clwl_spark.filesystem.files import as_store_error, list_files, read_texts
 from clwl_spark.filesystem.locations import Location, StorePath
 from clwl_spark.store.delta_log import Actions, parse_commit
 from clwl_spark.store.lake import Lake
@@ -35,10 +37,23 @@ from clwl_spark.traffic.spool import spool_tables
 from clwl_spark.traffic.tabular.file_table import FileTable, LoadReject, UnreadableFileError
 
 _LOG: Final = "_delta_log"
+_PARTITION: Final = re.compile(r"(?:(?P<parent>.*)/)?(?P<column>[^/=]+)=(?P<value>[^/]*)")
+_NULL_PARTITION: Final = "__HIVE_DEFAULT_PARTITION__"
+_UNSUPPORTED: Final = "Unsupported table features"
+_USE_SPARK: Final = (
+    ". Only Spark reads this feature: name the table with --table and --engine spark, or pass it "
+    "to load_frame as a DataFrame"
+)
 
 
-def separate_delta_tables(files: Iterable[Path]) -> tuple[list[Path], list[Path]]:
-    """Return the files that are outside any Delta table, and the root folders of the rest."""
+def separate_delta_tables(
+    files: Iterable[Path], paths: Sequence[Path] = ()
+) -> tuple[list[Path], list[Path]]:
+    """Return the files that are outside any Delta table, and the folders of the rest.
+
+    Such a folder is the table's root, or else a partition that is among the user's `paths`.
+    """
+    partitions = {path for path in paths if split_partition(path)[1]}
     plain: list[Path] = []
     tables: dict[Path, None] = {}
     cache: dict[Path, Path | None] = {}
@@ -47,8 +62,22 @@ def separate_delta_tables(files: Iterable[Path]) -> tuple[list[Path], list[Path]
         if root is None:
             plain.append(file)
         else:
-            tables[root] = None
-    return plain, [*tables]
+            tables[next(filter(partitions.__contains__, reversed(file.parents)), root)] = None
+    # A table that is read whole includes its partitions.
+    return plain, [table for table in tables if tables.keys().isdisjoint(table.parents)]
+
+
+def split_partition(folder: Location) -> tuple[Location, dict[str, str]]:
+    """Return the table and the values of a partition, such as puts/day=1; else the folder, {}."""
+    root = str(folder).rstrip("/")
+    values: dict[str, str] = {}
+    while partition := _PARTITION.fullmatch(root):
+        root = partition["parent"] or "."
+        values[unquote(partition["column"])] = unquote(partition["value"])
+        parent = StorePath(root) if isinstance(folder, StorePath) else Path(root)
+        if list_files(str(parent / _LOG)):
+            return parent, values
+    return folder, {}
 
 
 def _enclosing_table(folder: Path, cache: dict[Path, Path | None]) -> Path | None:
@@ -73,7 +102,10 @@ def read_delta_folder(
         if store_error:
             raise store_error from None
         file = LoadFile(name, NewPart(0, name), 0)
-        file.rejects.append(LoadReject(name, 0, "", f"cannot read the Delta table: {error}"))
+        advice = _USE_SPARK if _UNSUPPORTED in str(error) else ""
+        file.rejects.append(
+            LoadReject(name, 0, "", f"cannot read the Delta table: {error}{advice}")
+        )
     if file:
         # A killed attempt at this version may have stored some of its rows already.
         file.drop_written_tables()
@@ -98,17 +130,22 @@ def version_hashes(folder: Path) -> dict[int, str]:
 
 
 class FolderTable:
-    """A user's Delta table in a folder, which delta-rs reads. It implements `SourceTable`."""
+    """A user's Delta table in a folder, or one of its partitions. It implements `SourceTable`."""
 
     is_folder = True
 
     def __init__(self, folder: Location) -> None:
         self.name = str(folder)
+        folder, partition = split_partition(folder)
         if isinstance(folder, StorePath):
-            self._table = DeltaTable(self.name, storage_options=delta_options(self.name))
+            self._table = DeltaTable(folder.uri, storage_options=delta_options(folder.uri))
         else:
             self._table = DeltaTable(folder.absolute())  # a colon would make it a URI
-        self.table_id = str(self._table.metadata().id)
+        # Each partition has its own rows, so its loads are recorded like those of another table.
+        self.table_id = "/".join(
+            [str(self._table.metadata().id), *map("=".join, partition.items())]
+        )
+        self._is_in_partition = " AND ".join(starmap(_has_value, partition.items())) or "true"
         self.version: int = self._table.version()
         self._folder = folder
         self._commits: dict[int, Actions] = {}
@@ -151,7 +188,9 @@ class FolderTable:
             if may_differ and not self._fits_layout(run.last, schema, partitions):
                 return None
             files += self._files_of(run)
-        return spool_tables(schema, scan_files(self._table_at(self.version), files))
+        return spool_tables(
+            schema, scan_files(self._table_at(self.version), files, self._is_in_partition)
+        )
 
     def _fits_layout(self, version: int, schema: pa.Schema, partitions: list[str]) -> bool:
         """Return whether a version has only columns of `schema`, and these partition columns."""
@@ -167,10 +206,10 @@ class FolderTable:
         """
         table = self._table_at(version)
         schema = arrow_schema(table)
+        condition = self._is_in_partition
         if field in schema.names and pa.types.is_timestamp(schema.field(field).type):
-            condition = _is_during(schema.field(field), times)
-            return spool_tables(schema, scan_table(table, condition))
-        return spool_tables(schema, scan_table(table))
+            condition += f" AND ({_is_during(schema.field(field), times)})"
+        return spool_tables(schema, scan_table(table, condition))
 
     def _table_at(self, version: int) -> DeltaTable:
         """Switch the open table to a version, and return it.
@@ -199,9 +238,19 @@ class FolderTable:
         return list(files.values())
 
 
+def _identifier(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+def _has_value(column: str, value: str) -> str:
+    """Return an SQL condition that selects a partition, given the name of its folder."""
+    text = "'" + value.replace("'", "''") + "'"
+    return f"{_identifier(column)} {'IS NULL' if value == _NULL_PARTITION else f'= {text}'}"
+
+
 def _is_during(field: pa.Field, times: TimeRanges) -> str:
     """Return an SQL condition that selects the rows whose put time can be within `times`."""
-    column = '"' + field.name.replace('"', '""') + '"'
+    column = _identifier(field.name)
     conditions = []
     # The ranges are wider for a column without a time zone.
     for start, end in with_zone_margin(times, has_zone=bool(field.type.tz)).ranges:

@@ -1,7 +1,8 @@
 """A Delta table of puts is loaded as it is, and later what was appended to it."""
 
+import json
 import time
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -13,6 +14,8 @@ from support.lakes.deletion_vectors import delete_by_vector
 from clwl_spark.store.protocol import arrow_dataset
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.traffic.loaded.ledger import LoadedContents
+from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.source_tables import delta_tables
 
 pytestmark = pytest.mark.full
@@ -51,6 +54,36 @@ def test_appended_rows_are_loaded_once_with_their_partition_values(lake, puts, l
     said = load(puts.parent)
     assert (said["files"], said["rows"]["messages"]) == (1, 2)
     assert queues(lake) == [("QM%0", "A", 1), ("QM%0", "B", 2), ("QM%1", "C", 1), ("QM%0", "D", 3)]
+
+
+def test_a_path_into_a_partition_reads_only_that_partition(lake, puts, load):
+    append(puts, 0, "A", "B")
+    append(puts, 3, "C")
+    even, odd = sorted(puts.glob("qmgr=*"))
+    assert load(odd)["rows"]["messages"] == 1
+    append(puts, 10, "D")
+    append(puts, 11, "E")
+    assert load(odd)["rows"]["messages"] == 1
+    assert load(even)["rows"]["messages"] == 3
+    assert [name for _, name, _ in queues(lake)] == list("ABCDE")
+
+
+@pytest.mark.parametrize("days", [[date(2026, 9, 14), date(2026, 9, 15)], [7, 10], ["a'b", None]])
+def test_a_partition_can_have_any_type(puts, days):
+    write_deltalake(puts, pa.table({"day": days, "number": [0, 1]}), partition_by=["day"])
+    partitions = [delta_tables.FolderTable(folder) for folder in puts.glob("day=*")]
+    found = [table.rows_at(0)["number"].to_pylist() for table in partitions]
+    assert sorted(found) == [[0], [1]]
+
+
+def test_a_table_with_type_widening_is_refused_with_a_way_out(lake, puts):
+    append(puts, 0, "A")
+    features = {"readerFeatures": ["typeWidening"], "writerFeatures": ["typeWidening"]}
+    protocol = {"protocol": {"minReaderVersion": 3, "minWriterVersion": 7, **features}}
+    (puts / "_delta_log" / f"{1:020}.json").write_text(json.dumps(protocol))
+    file = delta_tables.read_delta_folder(lake, puts, LoadedContents(), FileOptions())
+    (reject,) = file.rejects
+    assert "--table" in reject.reason
 
 
 def test_a_relative_folder_with_a_colon_is_loaded(tmp_path, load, monkeypatch):
