@@ -153,8 +153,8 @@ _LAYERS: Final[WeakKeyDictionary[SparkSession, dict[str, dict[object, str | None
 
 
 @contextmanager
-def with_settings(spark: SparkSession, settings: Mapping[str, str]) -> Iterator[None]:
-    """Apply Spark settings for the block, and then restore or unset them.
+def with_settings(spark: SparkSession, settings: Mapping[str, str | None]) -> Iterator[None]:
+    """Apply Spark settings for the block, and then restore them. None unsets a setting.
 
     Settings that the session does not allow are skipped, since none of them changes any result.
     Blocks of several threads may overlap and end in any order.
@@ -171,17 +171,21 @@ def with_settings(spark: SparkSession, settings: Mapping[str, str]) -> Iterator[
                 current = layers[next(reversed(layers))] = spark.conf.get(name, None)
                 layers[block] = settings[name]
                 if settings[name] != current:
-                    spark.conf.set(name, settings[name])
+                    _set_or_unset(spark, name, settings[name])
         yield
     finally:
         with _CHANGING:
             changed = _LAYERS[spark]
             for name in [x for x in changed if block in changed[x]]:
                 del changed[name][block]
-                if (value := next(reversed(changed[name].values()))) is None:
-                    spark.conf.unset(name)
-                else:
-                    spark.conf.set(name, value)
+                _set_or_unset(spark, name, next(reversed(changed[name].values())))
+
+
+def _set_or_unset(spark: SparkSession, name: str, value: str | None) -> None:
+    if value is None:
+        spark.conf.unset(name)
+    else:
+        spark.conf.set(name, value)
 
 
 SHARED_SETTINGS: Final[Mapping[str, str]] = {

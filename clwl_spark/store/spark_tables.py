@@ -6,10 +6,11 @@ that the driver keeps of a small table too (`table_copies`), so that Spark need 
 """
 
 import os
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeVar
 
 import structlog
 from pyspark.errors import AnalysisException, PySparkException
@@ -141,6 +142,17 @@ def is_only_appended_by_spark(spark: SparkSession, name: str) -> bool:
 
 
 _PROBE_FAILURE: Final = "the table does not have this transaction: row "
+_IN_UTC: Final = {"spark.sql.session.timeZone": "UTC"}
+"""Delta turns the filter of a replacement into text without an offset. In another zone, a time in
+the hour that repeats would then select the hour before it too."""
+_NO_SESSION_TRANSACTION: Final = dict.fromkeys(
+    ("spark.databricks.delta.write.txnAppId", "spark.databricks.delta.write.txnVersion")
+)
+"""A job may set these for its own writes. Delta would then skip all but our first to each table."""
+_FILE_CONFLICT: Final = re.compile(r"concurrent_?(?:append|delete)", re.IGNORECASE)
+"""Delta 4 names the error's class, such as DELTA_CONCURRENT_APPEND, and Delta 3 its exception."""
+_WRITE_ATTEMPTS: Final = 5
+_Argument = TypeVar("_Argument")
 _CONSTANT_SOURCE: Final = {"spark.databricks.delta.merge.materializeSource": "none"}
 """MERGE reads its source twice, so it copies it first. Rows in memory cannot change meanwhile."""
 
@@ -195,15 +207,16 @@ def replace_frame(
 ) -> None:
     """Replace the rows that meet a Spark SQL condition with those of a frame."""
     options = _transaction_options(transaction)
-    with _writing(frame):
+    with _writing(frame), with_settings(frame.sparkSession, _IN_UTC):
         if lake.in_catalog:
             # `saveAsTable` would run REPLACE TABLE, which only the table's owner may do, and which
             # changes the catalog's entry.
             catalog_writer = frame.select(*table.names).writeTo(lake.sql_name(table.name))
-            catalog_writer.options(mergeSchema="true", **options).overwrite(F.expr(condition))
+            catalog_writer = catalog_writer.options(mergeSchema="true", **options)
+            _retry_after_conflicts(catalog_writer.overwrite, F.expr(condition))
         else:
             writer = _table_writer(table, frame, "overwrite").option("replaceWhere", condition)
-            writer.options(**options).save(lake.path(table.name))
+            _retry_after_conflicts(writer.options(**options).save, lake.path(table.name))
 
 
 def merge_frame(lake: TableNames, table: Table, frame: DataFrame) -> None:
@@ -212,9 +225,10 @@ def merge_frame(lake: TableNames, table: Table, frame: DataFrame) -> None:
     name = lake.sql_name(table.name)
     updating_copy = writing_through(lake.spark, name, frame, partial(after_merge, table.keys))
     with _merging(lake, table, frame), updating_copy, named_frame(frame) as source:
-        frame.sparkSession.sql(
+        _retry_after_conflicts(
+            frame.sparkSession.sql,
             f"MERGE INTO {name} t USING {source} s ON {same_key} "
-            "WHEN MATCHED THEN UPDATE SET * WHEN NOT MATCHED THEN INSERT *"
+            "WHEN MATCHED THEN UPDATE SET * WHEN NOT MATCHED THEN INSERT *",
         )
 
 
@@ -230,11 +244,12 @@ def change_frame(
     columns = ", ".join(f"`{name}`" for name in table.names)
     values = ", ".join(f"s.`{name}`" for name in table.names)
     with _merging(lake, table, frame), named_frame(frame) as source:
-        frame.sparkSession.sql(
+        _retry_after_conflicts(
+            frame.sparkSession.sql,
             f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s "  # noqa: S608 (our names)
             f"ON {same_key} AND {condition} WHEN MATCHED AND s.`{gone}` THEN DELETE "
             f"WHEN MATCHED THEN UPDATE SET {assignments} "
-            f"WHEN NOT MATCHED AND NOT s.`{gone}` THEN INSERT ({columns}) VALUES ({values})"
+            f"WHEN NOT MATCHED AND NOT s.`{gone}` THEN INSERT ({columns}) VALUES ({values})",
         )
 
 
@@ -247,38 +262,59 @@ def update_frame(
     """
     assignments = ", ".join(f"t.{name} = {value}" for name, value in values.items())
     with _merging(lake, table, frame), named_frame(frame) as source:
-        frame.sparkSession.sql(
+        _retry_after_conflicts(
+            frame.sparkSession.sql,
             f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s ON {on} "
-            f"WHEN MATCHED THEN UPDATE SET {assignments}"
+            f"WHEN MATCHED THEN UPDATE SET {assignments}",
         )
 
 
 def delete_frame(lake: TableNames, table: Table, frame: DataFrame, on: str) -> None:
     """Delete the table's rows that match a row of the frame by the SQL condition `on`."""
     with _merging(lake, table, frame), named_frame(frame) as source:
-        frame.sparkSession.sql(
+        _retry_after_conflicts(
+            frame.sparkSession.sql,
             f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s ON {on} "
-            "WHEN MATCHED THEN DELETE"
+            "WHEN MATCHED THEN DELETE",
         )
 
 
 def delete_by_spark(lake: TableNames, table: Table, condition: str) -> None:
     """Delete the rows that meet a Spark SQL condition."""
+    statement = f"DELETE FROM {lake.sql_name(table.name)} WHERE {condition}"  # noqa: S608
     with write_settings(lake.spark):
-        lake.spark.sql(f"DELETE FROM {lake.sql_name(table.name)} WHERE {condition}")  # noqa: S608
+        _retry_after_conflicts(lake.spark.sql, statement)
 
 
 def clear_by_spark(lake: TableNames, table: Table, columns: Sequence[str], condition: str) -> None:
     """Set columns to null in the rows that meet a Spark SQL condition."""
     name = lake.sql_name(table.name)
     nulls = ", ".join(f"`{column}` = NULL" for column in columns)
+    statement = f"UPDATE {name} SET {nulls} WHERE {condition}"  # noqa: S608
     with write_settings(lake.spark):
-        lake.spark.sql(f"UPDATE {name} SET {nulls} WHERE {condition}")  # noqa: S608
+        _retry_after_conflicts(lake.spark.sql, statement)
+
+
+def _retry_after_conflicts(write: Callable[[_Argument], object], argument: _Argument) -> None:
+    """Call a write again if another commit, such as a compaction, changed the files that it read.
+
+    Delta has committed nothing in that case, so the result is as if the write had started later.
+    """
+    for attempt in range(1, _WRITE_ATTEMPTS + 1):
+        try:
+            write(argument)
+        except (PySparkException, Py4JJavaError) as error:
+            if attempt == _WRITE_ATTEMPTS or not _FILE_CONFLICT.search(str(error)):
+                raise
+        else:
+            return
 
 
 def write_settings(spark: SparkSession) -> AbstractContextManager[None]:
     """Temporarily apply the Spark settings for Delta writes, such as microsecond timestamps."""
-    return with_settings(spark, TIMESTAMPS_AS_MICROS | small_log_settings(spark))
+    return with_settings(
+        spark, {**TIMESTAMPS_AS_MICROS, **_NO_SESSION_TRANSACTION, **small_log_settings(spark)}
+    )
 
 
 def _merging(lake: TableNames, table: Table, frame: DataFrame) -> AbstractContextManager[None]:
