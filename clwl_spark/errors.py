@@ -189,7 +189,9 @@ class LakeFormatError(LakeStateError):
 
 
 class LakeBusyError(LakeStateError):
-    """Another process is routing or restating the lake."""
+    """Another process is routing or restating the lake, or running its daily job."""
+
+    exit_code = 3
 
 
 class DamagedMemoryError(LakeStateError):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import reduce
@@ -345,11 +346,14 @@ def run(context: Context, options: DailyOptions) -> DailyResult:
         InputError: an input is unusable, or a gate on the snapshot could not be evaluated.
     """
     from clwl_spark.job.daily import mark_reported, run_daily_job
+    from clwl_spark.job.turn import taking_turn
 
-    result = run_daily_job(context, options.job_settings(context))
-    if result.load_error:
-        raise result.load_error
-    mark_reported(context, result)
+    settings = options.job_settings(context)
+    with taking_turn(context, settings):
+        result = run_daily_job(context, settings)
+        if result.load_error:
+            raise result.load_error
+        mark_reported(context, result)
     return result
 
 
@@ -515,9 +519,12 @@ def main(common: Common, options: DailyOptions) -> int:
     with collector_paused():
         # This loads Great Expectations.
         from clwl_spark.job.daily import mark_reported, run_daily_job
-    with open_lake(common, options) as (context, screen):
+        from clwl_spark.job.turn import taking_turn
+    with open_lake(common, options) as (context, screen), ExitStack() as stack:
+        settings = options.job_settings(context)
+        stack.enter_context(taking_turn(context, settings))
         with showing_progress(context, screen, "daily") as reporting:
-            result = run_daily_job(reporting, options.job_settings(context))
+            result = run_daily_job(reporting, settings)
         screen.note(*notes(options, result))
         print_result(screen, result, show(context, options, result), None)
         if screen.as_json or common.quiet:

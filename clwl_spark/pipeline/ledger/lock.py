@@ -1,8 +1,8 @@
-"""Allow one run at a time on a lake.
+"""Allow one routing run, and one daily job, at a time on a lake.
 
 Delta's transactions (`runs.claim`) guarantee that no message is lost or doubled. This module only
 distinguishes a live run from a killed one. In a local folder it takes the system's lock on the
-folder of `runs`, which ends with the process.
+folder of `runs`, which ends with the process. A daily job locks the lake's own folder.
 
 Object stores and catalogs have no locks, so there a run rewrites a small heartbeat file. Whoever
 finds one watches it: if it does not change, its run was killed. No two clocks are compared, and
@@ -15,10 +15,11 @@ import os
 import socket
 import time
 import uuid
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -139,6 +140,8 @@ _LOCK_IS_TAKEN: Final = (errno.EWOULDBLOCK, errno.EACCES)
 PATIENCE: Final = 60.0
 """Seconds that a restatement, unload or expiry waits for a batch of `route --follow` to end."""
 _RETRY_SECONDS: Final = 0.2
+_WHOLE_LAKE: Final = ""
+"""In place of a table's name, this gives the lake's own folder."""
 _OWNED: Final[ContextVar[frozenset[str]]] = ContextVar("owned lakes", default=frozenset())
 
 
@@ -156,19 +159,41 @@ def exclusively(lake: Lake, patience: float = 0.0) -> Iterator[None]:
         yield
         return
     with ExitStack() as stack:
-        _wait_for_lock(lake, stack, patience)
+        _wait_for_lock(partial(one_runner, lake), stack, patience)
         # Within the block, `one_runner` sees that this process has the lock already.
         token = _OWNED.set(_OWNED.get() | {lake.path(RUNS.name)})
         stack.callback(_OWNED.reset, token)
         yield
 
 
-def _wait_for_lock(lake: Lake, stack: ExitStack, patience: float) -> None:
-    """Take the routing lock until `stack` closes, trying for up to `patience` seconds."""
+@contextmanager
+def one_job(lake: Lake, patience: float) -> Iterator[None]:
+    """Let daily jobs take turns. Raise `LakeBusyError` after waiting for `patience` seconds."""
+    if lake.uses_delta_rs and not is_uri(lake.root):
+        with suppress(OSError):  # The job's first write explains why the folder is unusable.
+            Path(lake.root).mkdir(parents=True, exist_ok=True)
+    busy = LakeBusyError(
+        f"another daily job is running on lake {lake.root}. Run this one again when that has "
+        "finished, or raise the setting job_wait"
+    )
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(_locked(lake, _WHOLE_LAKE, busy))
+        except LakeBusyError:
+            why = f"waiting for another daily job on lake {lake.root}"
+            structlog.get_logger().warning("waiting", why=why)
+            _wait_for_lock(partial(_locked, lake, _WHOLE_LAKE, busy), stack, patience)
+        yield
+
+
+def _wait_for_lock(
+    lock: Callable[[], AbstractContextManager[None]], stack: ExitStack, patience: float
+) -> None:
+    """Hold a lock until `stack` closes, trying for up to `patience` seconds."""
     deadline = time.monotonic() + patience
     while True:
         try:
-            stack.enter_context(one_runner(lake))
+            stack.enter_context(lock())
             break
         except LakeBusyError:
             if time.monotonic() >= deadline:
@@ -187,24 +212,30 @@ def one_runner(lake: Lake) -> Iterator[None]:
     if lake.path(RUNS.name) in _OWNED.get():
         yield
         return
+    with _locked(lake, RUNS.name, lake_busy_error(lake)):
+        yield
 
+
+@contextmanager
+def _locked(lake: Lake, table: str, busy: LakeBusyError) -> Iterator[None]:
+    """Hold the lock of a table, or of `_WHOLE_LAKE`. Raise `busy` if another process has it."""
     with ExitStack() as stack:
-        is_locked = _lock_runs_folder(lake, stack)
-        heartbeat = None if is_locked else _heartbeat_file(lake)
+        is_locked = _lock_folder(lake, table, stack, busy)
+        heartbeat = None if is_locked else _heartbeat_file(lake, table)
         if heartbeat:
             if is_another_alive(heartbeat):
-                raise lake_busy_error(lake)
+                raise busy
             stack.enter_context(beating(heartbeat))
         lake.look_again()  # See what the previous holder of the lock has committed.
         yield
 
 
-def _lock_runs_folder(lake: Lake, stack: ExitStack) -> bool:
-    """Lock the folder of `runs`; return False if it is not local or cannot be locked.
+def _lock_folder(lake: Lake, table: str, stack: ExitStack, busy: LakeBusyError) -> bool:
+    """Lock a table's folder; return False if it is not local or cannot be locked.
 
-    The lock lasts until `stack` is closed. If another process has it, raise `LakeBusyError`.
+    The lock lasts until `stack` is closed. If another process has it, raise `busy`.
     """
-    path = "" if lake.in_catalog else _local_folder(lake.path(RUNS.name))
+    path = "" if lake.in_catalog else _local_folder(lake.path(table))
     if not path:
         return False
     folder = os.open(path, os.O_RDONLY)
@@ -213,26 +244,26 @@ def _lock_runs_folder(lake: Lake, stack: ExitStack) -> bool:
         fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:
         if error.errno in _LOCK_IS_TAKEN:
-            raise lake_busy_error(lake) from None
+            raise busy from None
         # The file system does not support locks.
         return False
     return True
 
 
-def _heartbeat_file(lake: Lake) -> DirectPath | HadoopPath | None:
-    """Return the file that a routing run keeps rewriting to show others that it is alive.
+def _heartbeat_file(lake: Lake, table: str) -> DirectPath | HadoopPath | None:
+    """Return the file that a lock's holder keeps rewriting to show others that it is alive.
 
-    It is in the folder of `runs`, or next to the checkpoints of a lake in a catalog. The result is
+    It is in the table's folder, or next to the checkpoints of a lake in a catalog. The result is
     None if only a Spark Connect server can reach that folder, because the Spark jobs that write the
     heartbeat would have to wait for those that route.
     """
     if lake.in_catalog:
         # Several lakes may share the folder of checkpoints.
         folder = lake.checkpoints
-        table_name = lake.sql_name(RUNS.name).replace("`", "")
+        table_name = lake.sql_name(table).replace("`", "").rstrip(".")
         name = f"{HEARTBEAT}-{table_name}"
     else:
-        folder = lake.path(RUNS.name)
+        folder = lake.path(table)
         name = HEARTBEAT
     if not folder:
         return None

@@ -135,7 +135,7 @@ def in_its_batch(place, server, proxy, generated):
 def test_a_second_run_leaves_the_batch_to_the_one_that_lives(place, proxy, in_its_batch, capsys):
     first, go_on = in_its_batch
     proxy.seen.clear()
-    assert main(["route", "--lake", place, "--quiet"]) == 2
+    assert main(["route", "--lake", place, "--quiet"]) == 3
     assert "is being routed by another run" in capsys.readouterr().err
     assert {x.path.rpartition("/")[2] for x in proxy.seen if x.method == "PUT"} == {HEARTBEAT}
     go_on.set()

@@ -99,8 +99,8 @@ def test_only_one_of_two_concurrent_runs_routes(killed: Killed, tmp_path: Path) 
     ]
     said = [x.communicate(timeout=600) for x in both]
     codes = sorted(x.returncode for x in both)
-    assert codes in ([0, 0], [0, 2]), said
-    if codes == [0, 2]:
+    assert codes in ([0, 0], [0, 3]), said
+    if codes == [0, 3]:
         (error,) = (y.decode() for x, (_, y) in zip(both, said, strict=True) if x.returncode)
         assert "being routed by another run" in error
         assert "Traceback" not in error
