@@ -4,7 +4,6 @@ An "object" is a file in an object store.
 """
 
 import hashlib
-import re
 import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -12,14 +11,13 @@ from pathlib import Path
 from typing import Final
 
 from clwl_spark.errors import InputError
-from clwl_spark.filesystem.files import list_files
 from clwl_spark.filesystem.locations import Location, StorePath
 from clwl_spark.filesystem.store_inputs import StoreFile, find_files
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.snapshots.input_files import NoFilesError, find_sources
 from clwl_spark.traffic.read.identity import identifying_bytes
 from clwl_spark.traffic.records.parts import HEAD_BYTES
-from clwl_spark.traffic.source_tables.delta_tables import separate_delta_tables
+from clwl_spark.traffic.source_tables.delta_tables import separate_delta_tables, split_partition
 from clwl_spark.traffic.tabular.containers import PlainFile
 from clwl_spark.traffic.tabular.file_table import replace_surrogates
 
@@ -28,7 +26,6 @@ SourceFile = Path | StoreFile
 _DETECTED_BYTES: Final = 4 * HEAD_BYTES
 _GZIP: Final = b"\x1f\x8b"
 _DELTA_LOG: Final = "/_delta_log/"
-_PARTITION_FOLDERS: Final = re.compile(r"(/[^/=]+=[^/]*)+$")
 
 
 class NothingLoadedError(InputError):
@@ -112,17 +109,15 @@ def _find_local(paths: Sequence[Path]) -> RecordSources:
         sources = find_sources(paths)
     except NoFilesError:
         return RecordSources()
-    files, tables = separate_delta_tables(sources.files)
+    files, tables = separate_delta_tables(sources.files, paths)
     return RecordSources(files, tables, sources.text, sources.passed)
 
 
 def _find_in_store(uri: str) -> RecordSources:
     """List the files and the Delta tables under a URI in an object store."""
-    # If the URI is a partition of a Delta table, such as puts/day=1, the table is read instead. The
-    # partition's folder also has files that the table's log has removed.
-    table_root = _PARTITION_FOLDERS.sub("", uri)
-    if table_root != uri and list_files(table_root + _DELTA_LOG):
-        return RecordSources(delta_tables=[StorePath(table_root)])
+    # A partition's folder also has files that the table's log has removed.
+    if split_partition(StorePath(uri))[1]:
+        return RecordSources(delta_tables=[StorePath(uri)])
 
     files = find_files(uri, skip_old_empty=True)
     # A Delta table is recognized by its log. Nothing under its root is an input by itself.
