@@ -190,11 +190,15 @@ def test_a_delta_table_is_followed_by_version(lake, landing, server):
     table = f"{landing.uri}/puts"
     access.use_storage(access.Storage(endpoint=server.endpoint))
     options = access.delta_options(table)
-    for hour, path in ((1, landing.uri), (2, f"{table}/qmgr=SHOP")):
+    for hour, path in ((1, landing.uri), (2, table)):
         rows = pa.table({"qmgr": ["SHOP"], "put_time": [at(0, hour)], "object_name": ["Q"]})
         write_deltalake(table, rows, mode="append", partition_by="qmgr", storage_options=options)
         assert lake.load(path).rows == {"messages": 1}
     assert lake.load(table).known == 1
+
+    rows = pa.table({"qmgr": ["ONE", "TWO"], "put_time": [at(0, 3)] * 2, "object_name": ["Q"] * 2})
+    write_deltalake(table, rows, mode="append", partition_by="qmgr", storage_options=options)
+    assert lake.load(f"{table}/qmgr=ONE").rows == {"messages": 1}
 
 
 def test_a_delta_table_loads_with_vectors_and_after_a_vacuum(lake, landing, proxy):
