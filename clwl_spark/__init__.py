@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from clwl_spark.api import ExplainResult as ExplainResult
     from clwl_spark.api import HostChart as HostChart
     from clwl_spark.api import IncidentResult as IncidentResult
+    from clwl_spark.api import LoadChart as LoadChart
     from clwl_spark.api import (
         OpenLake,
         Topology,
@@ -92,6 +93,7 @@ _RESULTS: Final = (
     "CheckResult",
     "ExplainResult",
     "HostChart",
+    "LoadChart",
     "IncidentResult",
     "Result",
     "RunningExplorer",

@@ -1,24 +1,26 @@
 """Simulate the failure of each queue manager, channel or cluster in turn.
 
-Each case gets a verdict on whole flows, and a cost: the messages that move, wait or are not put,
-and the load of the busiest channel. The cost is counted for first hops, and for all hops.
+Each case gets a verdict on whole flows and on the hosts' loads, and a cost: the messages that move,
+wait or are not put. The cost is counted for first hops, and for all hops.
 
 A case is one failure to simulate. A hit is a channel whose status that failure makes worse.
-`survival` names a case's cost at the first hop. A shift is the change in a channel's load during a
-case.
+`survival` names a case's cost at the first hop.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from itertools import islice
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
+from clwl_spark.analyses.intent import LoadLimit
+from clwl_spark.analyses.load.traffic import HourlyPuts
+from clwl_spark.analyses.load_grid import Cell, LoadGrid, compute_grid
 from clwl_spark.analyses.options import SweepTarget
 from clwl_spark.analyses.route_counts import FirstHop, first_hops, visited_steps
 from clwl_spark.analyses.what_if.comparison import waits_for_sender
-from clwl_spark.analyses.what_if.on_plans import Basis, Workload
+from clwl_spark.analyses.what_if.on_plans import Basis, Workload, one_message_each
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.paths.changes.outages import (
@@ -31,6 +33,7 @@ from clwl_spark.paths.changes.outages import (
 )
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Endings, Flow, flow_of_stopped_sender
 from clwl_spark.paths.model import Ending, Put, StatusOverride, rank_endings
 from clwl_spark.paths.put_plans import PutPlan, Statuses, replan_with_statuses
@@ -60,9 +63,6 @@ _candidate: Final = itemgetter(
     *(column for column in ROUTE_CANDIDATES.names if column != c.PLAN_ID)
 )
 
-Loads = dict[tuple[str, str], float]
-"""(queue manager, its channel) -> messages."""
-
 
 @dataclass(slots=True)
 class OutageCost:
@@ -74,8 +74,6 @@ class OutageCost:
         messages_not_put: messages of queue managers that are down, and puts that now fail.
         requests_hit: distinct requests whose messages move, wait or fail.
         requests_stranded: requests whose messages now all wait.
-        busiest_channel: the remote channel with the highest load during the failure, or blank.
-            The other `busiest_` fields are its destination, and its load before and during it.
     """
 
     case: OutageCase
@@ -84,29 +82,13 @@ class OutageCost:
     messages_not_put: float = 0.0
     requests_hit: int = 0
     requests_stranded: int = 0
-    busiest_channel: str = ""
-    busiest_qmgr: str = ""
-    busiest_before: float = 0.0
-    busiest_after: float = 0.0
 
     @property
     def cost(self) -> tuple[float, float, float, OutageCase]:
         """A sort key that ranks outages by their waiting, then failed, then rerouted messages."""
         return -self.messages_waiting, -self.messages_not_put, -self.messages_moved, self.case
 
-    def set_busiest(self, usual: Loads, shifts: Loads) -> None:
-        """Find the busiest channel during the failure, and round all figures.
-
-        `usual` has the channels' loads before the failure, and `shifts` the changes during it.
-        """
-        loads = _sum_loads(usual, shifts)
-        busiest = min(
-            loads, key=lambda channel: (-round(loads[channel], _DIGITS), channel), default=None
-        )
-        if busiest and loads[busiest] > _TOLERANCE:
-            self.busiest_qmgr, self.busiest_channel = busiest
-            self.busiest_before = usual.get(busiest, 0.0)
-            self.busiest_after = loads[busiest]
+    def round_figures(self) -> None:
         for name, value in asdict(self).items():
             if isinstance(value, float):
                 # Adding 0.0 turns a rounded -0.0 into 0.0.
@@ -155,7 +137,6 @@ class FirstHopCosts:
 
     Attributes:
         survivals: by case. Call `finish` before reading them.
-        usual: the channels' loads before any failure, after `finish`.
         copies: all messages, with a publication counted once per copy.
         waiting: messages that wait for a cluster channel before any failure.
         stranded: requests whose messages all do.
@@ -169,21 +150,15 @@ class FirstHopCosts:
         self.waiting = 0.0
         self.failing = 0.0
         self.stranded = 0
-        self.usual: Loads = {}
         # The worst status comes last, so that it wins if a channel is hit twice.
         self._hits = {
             case: sorted(components.hits(case), key=lambda hit: hit.tier) for case in cases
         }
-        # Each sender's messages and channel loads are kept apart, as they vanish while it is down.
+        # Each sender's messages are kept apart, as they vanish while it is down.
         self._put: dict[str, float] = defaultdict(float)
-        self._loads: dict[str, Loads] = defaultdict(lambda: defaultdict(float))
-        self._shifts: dict[OutageCase, Loads] = defaultdict(lambda: defaultdict(float))
 
     def add(self, paths: Paths, requests: Mapping[Request, float]) -> None:
-        """Add a batch of puts to the totals of messages that each outage reroutes, delays or fails.
-
-        The channels' loads without any outage are updated too.
-        """
+        """Add a batch of puts to the messages that each outage reroutes, delays or fails."""
         groups = self._group_requests(paths, requests)
         for group in groups:
             self._add_baseline(group)
@@ -197,25 +172,12 @@ class FirstHopCosts:
                 self._add_failure(case, group, first_hops(plan))
 
     def finish(self) -> None:
-        """Complete each outage's totals with its busiest channel and the down qmgrs' own puts."""
-        usual = _sum_loads(*self._loads.values())
+        """Complete each outage's totals with the own puts of the queue managers that are down."""
         for case, survival in self.survivals.items():
             survival.messages_not_put += sum(self._put[qmgr] for qmgr in down_qmgrs(case))
-            survival.set_busiest(usual, self.shifts(case))
-        self.usual = usual
+            survival.round_figures()
         self.waiting = round(self.waiting, _DIGITS)
         self.failing = round(self.failing, _DIGITS)
-
-    def shifts(self, case: OutageCase) -> Loads:
-        """Return how an outage changes each channel's load.
-
-        The load moves with the rerouted messages, and a queue manager that is down sends nothing.
-        """
-        silenced = (
-            {channel: -load for channel, load in self._loads[qmgr].items()}
-            for qmgr in down_qmgrs(case)
-        )
-        return _sum_loads(self._shifts[case], *silenced)
 
     def _group_requests(
         self, paths: Paths, requests: Mapping[Request, float]
@@ -240,7 +202,7 @@ class FirstHopCosts:
         return list(groups.values())
 
     def _add_baseline(self, group: _RequestGroup) -> None:
-        """Add a group of puts to the message counts and channel loads without any outage."""
+        """Add a group of puts to the message counts without any outage."""
         choices = _shares_by_choice(group.hops).values()
         messages = sum(group.messages.values())
         self.copies += messages * group.plan.plan["choices"]
@@ -249,7 +211,6 @@ class FirstHopCosts:
         self.stranded += group.requests.total() * _all_wait(choices)
         for qmgr, count in group.messages.items():
             self._put[qmgr] += count
-            _add_load(self._loads[qmgr], group.hops, count)
 
     def _affected_groups(
         self, groups: Sequence[_RequestGroup], *, has_exit: bool
@@ -294,8 +255,6 @@ class FirstHopCosts:
         cost.requests_hit += requests * (moved + waiting + failing > _TOLERANCE)
         is_stranded = _all_wait(after.values()) and not _all_wait(before.values())
         cost.requests_stranded += requests * is_stranded
-        _add_load(self._shifts[case], group.hops, -messages)
-        _add_load(self._shifts[case], hops, messages)
 
 
 def _candidates_key(plan: PutPlan, sender: str) -> Hashable:
@@ -385,21 +344,6 @@ def _all_wait(choices: Iterable[_ChoiceShares]) -> bool:
     return min((choice.waiting for choice in choices), default=0.0) > 1 - _TOLERANCE
 
 
-def _add_load(loads: Loads, hops: Mapping[FirstHop, float], messages: float) -> None:
-    """Add each channel's share of a put's `messages` to the counts per channel, in place."""
-    for hop, share in hops.items():
-        if hop.dest_qmgr and hop.channel:
-            loads[hop.dest_qmgr, hop.channel] += messages * share
-
-
-def _sum_loads(*parts: Loads) -> Loads:
-    loads: Loads = defaultdict(float)
-    for part in parts:
-        for channel, load in part.items():
-            loads[channel] += load
-    return loads
-
-
 class LaterHopCosts:
     """Adds up what failures do to the puts that queue managers forward.
 
@@ -408,21 +352,13 @@ class LaterHopCosts:
 
     def __init__(self, cases: Iterable[OutageCase]) -> None:
         self._costs = {case: OutageCost(case) for case in cases}
-        self._usual: Loads = defaultdict(float)
-        self._shifts: dict[OutageCase, Loads] = defaultdict(lambda: defaultdict(float))
-
-    def add_usual(self, flow: Flow, messages: float) -> None:
-        """Add a flow to the channels' loads before any failure."""
-        _add_later_loads(self._usual, flow, messages)
 
     def add(self, case: OutageCase, paths: Paths, change: FlowChange, messages: float) -> None:
-        """Add an outage's effect on one put's later hops: channel loads, moves and waits.
+        """Add an outage's effect on one put's later hops: the messages that move or wait.
 
         `change` has the put's flow before and during the outage `case`, and `messages` is its
         number of messages. `paths` are those without the outage.
         """
-        _add_later_loads(self._shifts[case], change.before, -messages)
-        _add_later_loads(self._shifts[case], change.after, messages)
         cost = self._costs[case]
         for step, visits in list(visited_steps(change.after))[1:]:
             usual = paths.steps[step.hop.place]
@@ -439,7 +375,7 @@ class LaterHopCosts:
                 cost.messages_moved += sum(gains.values())
 
     def with_first_hops(self, case: OutageCase, first: FirstHopCosts) -> OutageCost:
-        """Return the moved and waiting messages and the busiest channel of all hops."""
+        """Return the moved and waiting messages of all hops."""
         later_cost = self._costs[case]
         first_cost = first.survivals[case]
         cost = OutageCost(
@@ -447,21 +383,8 @@ class LaterHopCosts:
             later_cost.messages_moved + first_cost.messages_moved,
             later_cost.messages_waiting + first_cost.messages_waiting,
         )
-        cost.set_busiest(
-            _sum_loads(first.usual, self._usual), _sum_loads(first.shifts(case), self._shifts[case])
-        )
+        cost.round_figures()
         return cost
-
-
-def _add_later_loads(loads: Loads, flow: Flow, messages: float) -> None:
-    """Add a put's messages to the load of each cluster channel that they use after hop 1."""
-    for step, visits in list(visited_steps(flow))[1:]:
-        for branch in step.hop.branches:
-            # A route with a PUT_REASON fails, so it adds no load.
-            if branch.route and not (branch.route[c.IS_LOCAL] or branch.route[c.PUT_REASON]):
-                # `choices` is the number of copies of a publication, and 1 for a put to a queue.
-                copies = messages * visits * step.hop.plan["choices"]
-                loads[branch.route[c.DEST_QMGR], branch.route[c.CHANNEL]] += copies * branch.share
 
 
 def _sent_shares(step: Step) -> defaultdict[Hashable, float]:
@@ -482,10 +405,6 @@ def _sent_shares(step: Step) -> defaultdict[Hashable, float]:
     return shares
 
 
-_ALL_HOPS: Final = (
-    "messages_moved", "messages_waiting", "busiest_channel", "busiest_qmgr", "busiest_before",
-    "busiest_after",
-)  # fmt: skip
 _PUTS_AT_ONCE: Final = 20_000
 _MAX_EXAMPLES: Final = 5
 
@@ -522,11 +441,13 @@ class SweepCase:
 
     Attributes:
         survival: its cost at the first hop.
-        all_hops: the moved and waiting messages and the busiest channel, with forwarded puts.
+        all_hops: the moved and waiting messages, with forwarded puts.
         new_harm: the messages that no longer arrive, at any hop, or are no longer put.
         unknowns: what is not known about the flows that it touches.
         messages_harmed: messages of other queue managers that no longer arrive.
         flows_harmed: their distinct puts. If there are any, it is a single point of failure.
+        loads: the peaks that it changes, the worst first.
+        overloads: those that it takes over a limit, or further over it.
     """
 
     survival: OutageCost
@@ -535,6 +456,8 @@ class SweepCase:
     messages_harmed: float = 0.0
     flows_harmed: int = 0
     all_hops: OutageCost = field(default_factory=lambda: OutageCost(()))
+    loads: Sequence[Cell] = ()
+    overloads: Sequence[Cell] = ()
 
     @property
     def name(self) -> str:
@@ -544,10 +467,10 @@ class SweepCase:
 
     @property
     def verdict(self) -> Verdict:
-        """Whether all messages that arrive now would still arrive during this outage."""
-        return (
-            Verdict.HARM if self.new_harm.messages else verdict_on_endings(self.unknowns.messages)
-        )
+        """Whether all messages that arrive now would still arrive, within the hosts' limits."""
+        if self.new_harm.messages or self.overloads:
+            return Verdict.HARM
+        return verdict_on_endings(self.unknowns.messages)
 
     def add(self, change: FlowChange, messages: float) -> None:
         """Count one put's messages that stop arriving in this outage, or whose fate is unknown."""
@@ -566,11 +489,14 @@ class SweepCase:
         return {
             "verdict": self.verdict.value,
             **self.survival.to_json(),
-            **{name: getattr(self.all_hops, name) for name in _ALL_HOPS},
+            "messages_moved": self.all_hops.messages_moved,
+            "messages_waiting": self.all_hops.messages_waiting,
             "messages_harmed": round(self.messages_harmed, 6),
             "flows_harmed": self.flows_harmed,
             "new_harm": self.new_harm.to_json(),
             "unknowns": self.unknowns.to_json(),
+            "overloaded": [str(cell.gauge) for cell in self.overloads],
+            "loads": [cell.to_json() for cell in self.loads],
         }
 
 
@@ -586,6 +512,8 @@ class SweepResult:
         old_problems: the harmful and unknown endings before any failure, at any hop.
         assumption: as in `Assessment`.
         cases: the worst first.
+        grid: the hosts' peak hours; None without traffic.
+        has_limits: some limits on the load are declared.
     """
 
     snapshot_id: str
@@ -597,19 +525,29 @@ class SweepResult:
     old_problems: ProblemTally
     assumption: str
     cases: Sequence[SweepCase]
+    grid: LoadGrid | None = None
+    has_limits: bool = False
 
     @property
     def assessment(self) -> Assessment:
-        """The verdict on whether there are single points of failure."""
+        """The verdict on whether there are single points of failure, or overloaded hosts."""
         names = [case.name for case in self.cases if case.flows_harmed]
+        overload = self.grid.overload_text if self.grid else ""
         if names:
-            return Assessment(Verdict.HARM, _describe_single_points(names))
+            also = f" Also, {overload}" if overload else ""
+            return Assessment(Verdict.HARM, _describe_single_points(names) + also)
+        if overload:
+            return Assessment(Verdict.HARM, overload)
         gap = self._first_unknown_ending()
         if gap:
             text = f"cannot rule out single points of failure: {gap.detail}."
             return Assessment(Verdict.UNKNOWN, text)
+        if self.has_limits and not self.grid:
+            text = "cannot check the limits on the load without messages. Load some, or use --put."
+            return Assessment(Verdict.UNKNOWN, text)
+        fits = ", and no failure exceeds a limit" if self.grid and self.grid.limits else ""
         old = ", but some messages already do not arrive" if self.old_problems.messages else ""
-        return Assessment(Verdict.OK, f"no single points of failure{old}.", self.assumption)
+        return Assessment(Verdict.OK, f"no single points of failure{fits}{old}.", self.assumption)
 
     def _first_unknown_ending(self) -> Ending | None:
         """Return an ending that is unknown, before any failure or during one; None if none is."""
@@ -629,6 +567,9 @@ class SweepResult:
             "waiting_already": {"messages": waiting, "requests_stranded": stranded},
             "failing_already": self.failing_already,
             "old_problems": self.old_problems.to_json(),
+            "traffic_times": self.grid.factor if self.grid else 1.0,
+            "loads": [cell.to_json() for cell in self.grid.cells(None)] if self.grid else [],
+            "estimates": self.grid.estimate_notes if self.grid else [],
             "cases": [case.to_json() for case in self.cases],
         }
 
@@ -642,8 +583,20 @@ def _describe_single_points(names: Sequence[str]) -> str:
     return f"{len(names):,} single {noun} of failure: {listed}."
 
 
-def run_sweep(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgress) -> SweepResult:
-    """Simulate the outage of each queue manager, channel or cluster in turn; rank them by harm."""
+def run_sweep(
+    paths: Paths,
+    traffic: HourlyPuts | None,
+    kinds: Collection[OutageKind],
+    progress: OnProgress,
+    *,
+    limits: Sequence[LoadLimit] = (),
+    factor: float = 1.0,
+) -> SweepResult:
+    """Simulate the outage of each queue manager, channel or cluster in turn; rank them by harm.
+
+    Without `traffic`, each possible put counts once, and there are no loads.
+    """
+    workload = _workload_of(paths, traffic and traffic.times(factor))
     sweep = _Sweep(workload, kinds)
     # Puts to the same name share their later hops, so they belong in the same batch.
     puts = sorted(workload.messages, key=lambda put: (put.object_name, put))
@@ -652,7 +605,17 @@ def run_sweep(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgr
         sweep.add(puts[start : start + _PUTS_AT_ONCE])
     sweep.finish()
     progress("flows", len(puts), len(puts))
-    return sweep.result()
+    grid = traffic and compute_grid(paths, traffic, kinds, limits, factor)
+    return sweep.result(grid, has_limits=bool(limits))
+
+
+def _workload_of(paths: Paths, traffic: HourlyPuts | None) -> Workload:
+    if not traffic:
+        possible = one_message_each(entry_points(paths.network, addressed=False))
+        return Workload(Basis.POSSIBLE, possible, paths)
+    messages = {put: float(by_hour.sum()) for put, by_hour in traffic.messages.items()}
+    basis = Basis.PUTS if traffic.hours == [None] else Basis.MESSAGES
+    return Workload(basis, paths.merged_by_persistence(messages), paths)
 
 
 class _Sweep:
@@ -672,7 +635,10 @@ class _Sweep:
 
     def add(self, puts: Sequence[Put]) -> None:
         """Follow a batch of puts without any failure, and then during each one."""
-        paths = Paths(self._network, self._workload.paths.rule_set)
+        paths = self._workload.paths
+        if not self._workload.basis.is_traffic:
+            # The possible puts are many, and no grid needs their plans afterwards.
+            paths = Paths(self._network, paths.rule_set)
         flows = paths.flows(puts)
         for put, flow in flows.items():
             self._old_problems.add(put, flow.problems, self._workload.messages[put])
@@ -680,7 +646,7 @@ class _Sweep:
         self._first.add(paths, self._take_new_requests(flows))
         loads = self._loads_of(flows)
         self._add_changed_flows(paths, flows, loads)
-        self._add_usual_and_stopped_flows(paths, flows, loads)
+        self._add_stopped_senders(flows)
 
     def finish(self) -> None:
         """Complete each case's costs, after the last batch."""
@@ -688,7 +654,11 @@ class _Sweep:
         for case, result in self._cases.items():
             result.all_hops = self._later.with_first_hops(case, self._first)
 
-    def result(self) -> SweepResult:
+    def result(self, grid: LoadGrid | None, *, has_limits: bool) -> SweepResult:
+        if grid:
+            for (failure,), case in self._cases.items():
+                case.loads = grid.cells(failure)
+                case.overloads = grid.overloads(failure)
         return SweepResult(
             snapshot_id=self._network.snapshot_id,
             basis=self._workload.basis,
@@ -699,6 +669,8 @@ class _Sweep:
             old_problems=self._old_problems,
             assumption=describe_assumptions(self._assumed.values()),
             cases=sorted(self._cases.values(), key=_worst_first),
+            grid=grid,
+            has_limits=has_limits,
         )
 
     def _take_new_requests(self, puts: Iterable[Put]) -> dict[Request, float]:
@@ -716,7 +688,7 @@ class _Sweep:
         return requests
 
     def _loads_of(self, puts: Iterable[Put]) -> dict[Put, float]:
-        """Return the number of messages that each put adds to the channels' loads."""
+        """Return the number of messages with which each put counts at its later hops."""
         loads = {}
         for put in puts:
             # Synthetic puts that name only a queue manager add no load.
@@ -729,7 +701,7 @@ class _Sweep:
     ) -> None:
         """Add to each case the messages that it stops or delays. `flows` are those without it."""
         # A forwarded put is compared even if an outage only moves its messages, because that
-        # changes the loads of its later hops.
+        # changes the messages that reach its later hops.
         forwarded = {put for put, flow in flows.items() if loads[put] and _is_forwarded(flow)}
         for case, changes in flow_changes_during(paths, flows, list(self._cases), forwarded):
             for change in changes:
@@ -753,24 +725,15 @@ class _Sweep:
         cost.requests_hit += requests
         cost.requests_stranded += requests
 
-    def _add_usual_and_stopped_flows(
-        self, paths: Paths, flows: Mapping[Put, Flow], loads: Mapping[Put, float]
-    ) -> None:
-        """Add each put to the later hops' usual loads, and to the outage of its own queue manager.
-
-        During that outage the put is not made, so its load disappears. `_add_changed_flows` leaves
-        these puts out. `loads` has each put's number of messages.
-        """
+    def _add_stopped_senders(self, flows: Mapping[Put, Flow]) -> None:
+        """Add each put to the outage of its own queue manager, during which it is not made."""
+        # That a stopped queue manager puts nothing is harm only if it is known to have traffic.
+        if not self._workload.basis.is_traffic:
+            return
         outage_of = {qmgr: case for case in self._cases for qmgr in down_qmgrs(case)}
         for put, flow in flows.items():
-            self._later.add_usual(flow, loads[put])
-            case = outage_of.get(put.qmgr)
-            if not case:
-                continue
-            stopped = FlowChange(flow, flow_of_stopped_sender(put))
-            self._later.add(case, paths, stopped, loads[put])
-            # That a stopped queue manager puts nothing is harm only if it is known to have traffic.
-            if self._workload.basis.is_traffic:
+            if case := outage_of.get(put.qmgr):
+                stopped = FlowChange(flow, flow_of_stopped_sender(put))
                 self._cases[case].new_harm.add(put, stopped.new_harm, self._workload.messages[put])
 
 
@@ -780,7 +743,8 @@ def _is_forwarded(flow: Flow) -> bool:
 
 
 def _worst_first(case: SweepCase) -> tuple[Any, ...]:
-    """Return a sort key that ranks outages by their harmed, waiting, not put and moved messages."""
+    """Return a sort key that ranks outages by their harmed messages, overloads and other costs."""
     # The values in `cost` are already negated, so that the largest sorts first.
     waiting, not_put, *_ = case.survival.cost
-    return -round(case.messages_harmed, 6), waiting, not_put, case.all_hops.cost
+    overload = case.overloads[0].utilization if case.overloads else 0.0
+    return -round(case.messages_harmed, 6), -overload, waiting, not_put, case.all_hops.cost

@@ -4,7 +4,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
-    from clwl_spark.api.chart import HostChart
+    from clwl_spark.api.chart import HostChart, LoadChart
     from clwl_spark.api.diagnosis import diagnose
     from clwl_spark.api.document import CheckResult, Result
     from clwl_spark.api.functions import (
@@ -40,6 +40,7 @@ __all__ = [
     "ExplainResult",
     "HostChart",
     "IncidentResult",
+    "LoadChart",
     "OpenLake",
     "Result",
     "RunningExplorer",
@@ -70,7 +71,7 @@ __all__ = [
 ]
 
 _EXPORTS: Final = {
-    "chart": ("HostChart",),
+    "chart": ("HostChart", "LoadChart"),
     "diagnosis": ("diagnose",),
     "document": ("CheckResult", "Result"),
     "functions": (

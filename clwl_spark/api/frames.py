@@ -28,8 +28,8 @@ _OBJECT: Final = (c.OBJECT_NAME, MESSAGE_COUNT, c.KIND, c.REASON)
 _ROUTE: Final = (*ROUTE[:-1], "step", SHARE, EXPECTED_SHARE)
 _CASE: Final = (
     "case", "part", "name", "to", "messages_waiting", "messages_not_put", "messages_moved",
-    "requests_hit", "requests_stranded", "busiest_channel", "busiest_qmgr", "busiest_before",
-    "busiest_after", "verdict", "messages_harmed", "flows_harmed",
+    "requests_hit", "requests_stranded", "verdict", "messages_harmed", "flows_harmed", "overloaded",
+    "loads",
 )  # fmt: skip
 
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from clwl_spark.analyses.options import SweepTarget, WhatIfMethod
 from clwl_spark.commands.base import flags
@@ -17,13 +17,20 @@ from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
+    from clwl_spark.analyses.intent import LoadLimit
+    from clwl_spark.analyses.load.traffic import HourlyPuts
     from clwl_spark.analyses.shares.expected import PutVolume
     from clwl_spark.analyses.sweep import SweepResult
     from clwl_spark.analyses.what_if.history.result import ReplayedHistory
     from clwl_spark.analyses.what_if.result import WhatIf
     from clwl_spark.analyses.what_if.simulate import Proposal
+    from clwl_spark.paths.changes.outages import OutageKind
+    from clwl_spark.paths.engine import Paths
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.counts.covered_period import CoveredPeriod
+    from clwl_spark.render.load_grid import GridChart
+
+MAX_TRAFFIC_TIMES: Final = 1_000_000
 
 
 @dataclass(frozen=True)
@@ -48,8 +55,9 @@ class WhatIfOptions(flags.ReplayOptions):
     )
     sweep: Sequence[str] = flag(
         "--sweep WHAT",
-        "Find single points of failure: simulate an outage of each channel, queue manager or "
-        "cluster, one at a time. WHAT is channels, queue-managers, clusters or all.",
+        "Find single points of failure and overloaded hosts: simulate an outage of each channel, "
+        "queue manager or cluster, one at a time. WHAT is channels, queue-managers, clusters "
+        "or all.",
         default=(),
         kind=list[SweepTarget],
         case_sensitive=False,
@@ -59,6 +67,18 @@ class WhatIfOptions(flags.ReplayOptions):
         "Test N puts to queue O on queue manager QM, such as QM1:ORDERS=3, instead of the loaded "
         "messages. May be repeated.",
         default=(),
+    )
+    traffic_times: float = flag(
+        "--traffic-times N",
+        "With --sweep, multiply the traffic by this factor, such as 2 or 1.5.",
+        default=1.0,
+    )
+    assertions: Sequence[Path] = flag(
+        "--assertions PATH",
+        "YAML file or folder of assertions, as for clwl assert. May be repeated. Without it, "
+        "--sweep uses the limits that the last job or validation has stored.",
+        default=(),
+        kind=list[Path],
     )
     method: str = flag(
         "--method METHOD",
@@ -96,6 +116,13 @@ class WhatIfOptions(flags.ReplayOptions):
                 "--sweep cannot be combined with --method replay, because it compares each route's "
                 "expected share instead of routing individual messages. Remove --method replay"
             )
+        if not 0 < self.traffic_times <= MAX_TRAFFIC_TIMES:
+            raise UsageError(
+                f"--traffic-times must be above 0 and at most {MAX_TRAFFIC_TIMES:,}, not "
+                f"{self.traffic_times:g}"
+            )
+        if self.traffic_times != 1 and not self.sweep:
+            raise UsageError("--traffic-times applies only to --sweep. Add that, or remove it")
         if self.method not in tuple(WhatIfMethod):
             raise UsageError(
                 f"unknown --method {self.method!r}. Valid values: {', '.join(WhatIfMethod)}"
@@ -212,21 +239,41 @@ def _show_history(_context: Context, options: WhatIfOptions, result: ReplayedHis
 
 def sweep(context: Context, options: WhatIfOptions) -> SweepResult:
     """Simulate an outage of each channel, queue manager or cluster, and rank them by harm."""
-    from clwl_spark.analyses.sweep import SWEPT_KINDS, run_sweep
-    from clwl_spark.analyses.what_if.on_plans import Basis, Workload, one_message_each
-    from clwl_spark.analyses.what_if.simulate import traffic_workload
+    from clwl_spark.analyses.sweep import run_sweep
+
+    paths, traffic, kinds, limits = _sweep_inputs(context, options)
+    factor = options.traffic_times
+    if factor != 1 and not traffic:
+        raise UsageError("--traffic-times needs traffic. Load messages, or specify some with --put")
+    return run_sweep(paths, traffic, kinds, context.progress, limits=limits, factor=factor)
+
+
+def chart_loads(context: Context, options: WhatIfOptions) -> GridChart:
+    """Find only the hosts' peak hours of a sweep, to draw them."""
+    from clwl_spark.analyses.load_grid import compute_grid
+    from clwl_spark.render.load_grid import GridChart
+
+    paths, traffic, kinds, limits = _sweep_inputs(context, options)
+    grid = traffic and compute_grid(paths, traffic, kinds, limits, options.traffic_times)
+    return GridChart(grid, context.zone)
+
+
+def _sweep_inputs(
+    context: Context, options: WhatIfOptions
+) -> tuple[Paths, HourlyPuts | None, list[OutageKind], list[LoadLimit]]:
+    from clwl_spark.analyses.assertions.files import load_assertions
+    from clwl_spark.analyses.intent import declared_limits
+    from clwl_spark.analyses.load.traffic import hourly_puts
+    from clwl_spark.analyses.sweep import SWEPT_KINDS
     from clwl_spark.paths.engine import Paths
-    from clwl_spark.paths.entry_points import entry_points
     from clwl_spark.paths.network import open_network
 
-    kinds = dict.fromkeys(kind for x in options.sweep for kind in SWEPT_KINDS[_parse_sweep_kind(x)])
-    puts = options.put_volumes()
+    kinds = [kind for target in options.sweep for kind in SWEPT_KINDS[_parse_sweep_kind(target)]]
+    given = load_assertions(options.assertions) if options.assertions else ()
     network = open_network(context.lake, context.snapshot(options.snapshot, options.at))
     paths = Paths(network, context.rule_set())
-    workload = traffic_workload(context.lake, paths, puts, network.snapshot) or Workload(
-        Basis.POSSIBLE, one_message_each(entry_points(network, addressed=False)), paths
-    )
-    return run_sweep(workload, kinds, context.progress)
+    traffic = hourly_puts(context.lake, paths, options.put_volumes())
+    return paths, traffic, kinds, declared_limits(context.source, given)
 
 
 def _parse_sweep_kind(kind: str) -> SweepTarget:
@@ -260,7 +307,8 @@ def main(common: LakeOrFiles, options: WhatIfOptions) -> int:
     have helped. Add --start and --end to rehearse an outage, and see when transmission queues fill.
 
     With --sweep, each channel, queue manager or cluster fails in turn. The result shows the single
-    points of failure and where the traffic would go, based on expected shares.
+    points of failure, and each host's busiest hour in each failure, based on expected shares. A
+    failure that takes a host over a declared limit is harm.
 
     [bold]Examples[/bold]
 
@@ -275,6 +323,8 @@ def main(common: LakeOrFiles, options: WhatIfOptions) -> int:
     clwl what-if --lake build/lake --to tuesday
 
     clwl what-if --lake build/lake --sweep queue-managers --json
+
+    clwl what-if --lake build/lake --sweep all --assertions intent.yml --traffic-times 2
     """
     if options.replays_history:
         return execute(common, options, run_history, _show_history, progress="what-if")

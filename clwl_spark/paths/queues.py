@@ -6,6 +6,7 @@ Source: SEMANTICS 11.
 import math
 from collections.abc import Iterable
 from dataclasses import replace
+from itertools import product
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
@@ -28,6 +29,7 @@ from clwl_spark.paths.readers import readers_at, unread_share
 from clwl_spark.paths.references import exists
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.sharing_groups import disposition
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import (
     CLUSTER_CHANNELS,
     MESSAGE_CHANNELS,
@@ -96,6 +98,15 @@ def length_limits(values: Iterable[int | None]) -> list[int]:
     default = int(column_default(QUEUES.name, c.MAXMSGL))
     limits = {default if value is None else value for value in values}
     return sorted({limit - header for limit in limits for header in (0, DLH_LENGTH, XQH_LENGTH)})
+
+
+def maxmsgl_limits(*snapshots: Snapshot) -> tuple[int, ...]:
+    """Return the message lengths above which some MAXMSGL of the snapshots is exceeded."""
+    tables = ("queue_managers", "queues", "cluster_channels", "message_channels")
+    limits = set()
+    for snapshot, table in product(snapshots, tables):
+        limits |= {limit for (limit,) in snapshot.distinct(table, [c.MAXMSGL])}
+    return tuple(length_limits(limits))
 
 
 def exceeded_limit(network: Network, row: Row, column: str, amount: int) -> str:

@@ -139,16 +139,11 @@ def cost_of(case, before, after, messages):
     """`Survival` of a case, less the case; requests are (qmgr, ...) without a snapshot."""
     down = {x.name for x in case if x.part is OutageKind.QMGR}
     found = Counter()
-    load_before, load_after = Counter(), Counter()
     for request, puts in messages.items():
         now = after.get(request, before[request])
-        for end, (share, _) in before[request].items():
-            load_before[end[2], end[4]] += puts * share if is_remote(end) else 0
         if request[0] in down:
             found["messages_not_put"] += puts
             continue
-        for end, (share, _) in now.items():
-            load_after[end[2], end[4]] += puts * share if is_remote(end) else 0
         failing = 0.0
         moved, more, of_choice, earlier = 0.0, 0.0, defaultdict(float), defaultdict(float)
         for end, (share, tier) in before[request].items():
@@ -173,7 +168,7 @@ def cost_of(case, before, after, messages):
         found["messages_moved"] += puts * moved
         stay = min(of_choice.values()) > 0.999
         found["requests_stranded"] += stay and not min(earlier.values()) > 0.999
-    return found, load_before, load_after
+    return found
 
 
 def world(seed, cases):
@@ -244,15 +239,11 @@ def test_failures_at_once_are_what_each_is_by_itself(spark):
     seen = Counter()
     for number, (case, survival) in enumerate(zip(tried, survivals, strict=True)):
         own = {request: ends for (of, request), ends in after.items() if of == number}
-        cost, load_before, load_after = cost_of(case, before, own, messages)
+        cost = cost_of(case, before, own, messages)
         told = asdict(survival)
         for figure in FIGURES:
             assert told[figure] == pytest.approx(cost[figure], abs=1e-6), (case, figure)
             seen[figure] += bool(cost[figure])
-        busiest = survival.busiest_qmgr, survival.busiest_channel
-        assert survival.busiest_after == pytest.approx(max(load_after.values()), abs=1e-6)
-        assert load_after[busiest] == pytest.approx(survival.busiest_after, abs=1e-6)
-        assert load_before[busiest] == pytest.approx(survival.busiest_before, abs=1e-6)
     assert seen["requests_hit"]
 
 
@@ -274,8 +265,6 @@ def test_the_others_take_what_a_stopped_channel_had(spark):
     assert survival.to_json() == {
         "case": ["channel TO.A on ME stopped"], "messages_moved": 4.0, "messages_waiting": 0.0,
         "messages_not_put": 0.0, "requests_hit": 1, "requests_stranded": 0,
-        "busiest_channel": "TO.B", "busiest_qmgr": "B", "busiest_before": 4.0,
-        "busiest_after": 6.0,
     }  # fmt: skip
 
 
@@ -300,7 +289,7 @@ NETWORK_PRIORITY = [
 def test_a_channel_without_traffic_may_let_a_better_one_in_when_it_stops(spark):
     """NETPRTY prefers A.FAST on A, and B beats that: with A.FAST stopped, A.SLOW beats B."""
     survival = stopped(spark, NETWORK_PRIORITY, Outage(OutageKind.CHANNEL, "A.FAST"))
-    assert (survival.messages_moved, survival.busiest_channel) == (12.0, "A.SLOW")
+    assert survival.messages_moved == 12.0
 
 
 @pytest.mark.quick

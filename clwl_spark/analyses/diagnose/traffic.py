@@ -17,12 +17,13 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.diagnose.failures import Failure
+from clwl_spark.analyses.weighted_puts import EVER, weighted_from_counts, weighted_from_messages
 from clwl_spark.checks.channels import DOWN_STATUSES, status_finding
 from clwl_spark.checks.usage import History
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.traffic.events import Origin
-from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType, Persistence, RejectError
+from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType, Persistence
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.findings import Applications, Finding, Impact
 from clwl_spark.paths.model import Ending, Put
@@ -31,17 +32,15 @@ from clwl_spark.pipeline.counts.applications import (
     applications_by_cause,
 )
 from clwl_spark.pipeline.counts.dispositions import DispositionCounts, complete_hops, sum_completed
-from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
+from clwl_spark.pipeline.counts.reading import Counts, read_counts
 from clwl_spark.pipeline.counts.recount import length_class
 from clwl_spark.pipeline.events.start_commands import resolve_starts
 from clwl_spark.pipeline.ledger.staleness import stale_causes
-from clwl_spark.planning.name_classes import OTHER_LEVEL, OTHER_QMGR, OTHER_QUEUE
 from clwl_spark.routing.arrow_rows import as_tuples
-from clwl_spark.routing.intake.messages import valid_messages
 from clwl_spark.routing.plans.class_counts import Collect, by_class
 from clwl_spark.routing.plans.classes import COUNT, GREATEST
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
@@ -49,22 +48,17 @@ from clwl_spark.tables import (
     MESSAGES,
     OBSERVED_ROUTES,
     OUTCOMES,
-    REJECTED_MESSAGES,
     SNAPSHOTS,
     STATUS_EVENTS,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.loading import AT, ORIGIN
-from clwl_spark.tables.routing import PUT_COLUMNS
 from clwl_spark.time_options import ALL_TIME
 
 if TYPE_CHECKING:  # Every command imports this module, and most need no parser.
     from clwl_spark.traffic.model import LoadFile
 
-_EVER: Final = -(2**62)
-_ANY: Final = SnapshotRef("any", _EVER)
-_COLUMNS: Final = (*REQUEST[1:], c.BIND, c.PERSISTENT, c.MSG_LENGTH, c.PUT_TIME, WEIGHT)
 _PART: Final = "part"
 _WARNINGS: Final = (0, 2049, 2104)
 """Reason codes of puts that succeed."""
@@ -88,71 +82,6 @@ def count_puts(
     messages = messages.withColumn(_PART, F.lit("all"))
     collect = by_class(paths.network.snapshot, paths.rule_set) if paths else to_arrow
     return _count_parts(messages, collect, by_persistence=by_persistence)["all"]
-
-
-def weighted_from_messages(lake: TableSource) -> DataFrame:
-    """Return the valid messages with the weight 1, and each rejected duplicate with -1."""
-    return _with_duplicates(lake, _valid(lake.read(MESSAGES.name)))
-
-
-def weighted_from_counts(
-    lake: TableSource, paths: Paths | None, *, by_hour: bool = False
-) -> DataFrame | None:
-    """Return the lake's valid messages as weighted rows, read cheaply from its stored counts.
-
-    The result is None if the counts cannot be used, and the caller must then read `messages`. For
-    example, the counts merge the names that a snapshot does not define, such as dynamic queues,
-    into one class. That is wrong for another snapshot, which may define some of those names.
-    """
-    # A workload exit can treat each name differently, so classes of names cannot be used with one.
-    if not paths or paths.rule_set.exit_function:
-        return None
-    puts = counted_puts(Lake.of(lake), by_hour=by_hour)
-    if puts is None:
-        return None
-    snapshot = paths.network.snapshot
-    routed = puts.routed
-
-    # A class has one of these markers in its name. It holds only if `paths` has the stored snapshot
-    # that it was counted under, without edits.
-    names = F.concat(c.OBJECT_NAME, c.OBJECT_QMGR)
-    is_class = names.rlike(f"{OTHER_QUEUE}|{OTHER_QMGR}|{OTHER_LEVEL}")
-    is_stored = isinstance(snapshot.source, Lake) and not snapshot.edits()
-    is_from_this_snapshot = F.lit(is_stored) & (F.col(c.SNAPSHOT_ID) == snapshot.snapshot_id)
-    if routed.where(is_class & ~is_from_this_snapshot).take(1):
-        return None
-    rows = routed.select(F.lit(_ANY.snapshot_id).alias(c.SNAPSHOT_ID), *_COLUMNS)
-
-    # `others` are the messages that the counts omit: rejected ones, and those at the edges of the
-    # period.
-    if puts.others is not None:
-        rows = rows.unionByName(_valid(puts.others), allowMissingColumns=True)
-    return _with_duplicates(lake, rows)
-
-
-def _valid(messages: DataFrame) -> DataFrame:
-    """Keep the valid messages, whenever they were put, and give each the weight 1.
-
-    _ANY is a made-up snapshot that is in force at all times, so no message is invalid for lack of
-    one.
-    """
-    return with_unit_weight(valid_messages(messages, [_ANY])).select(
-        c.SNAPSHOT_ID, *_COLUMNS, c.PUT_SEQ
-    )
-
-
-def _with_duplicates(lake: TableSource, rows: DataFrame) -> DataFrame:
-    """Add a row with the weight -1 for each rejected duplicate, so that it is not counted."""
-    # Only a stored lake can have rejected messages.
-    if (
-        not isinstance(lake, Lake)
-        or lake.memory is not None
-        or not lake.count(REJECTED_MESSAGES.name)
-    ):
-        return rows
-    repeated = lake.read(REJECTED_MESSAGES.name, c.ERROR, [RejectError.DUPLICATE.value])
-    negative = _valid(repeated.select(*PUT_COLUMNS)).withColumn(WEIGHT, -F.col(WEIGHT))
-    return rows.unionByName(negative, allowMissingColumns=True)
 
 
 def _count_parts(
@@ -198,9 +127,9 @@ def is_under(source: TableSource, snapshot_id: str) -> Column:
     start = starts.get(snapshot_id)
     if start is None:
         return F.lit(False)
-    # The last snapshot has no end. _EVER is the distant past, so its negative is the distant
+    # The last snapshot has no end. EVER is the distant past, so its negative is the distant
     # future.
-    end = min((other for other in starts.values() if other > start), default=-_EVER)
+    end = min((other for other in starts.values() if other > start), default=-EVER)
     return F.unix_micros(c.PUT_TIME).between(
         starts[_with_earlier_steps(source, snapshot_id)[0]], end - 1
     )

@@ -1,6 +1,6 @@
 """The load on each host and channel, hour by hour, under a failure or a change.
 
-`traffic.py` counts the puts of each hour, and `scenarios.py` passes them along their paths.
-`rotation.py` corrects the shares of queues that compete for channels, and `grid.py` keeps the peaks
-of a sweep. The load that the hosts really had is the view `host_load`.
+`traffic.py` counts the puts of each hour, and `scenarios.py` passes them along their paths, with
+the arithmetic of `circuit.py`. `rotation.py` corrects the shares of queues that compete for
+channels. The load that the hosts really had is the view `host_load`.
 """

@@ -1,12 +1,12 @@
 """Pass each hour's puts along their paths, and add up what every host and channel gets.
 
 A *place* is a put on one queue manager, by an application or a channel. It passes its messages on
-to queues, channels and later places. A failure alters the routes of a few places, so only the
-difference is passed on from those.
+to queues, channels and later places. A failure alters the routes of a few places, and `Circuit`
+passes on the difference.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -15,7 +15,9 @@ from functools import cached_property
 from typing import Final, NamedTuple
 
 import numpy as np
+from numpy.typing import NDArray
 
+from clwl_spark.analyses.load.circuit import Circuit, Edges
 from clwl_spark.analyses.load.rotation import (
     Rotation,
     rotations_of,
@@ -28,15 +30,18 @@ from clwl_spark.mq.algorithm.shares import ChannelKey, Route
 from clwl_spark.mq.vocabulary import Persistence
 from clwl_spark.paths.changes.outages import OutageCase, down_qmgrs, steps_during
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.model import MAX_HOPS, Put
+from clwl_spark.paths.model import Put
 from clwl_spark.paths.steps import Step
+from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.tables import columns as c
 
 _DIGITS: Final = 6
-_NEGLIGIBLE: Final = 1e-9
+_BALANCING_ROUNDS: Final = 3
+"""A sender's shares decide what a gateway gets, and so its shares. Each round settles one hop."""
+_KEPT_SAMPLES: Final = 1_000
 _MAX_SAMPLED_HOURS: Final = 10_000
-"""The most hours of competing puts that a sweep balances again. A larger estate samples them only
-without a failure, and divides the share of a lost route by the weights."""
+"""The most hours of competing puts that a sweep may have to balance again. A larger estate samples
+them only without a failure, and divides the share of a lost route by the weights."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -62,7 +67,7 @@ Loaded = QueueOn | ChannelFrom
 class Estimate(StrEnum):
     """Why a load can differ from that of a replay by more than one rotation."""
 
-    BINDING = "a handle or group stays with one host, which can then get more than its share"
+    BINDING = "a bound handle or group stays with one host, which can get more than its share"
     COMPETITION = "queues with different hosts share a rotation, so the order of the puts matters"
     ORDER = "queues share a rotation, so the order of the puts decides each queue's part"
 
@@ -75,13 +80,37 @@ class Peak(NamedTuple):
     estimates: frozenset[Estimate] = frozenset()
 
 
+_BITS: Final = {reason: 1 << position for position, reason in enumerate(Estimate)}
+
+
+class _Nodes:
+    """Numbers the places, queues and channels. All cases share it, so a number never changes."""
+
+    def __init__(self) -> None:
+        self.keys: list[Put | Loaded] = []
+        self.numbers: dict[Put | Loaded, int] = {}
+
+    def number(self, key: Put | Loaded) -> int:
+        number = self.numbers.setdefault(key, len(self.keys))
+        if number == len(self.keys):
+            self.keys.append(key)
+        return number
+
+
 @dataclass(frozen=True)
 class Loads:
     """The expected messages of each queue and channel, by hour. One that is missing has none."""
 
     hours: Sequence[datetime | None]
-    messages: Mapping[Loaded, ByHour]
-    estimates: Mapping[Loaded, frozenset[Estimate]]
+    _nodes: _Nodes
+    _circuit: Circuit
+    _estimates: NDArray[np.uint8]
+
+    @cached_property
+    def messages(self) -> dict[Loaded, ByHour]:
+        by_node = self._circuit.messages.round(_DIGITS)
+        used = self._loaded(by_node.any(axis=1))
+        return {key: by_node[self._nodes.numbers[key]] for key in used}
 
     @cached_property
     def queues(self) -> dict[QueueOn, ByHour]:
@@ -91,17 +120,26 @@ class Loads:
     def channels(self) -> dict[ChannelFrom, ByHour]:
         return {key: count for key, count in self.messages.items() if isinstance(key, ChannelFrom)}
 
+    @property
+    def altered(self) -> list[Loaded]:
+        """The queues and channels whose messages the failure may have changed."""
+        return self._loaded(self._circuit.is_altered)
+
     def peak(self, keys: Iterable[Loaded]) -> Peak:
         """Return the first hour in which some queues or channels together get the most."""
-        used = [key for key in keys if key in self.messages]
-        if not used:
-            return Peak(0.0, None)
-        total = np.add.reduce([self.messages[key] for key in used]).round(_DIGITS)
+        size = len(self._estimates)  # A later case can number more nodes.
+        numbers = [number for key in keys if (number := self._nodes.numbers.get(key, size)) < size]
+        total = self._circuit.messages[numbers].sum(axis=0).round(_DIGITS)
         busiest = int(total.argmax())
         if total[busiest] <= 0:
             return Peak(0.0, None)
-        estimates = frozenset().union(*(self.estimates.get(key, ()) for key in used))
+        bits = int(np.bitwise_or.reduce(self._estimates[numbers]))
+        estimates = frozenset(reason for reason, bit in _BITS.items() if bits & bit)
         return Peak(float(total[busiest]), self.hours[busiest], estimates)
+
+    def _loaded(self, is_selected: NDArray[np.bool_]) -> list[Loaded]:
+        keys = (self._nodes.keys[number] for number in np.flatnonzero(is_selected).tolist())
+        return [key for key in keys if not isinstance(key, Put)]
 
 
 def loads_during(
@@ -116,9 +154,7 @@ def loads_during(
     """
     usual = _Flows(paths, traffic.times(factor))
     for case, steps in steps_during(paths, usual.steps, cases):
-        flows = usual.copy()
-        flows.alter(steps, down_qmgrs(case))
-        yield case, flows.loads()
+        yield case, usual.copy().alter(steps, down_qmgrs(case))
 
 
 class _Place(NamedTuple):
@@ -168,7 +204,7 @@ def _place_of(step: Step, *, is_reached_by_channel: bool) -> _Place:
 
 
 class _Flows:
-    """The messages at every place, queue and channel. Arrays are replaced, and never changed.
+    """The messages at every place, queue and channel.
 
     Attributes:
         steps: those of the places that the puts can reach without a failure.
@@ -176,160 +212,129 @@ class _Flows:
 
     def __init__(self, paths: Paths, traffic: HourlyPuts) -> None:
         self._hours = traffic.hours
-        self._nothing = np.zeros(len(traffic.hours))
         self._by_factor = paths.rule_set.semantics.by_factor
-        self._puts: dict[Put, ByHour] = {}
+        self._puts: dict[Put, ByHour] = defaultdict(lambda: np.zeros(len(traffic.hours)))
         for put, messages in traffic.messages.items():
             # Only a persistent message can be refused for what it is, by a temporary queue.
             is_plain = put.persistence == Persistence.NO
             place = replace(put, persistence=Persistence.UNKNOWN) if is_plain else put
             if put.qmgr not in paths.network.down:
-                self._puts[place] = self._puts.get(place, self._nothing) + messages
-
+                self._puts[place] += messages
         self.steps = _reached_steps(paths, self._puts)
-        self._places = {put: self._place(put, step) for put, step in self.steps.items()}
-        self._inflow = dict(self._puts)
-        self._totals: dict[Loaded, ByHour] = {}
-        self._sent: dict[Put, Sequence[tuple[Put | Loaded, ByHour]]] = {}
-        self._sampled: dict[Put, Mapping[ChannelKey, ByHour]] = {}
-        self._rotations: dict[str, list[Rotation]] = {}
-        self._estimates: dict[Put | Loaded, frozenset[Estimate]] = {}
-        self._samples = True
-        self._pass_on(set(self._puts))
 
-        # Only the failure of one of its channels or hosts makes a rotation be sampled again.
-        rotations = (rotation for of_qmgr in self._rotations.values() for rotation in of_qmgr)
-        channels = sum(len(rotation.channels) for rotation in rotations if rotation.is_uneven)
-        self._samples = channels * len(self._hours) <= _MAX_SAMPLED_HOURS
+        self._nodes = _Nodes()
+        self._circuit = Circuit(len(traffic.hours))
+        self._places: dict[Put, _Place] = {}
+        self._sampled: dict[Put, Mapping[ChannelKey, ByHour]] = {}
+        self._estimates = np.zeros(0, np.uint8)
+        self._samples = Memo(_KEPT_SAMPLES)
+        self._follow(self.steps)
+        self._add(self._puts, 1)
+        rotations = self._balance()
+        self._circuit.compact()
+        # A failure can change what any of them gets, and there is about one for each channel.
+        channels = set().union(*(rotation.channels for rotation in rotations))
+        self._is_small = len(rotations) * len(channels) * len(self._hours) <= _MAX_SAMPLED_HOURS
 
     def copy(self) -> "_Flows":
-        """Return flows that can be altered separately. They share the arrays."""
+        """Return flows that can be altered separately."""
         flows = copy(self)
-        tables = {name: dict(value) for name, value in vars(self).items() if type(value) is dict}
-        vars(flows).update(tables)
+        own = ("_circuit", "_places", "_sampled", "_estimates")
+        vars(flows).update({name: getattr(self, name).copy() for name in own})
         return flows
 
-    def alter(self, steps: Mapping[Put, Step], down: frozenset[str]) -> None:
+    def alter(self, steps: Mapping[Put, Step], down: frozenset[str]) -> Loads:
         """Give some places other steps, and take away the puts of queue managers that are down."""
-        self._places |= {put: self._place(put, step) for put, step in steps.items()}
+        self._follow(steps)
         silenced = [put for put in self._puts if put.qmgr in down]
-        for put in silenced:
-            self._inflow[put] = self._inflow[put] - self._puts[put]
-        self._pass_on({*silenced, *(put for put in steps if put in self._inflow)})
+        self._add(silenced, -1)
+        if self._is_small and (steps or silenced):
+            self._balance()
+        return Loads(self._hours, self._nodes, self._circuit, self._circuit.spread(self._estimates))
 
-    def loads(self) -> Loads:
-        return Loads(self._hours, self._totals, self._estimates)  # type: ignore[arg-type]
+    def _add(self, puts: Collection[Put], sign: int) -> None:
+        nodes = np.array([self._nodes.numbers[put] for put in puts], np.int64)
+        self._circuit.add(nodes, sign * np.array([self._puts[put] for put in puts]))
 
-    def _place(self, put: Put, step: Step) -> _Place:
-        return _place_of(step, is_reached_by_channel=put not in self._puts)
+    def _follow(self, steps: Mapping[Put, Step]) -> None:
+        for put, step in steps.items():
+            self._places[put] = _place_of(step, is_reached_by_channel=put not in self._puts)
+        self._connect(steps)
+        self._note((put for put in steps if self._places[put].is_bound), Estimate.BINDING)
 
-    def _pass_on(self, changed: set[Put]) -> None:
-        """Send the messages of some places again, and then those of each place that this alters."""
-        for _ in range(MAX_HOPS):
-            changed &= self._places.keys()  # The others are beyond the hop limit.
+    def _connect(self, puts: Iterable[Put]) -> None:
+        edges = {self._nodes.number(put): self._edges_of(put) for put in puts}
+        size = len(self._nodes.keys)
+        self._estimates = np.pad(self._estimates, (0, size - len(self._estimates)))
+        self._circuit.grow(size)
+        self._circuit.connect(edges)
+
+    def _edges_of(self, put: Put) -> Edges:
+        place = self._places[put]
+        shares = np.empty((len(place.moves), len(self._hours)))
+        shares.T[:] = [share for _, _, share in place.moves]
+        if sampled := self._sampled.get(put):
+            # The weights divide the rest: an hour that the sample lacks, or a lost route's share.
+            rest = 1 - sum(sampled.get(key, 0.0) for key in place.shares)
+            for row, (key, _, share) in enumerate(place.moves):
+                if key:
+                    shares[row] = sampled.get(key, 0.0) + rest * share
+        targets = np.array([self._nodes.number(target) for _, target, _ in place.moves], np.int64)
+        return Edges(np.full(len(targets), self._nodes.number(put)), targets, shares)
+
+    def _balance(self) -> list[Rotation]:
+        """Give competing puts the shares that they have together. Return their rotations."""
+        uneven = []
+        for rotation in self._rotations():
+            choosing = [put for put, routes in rotation.routes.items() if len(routes) > 1]
+            if choosing and rotation.is_uneven:
+                uneven.append(rotation)
+                self._note(choosing, Estimate.COMPETITION)
+            elif len({self._places[put].queue for put in choosing}) > 1:
+                self._note(choosing, Estimate.ORDER)
+
+        for _ in range(_BALANCING_ROUNDS):
+            before = self._sampled
+            self._sampled = {}
+            for rotation in uneven:
+                self._sampled |= self._sample(rotation)
+            puts = before | self._sampled
+            changed = [put for put in puts if before.get(put) is not self._sampled.get(put)]
             if not changed:
                 break
-            if self._samples:
-                changed |= self._balance(changed)
-            gains: dict[Put | Loaded, ByHour] = {}
-            reached = set()
-            for put in changed:
-                for target, messages in self._sent.get(put, ()):
-                    gains[target] = gains.get(target, self._nothing) - messages
-                self._sent[put] = self._divide(put)
-                for target, messages in self._sent[put]:
-                    gains[target] = gains.get(target, self._nothing) + messages
-                reached |= self._mark_estimates(put)
+            self._connect(changed)
+        return uneven
 
-            changed = reached
-            for target, gain in gains.items():
-                if not isinstance(target, Put):
-                    self._totals[target] = self._totals.get(target, self._nothing) + gain
-                elif np.abs(gain).max() > _NEGLIGIBLE:
-                    self._inflow[target] = self._inflow.get(target, self._nothing) + gain
-                    changed.add(target)
-            changed &= self._inflow.keys()
+    def _rotations(self) -> Iterator[Rotation]:
+        by_qmgr = defaultdict(list)
+        for put, place in self._places.items():
+            # A put without messages takes no turn from the others.
+            if place.routes and self._messages_at(put).any():
+                by_qmgr[put.qmgr].append((put, place.routes))
+        for puts in by_qmgr.values():
+            yield from rotations_of(puts)
 
-    def _balance(self, changed: set[Put]) -> set[Put]:
-        """Sample the rotations that some places take turns in, or did. Return all their places."""
-        by_qmgr = defaultdict(set)
-        for put in changed:
-            if self._places[put].routes or put in self._sampled:
-                by_qmgr[put.qmgr].add(put)
-
-        balanced: set[Put] = set()
-        for qmgr, puts in by_qmgr.items():
-            kept = []
-            for rotation in self._rotations.get(qmgr, ()):
-                channels = (route.key for put in puts for route in self._places[put].routes)
-                if puts.isdisjoint(rotation.routes) and rotation.channels.isdisjoint(channels):
-                    kept.append(rotation)
-                else:
-                    puts.update(rotation.routes)
-            routes = ((put, self._places[put].routes) for put in sorted(puts))
-            rotations = rotations_of((put, of_put) for put, of_put in routes if of_put)
-            self._rotations[qmgr] = kept + rotations
-            for put in puts:
-                self._sampled.pop(put, None)
-            for rotation in rotations:
-                self._sample(rotation)
-            balanced |= puts
-        return balanced
-
-    def _sample(self, rotation: Rotation) -> None:
-        """Find the shares of competing puts, and note that they are estimates."""
+    def _sample(self, rotation: Rotation) -> dict[Put, Mapping[ChannelKey, ByHour]]:
+        """Return the shares of a rotation's puts, by channel. Equal inputs give the same object."""
         puts = sorted(rotation.routes)
-        choosing = [put for put in puts if len(rotation.routes[put]) > 1]
-        if not rotation.is_uneven or not choosing:
-            if len({self._places[put].queue for put in choosing}) > 1:
-                self._note(choosing, {Estimate.ORDER})
-            return
         routes = [rotation.routes[put] for put in puts]
-        inflow = [self._inflow[put] for put in puts]
-        sampled = sampled_shares(routes, inflow, by_factor=self._by_factor)
-        for put, of_put, shares in zip(puts, routes, sampled, strict=True):
-            keys = (route.key for route in of_put)
-            self._sampled[put] = dict(zip(keys, shares, strict=True))
-        self._note(choosing, {Estimate.COMPETITION})
+        messages = [self._messages_at(put) for put in puts]
 
-    def _divide(self, put: Put) -> list[tuple[Put | Loaded, ByHour]]:
-        """Divide the messages of a place among the queues, channels and places that get them."""
-        place = self._places[put]
-        messages = self._inflow[put]
-        sampled = self._sampled.get(put)
-        if not sampled:
-            return [(target, messages * share) for _, target, share in place.moves]
-        # The weights divide the rest: the hours that the sample lacks, and a lost route's share.
-        kept = {key: sampled.get(key, self._nothing) for key in place.shares}
-        rest = 1 - sum(kept.values(), self._nothing)
-        by_route = {key: messages * (kept[key] + rest * own) for key, own in place.shares.items()}
-        return [
-            (target, by_route[key] if key else messages * share)
-            for key, target, share in place.moves
-        ]
+        def sample() -> dict[Put, Mapping[ChannelKey, ByHour]]:
+            sampled = sampled_shares(routes, messages, by_factor=self._by_factor)
+            return {
+                put: {route.key: share for route, share in zip(of_put, shares, strict=True)}
+                for put, of_put, shares in zip(puts, routes, sampled, strict=True)
+            }
 
-    def _mark_estimates(self, put: Put) -> set[Put]:
-        """Mark all that an estimated place sends to. Return the places that learn of it."""
-        place = self._places[put]
-        if place.is_bound:
-            self._note([put], {Estimate.BINDING})
-        reasons = self._estimates.get(put)
-        if not reasons:
-            return set()
-        targets = [target for _, target, _ in place.moves]
-        return {target for target in self._note(targets, reasons) if isinstance(target, Put)}
+        return self._samples.get((*puts, *routes, np.array(messages).tobytes()), sample)
 
-    def _note(
-        self, targets: Iterable[Put | Loaded], reasons: set[Estimate] | frozenset[Estimate]
-    ) -> list[Put | Loaded]:
-        """Add reasons for an estimate to some targets. Return those for which one is new."""
-        news = []
-        for target in targets:
-            known = self._estimates.get(target, frozenset())
-            if not known >= reasons:
-                self._estimates[target] = known | reasons
-                news.append(target)
-        return news
+    def _messages_at(self, put: Put) -> ByHour:
+        # Adding 0.0 turns a rounded -0.0 into 0.0.
+        return self._circuit.messages[self._nodes.numbers[put]].round(_DIGITS) + 0.0  # type: ignore[no-any-return]
+
+    def _note(self, puts: Iterable[Put], reason: Estimate) -> None:
+        self._estimates[[self._nodes.numbers[put] for put in puts]] |= _BITS[reason]
 
 
 def _reached_steps(paths: Paths, puts: Iterable[Put]) -> dict[Put, Step]:

@@ -4,20 +4,20 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.diagnose.traffic import weighted_from_counts, weighted_from_messages
 from clwl_spark.analyses.shares.expected import PutVolume
-from clwl_spark.analyses.what_if.on_plans import maxmsgl_limits
+from clwl_spark.analyses.weighted_puts import weighted_from_counts, weighted_from_messages
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import Bind, Persistence
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
+from clwl_spark.paths.queues import maxmsgl_limits
 from clwl_spark.pipeline.counts.recount import length_class
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.plans.class_counts import by_class
@@ -85,7 +85,7 @@ def hourly_puts(lake: Lake, paths: Paths, puts: Sequence[PutVolume] = ()) -> Hou
 
     starts = sorted(counts[_HOUR].unique().to_pylist())
     position = {start: index for index, start in enumerate(starts)}
-    by_key: dict[tuple, ByHour] = defaultdict(lambda: np.zeros(len(starts)))  # type: ignore[type-arg]
+    by_key: dict[tuple[Any, ...], ByHour] = defaultdict(lambda: np.zeros(len(starts)))
     longest: dict[int, int] = defaultdict(int)
     for *key, start, greatest, count in as_tuples(counts):
         by_key[tuple(key)][position[start]] += count

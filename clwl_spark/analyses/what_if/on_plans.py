@@ -9,7 +9,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
-from itertools import product
 from operator import attrgetter
 from typing import Any, Final
 
@@ -23,7 +22,6 @@ from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE, Moves, on_side
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import Bind, Persistence
-from clwl_spark.paths import queues
 from clwl_spark.paths.changes.apply import COMPARED_TABLES
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.rows import ChangedRow
@@ -32,7 +30,8 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Put
-from clwl_spark.snapshots.snapshot import Memo, Snapshot
+from clwl_spark.paths.queues import maxmsgl_limits  # noqa: F401
+from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
@@ -43,7 +42,6 @@ MAX_POSSIBLE_PUTS: Final = 100_000
 SMALL_NETWORK_QMGRS: Final = 25
 """Up to this size, the possible puts that a change cannot affect are counted too."""
 
-_MAXMSGL_TABLES: Final = ("queue_managers", "queues", "cluster_channels", "message_channels")
 _Counts = Mapping[Request, float]
 """The number of messages of each request."""
 
@@ -85,14 +83,6 @@ class Workload:
             if self.basis.is_traffic or put.object_name != ANY_QUEUE:
                 counts[put.request(self.paths.network.snapshot_id)] += count
         return dict(counts)
-
-
-def maxmsgl_limits(*snapshots: Snapshot) -> tuple[int, ...]:
-    """Return the message lengths above which some MAXMSGL of the snapshots is exceeded."""
-    limits = set()
-    for snapshot, table in product(snapshots, _MAXMSGL_TABLES):
-        limits |= {limit for (limit,) in snapshot.distinct(table, [c.MAXMSGL])}
-    return tuple(queues.length_limits(limits))
 
 
 def count_lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dict[Put, float]:

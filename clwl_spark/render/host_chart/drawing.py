@@ -1,8 +1,5 @@
 """Draw a queue's history as SVG: a lane for each host, and the numbered changes below.
 
-The drawing is a tree of elements. The explorer builds its nodes from that, so no name is ever
-parsed as markup there. It has no styles, which the pages' security policy would block.
-
 A *lane* has one host's bars over time. Above the bars, its *episodes* give its share and the
 reason, in one or more rows called *tracks*. A *chooser* is a queue manager that chose among the
 hosts. Positions and sizes are in pixels.
@@ -13,12 +10,10 @@ stands for the puts that failed before a host was chosen.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
-from html import escape
-from textwrap import wrap
-from typing import Final, NamedTuple
+from typing import Final
 
 from clwl_spark.analyses.host_shares import HostInterval
 from clwl_spark.pipeline.counts.dispositions import format_amount
@@ -30,7 +25,7 @@ from clwl_spark.render.host_chart.summary import (
     QueueHistory,
     results_of,
 )
-from clwl_spark.render.terminal import printable
+from clwl_spark.render.svg import Element, bold, document, element, measure, text_at, wrapped
 from clwl_spark.render.wording import counted
 from clwl_spark.text.lists import join_names
 
@@ -39,8 +34,6 @@ _LEFT: Final = 112
 _RIGHT: Final = _WIDTH - 8
 _LINE: Final = 13
 _TRACK_HEIGHT: Final = 2 * _LINE + 2
-_FONT_SIZE: Final = 11
-_NARROW_CHARACTER: Final = 4.5
 _MAX_LANES: Final = 6
 _MAX_TRACKS: Final = 3
 _MAX_CHANGES: Final = 8
@@ -71,81 +64,15 @@ _WORDS: Final = {
 _GREY: Final = "#8d99ab"
 
 
-class Element(NamedTuple):
-    """An SVG element. As JSON, it is a list of three."""
-
-    tag: str
-    attributes: Mapping[str, str | float]
-    children: Sequence["Element | str"]
-
-    def markup(self) -> str:
-        """Return it as XML."""
-        attributes = "".join(
-            f' {name}="{escape(str(value))}"' for name, value in self.attributes.items()
-        )
-        content = "".join(
-            escape(child) if isinstance(child, str) else child.markup() for child in self.children
-        )
-        return f"<{self.tag}{attributes}>{content}</{self.tag}>"
-
-
-def _element(tag: str, *children: Element | str, **attributes: str | float) -> Element:
-    """Build an SVG element. An underscore in an attribute's name stands for a hyphen.
-
-    Numbers are rounded, and control characters are replaced.
-    """
-    return Element(
-        tag,
-        {
-            name.replace("_", "-"): printable(value) if isinstance(value, str) else round(value, 2)
-            for name, value in attributes.items()
-        },
-        [printable(child) if isinstance(child, str) else child for child in children],
-    )
-
-
-def _text(left: float, baseline: float, *parts: Element | str, **style: str | float) -> Element:
-    return _element("text", *parts, x=left, y=baseline, **style)
-
-
-def _bold(text: str) -> Element:
-    return _element("tspan", text, font_weight="bold")
-
-
-def _measure(text: str) -> float:
-    """Estimate the width of a text. MQ's names are in capitals, which are much wider."""
-    return sum(map(_letter_width, text))
-
-
-def _letter_width(letter: str) -> float:
-    """Estimate a character's width in pixels, in the chart's font."""
-    if letter in "MW%":
-        return 10.0
-    if letter.isupper():
-        return 7.7
-    return 3.1 if letter in " .,;" else 5.8
-
-
-def _wrapped(text: str, width: float, lines: int) -> list[str]:
-    """Wrap a text into lines that fit a width. An ellipsis stands for what is left over."""
-    wrapped = []
-    # `wrap` counts characters, not pixels, so try fewer of them until every line fits.
-    for columns in range(int(width / _NARROW_CHARACTER), 1, -1):
-        wrapped = wrap(text, columns, max_lines=lines, placeholder="…")
-        if all(_measure(line) <= width for line in wrapped):
-            break
-    return wrapped
-
-
 def _label_lines(text: str, width: float, lines: int) -> list[str]:
     """Wrap a label into at most `lines` lines that are `width` pixels wide.
 
     The result is empty if the label would be cut, and the space is too narrow for the rest to be of
     use.
     """
-    wrapped = _wrapped(text, width, lines)
-    is_whole = " ".join(wrapped) == text
-    return wrapped if is_whole or width >= _LEAST_LABEL else []
+    fitted = wrapped(text, width, lines)
+    is_whole = " ".join(fitted) == text
+    return fitted if is_whole or width >= _LEAST_LABEL else []
 
 
 def _percent(share: float) -> str:
@@ -245,18 +172,8 @@ class _Chart:
         changes = "".join(
             f" {_time(change.at, self.history.zone)}: {change.text}." for change in self.changes
         )
-        return _element(
-            "svg",
-            *parts,
-            xmlns="http://www.w3.org/2000/svg",
-            viewBox=f"0 0 {_WIDTH} {self.top + 4:g}",
-            width=_WIDTH,
-            role="img",
-            aria_label=f"Arrivals per host for {self.history.name}.{changes}",
-            fill="currentColor",
-            font_family="Helvetica, Arial, sans-serif",
-            font_size=_FONT_SIZE,
-        )
+        label = f"Arrivals per host for {self.history.name}.{changes}"
+        return document(parts, _WIDTH, self.top + 4, label)
 
     def _place(self, at: datetime) -> float:
         """Return the horizontal position of a time, kept within the ends of the axis."""
@@ -267,24 +184,24 @@ class _Chart:
     def _heading(self) -> Iterator[Element]:
         """Draw the title, a line on the scale, and a legend of the colours at the right."""
         history = self.history
-        (title,) = _wrapped(history.name, _WIDTH / 2, 1) or [""]
-        yield _text(0, 14, _bold(title), ": arrivals per host", font_size=14)
+        (title,) = wrapped(history.name, _WIDTH / 2, 1) or [""]
+        yield text_at(0, 14, bold(title), ": arrivals per host", font_size=14)
         chosen_on = (
             join_names(self.choosers)
             if len(self.choosers) == 1
             else counted(len(self.choosers), "queue manager")
         )
         scale = f"Bars: puts per {_length(history.width)}, up to {format_amount(self.peak)}"
-        yield _text(
+        yield text_at(
             0, 30, f"Chosen on {chosen_on}. {scale}. Times in {history.zone}.", opacity=0.75
         )
 
         right = float(_RIGHT)
         totals = results_of(history.intervals)
         for result in reversed([result for result in RESULTS if totals[result]]):
-            right -= _measure(_WORDS[result]) + 14
-            yield _element("rect", x=right, y=5, width=9, height=9, fill=_COLOURS[result])
-            yield _text(right + 13, 13.5, _WORDS[result])
+            right -= measure(_WORDS[result]) + 14
+            yield element("rect", x=right, y=5, width=9, height=9, fill=_COLOURS[result])
+            yield text_at(right + 13, 13.5, _WORDS[result])
             right -= 8
         self.top = 38
 
@@ -298,12 +215,12 @@ class _Chart:
         bottom = top + max(drawing_height, len(names) * _LINE) + 4
 
         for number, name in enumerate(names, 1):
-            yield _text(0, top + number * _LINE, name)
+            yield text_at(0, top + number * _LINE, name)
         yield from self._episode_tracks(tracks, top, bottom)
         if lane.hosts > 1:
-            yield _text(_LEFT + 3, top + _LINE, "Their average", opacity=0.75)
+            yield text_at(_LEFT + 3, top + _LINE, "Their average", opacity=0.75)
         yield from self._bars(lane, bottom, bar_height)
-        yield _element("path", d=f"M0 {bottom:g}H{_RIGHT}", stroke=_GREY, stroke_width=0.7)
+        yield element("path", d=f"M0 {bottom:g}H{_RIGHT}", stroke=_GREY, stroke_width=0.7)
         self.top = bottom + 1
 
     def _episode_tracks(
@@ -327,8 +244,8 @@ class _Chart:
         amounts = [
             f"{format_amount(count)} {_WORDS[result]}" for result, count in totals.items() if count
         ]
-        names = _wrapped(lane.label, _LEFT - 8, 5)
-        return [*map(_bold, names), *(amounts or ["0 arrived"])]
+        names = wrapped(lane.label, _LEFT - 8, 5)
+        return [*map(bold, names), *(amounts or ["0 arrived"])]
 
     def _episode(self, episode: Episode, top: float, bottom: float, lines: int) -> Element:
         """Shade a time in which a host was out or in trouble, and write its share and reason.
@@ -345,13 +262,13 @@ class _Chart:
         start = _time(episode.starts_at, self.history.zone)
         end = _time(episode.ends_at, self.history.zone)
         parts = [
-            _element("title", f"{start} to {end}: {text}"),
-            _element("rect", **_shading(episode), **area),
+            element("title", f"{start} to {end}: {text}"),
+            element("rect", **_shading(episode), **area),
         ]
-        if width >= _measure(share):
+        if width >= measure(share):
             label = _label_lines(text, width - 4, lines) or [share]
             parts += _episode_label(label, share, left + 3, top)
-        return _element("g", *parts)
+        return element("g", *parts)
 
     def _bars(self, lane: _Lane, bottom: float, height: float) -> Iterator[Element]:
         """Draw a stacked bar for each interval, with its counts as a tooltip.
@@ -371,11 +288,11 @@ class _Chart:
                     size = max(1.0, height * count / lane.hosts / self.peak)
                     top -= size
                     area = {"x": left, "y": top, "width": width, "height": size}
-                    parts.append(_element("rect", fill=_COLOURS[result], **area))
+                    parts.append(element("rect", fill=_COLOURS[result], **area))
                     amounts.append(f"{format_amount(count)} {_WORDS[result]}")
-            yield _element(
+            yield element(
                 "g",
-                _element("title", f"{_time(start, self.history.zone)}: {', '.join(amounts)}"),
+                element("title", f"{_time(start, self.history.zone)}: {', '.join(amounts)}"),
                 *parts,
             )
 
@@ -393,7 +310,7 @@ class _Chart:
             centre = min(max(left, centre + step), last_free)
             line = f"M{centre:.1f} {top + 2 * _MARK_RADIUS:g}L{left:.1f} {top + step + 3:g}"
             style = {"stroke": "currentColor", "stroke_dasharray": "3 2", "fill": "none"}
-            yield _element("path", d=f"{line}V{self.top:g}", opacity=0.7, **style)
+            yield element("path", d=f"{line}V{self.top:g}", opacity=0.7, **style)
             yield _number(number, centre, top + _MARK_RADIUS)
 
     def _axis(self) -> Iterator[Element]:
@@ -404,11 +321,11 @@ class _Chart:
         previous_day = None
         while tick < history.end:
             left = self._place(tick.astimezone(UTC))
-            yield _element("path", d=f"M{left:.1f} {self.top:g}v4", stroke=_GREY)
+            yield element("path", d=f"M{left:.1f} {self.top:g}v4", stroke=_GREY)
             labels = _tick_labels(tick, step, is_new_day=tick.date() != previous_day)
             for number, label in enumerate(labels, 1):
-                centre = min(left, _WIDTH - _measure(label) / 2)
-                yield _text(centre, self.top + 2 + number * _LINE, label, text_anchor="middle")
+                centre = min(left, _WIDTH - measure(label) / 2)
+                yield text_at(centre, self.top + 2 + number * _LINE, label, text_anchor="middle")
             previous_day = tick.date()
             tick += step
         self.top += 2 * _LINE + 8
@@ -420,13 +337,13 @@ class _Chart:
             yield _number(number, _MARK_RADIUS + 1, self.top + _MARK_RADIUS + 1)
             for line in self._change_lines(change, _WIDTH - indent):
                 self.top += _LINE
-                yield _text(indent, self.top, line)
+                yield text_at(indent, self.top, line)
             self.top += 5
         smaller = len(self.history.changes) - len(self.changes)
         if smaller:
             self.top += _LINE
             note = f"{counted(smaller, 'smaller change')} not marked. Select a shorter period."
-            yield _text(indent, self.top, note, opacity=0.75)
+            yield text_at(indent, self.top, note, opacity=0.75)
 
     def _change_lines(self, change: Change, width: float) -> list[Element | str]:
         """Return the lines that describe a change below the chart: a bold heading, then its effect.
@@ -436,10 +353,10 @@ class _Chart:
         """
         choosers = {row.qmgr for row in change.after}
         where = "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
-        heading = _wrapped(
+        heading = wrapped(
             f"{_time(change.at, self.history.zone)} · {change.text}{where}", _WIDTH - 80, 2
         )
-        return [*map(_bold, heading), *_wrapped(_effect(change), width, 3)]
+        return [*map(bold, heading), *wrapped(_effect(change), width, 3)]
 
 
 def _shading(episode: Episode) -> dict[str, str | float]:
@@ -456,9 +373,9 @@ def _shading(episode: Episode) -> dict[str, str | float]:
 def _episode_label(lines: Sequence[str], share: str, left: float, top: float) -> Iterator[Element]:
     """Draw the lines of a label that begins with `share`, which is written in bold."""
     first, *others = lines
-    yield _text(left, top + _LINE, _bold(share), first.removeprefix(share))
+    yield text_at(left, top + _LINE, bold(share), first.removeprefix(share))
     for number, line in enumerate(others, 2):
-        yield _text(left, top + number * _LINE, line)
+        yield text_at(left, top + number * _LINE, line)
 
 
 def _tick_step(axis_length: timedelta) -> timedelta:
@@ -520,10 +437,10 @@ def _names_or_count(qmgrs: set[str]) -> str:
 
 def _number(number: int, centre: float, middle: float) -> Element:
     """Draw a change's number in a circle, whose centre is at `centre` and `middle`."""
-    ring = _element(
+    ring = element(
         "circle", cx=centre, cy=middle, r=_MARK_RADIUS - 0.5, fill="none", stroke="currentColor"
     )
-    return _element("g", ring, _text(centre, middle + 4, _bold(str(number)), text_anchor="middle"))
+    return element("g", ring, text_at(centre, middle + 4, bold(str(number)), text_anchor="middle"))
 
 
 def _effect(change: Change) -> str:

@@ -6,7 +6,7 @@ import { parseTime, useZone } from "./zone.js";
 const MOST_KEPT = 60;
 const POLL_MS = 3000;
 /** The documents that follow the selected period. A review always weighs all traffic. */
-const TIMED = ["traffic", "traffic/flows", "traffic/hosts", "traffic/messages", "flows", "what-if", "what-if/check", "dependents", "instances", "split"];
+const TIMED = ["traffic", "traffic/flows", "traffic/grid", "traffic/hosts", "traffic/messages", "flows", "what-if", "what-if/check", "dependents", "instances", "split"];
 const entries = new Map();
 
 /** The latest document of /api/lake, and `error` while the server cannot be reached. */

@@ -2,7 +2,7 @@
 
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
-import { mainCharts } from "./hosts.js";
+import { loadGrid, mainCharts } from "./hosts.js";
 import { causeMessages } from "./messages.js";
 import { causeName, causesByStatus, currentVerdict } from "./problems.js";
 import { count, counted, periodText, time } from "./text.js";
@@ -70,6 +70,7 @@ export function trafficDetails(traffic) {
   const hasRecords = Boolean(evidence?.corrected || evidence?.confirmed);
   return [
     mainCharts(),
+    loadGrid(),
     hasRecords && h("p", {}, h("strong", {}, "The failures and findings below are the prediction, without the corrections from MQ's records.")),
     h("div.cards", {},
       (traffic.failures.length > 0 || rejections(traffic).length > 0) && h("div", {},

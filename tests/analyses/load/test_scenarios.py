@@ -2,11 +2,11 @@
 
 import random
 from collections import Counter
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import NamedTuple
 
-import pandas as pd
 import pytest
+from analyses.load.estates import START, puts_of, route, tables_of
 from support.random_cases.seed import CASES, SEED
 
 import clwl_spark as cw
@@ -19,41 +19,6 @@ from clwl_spark.paths.network import open_network
 
 pytestmark = pytest.mark.full
 
-START = datetime(2026, 12, 8, 22, tzinfo=UTC)
-
-
-def tables_of(channels, queues, status=()):
-    """`channels` are (qmgr, cluster, attributes), and `queues` (qmgr, queue, cluster, others)."""
-    names = sorted({qmgr for qmgr, _, _ in channels})
-    receivers = [
-        {"qmgr": qmgr, "channel": f"{cluster}.{qmgr}"[-20:], "cluster": cluster}
-        | {"clwlwght": 50, "clwlprty": 5, **attributes}
-        for qmgr, cluster, attributes in channels
-    ]
-    defined = [
-        {"qmgr": qmgr, "queue": queue, "cluster": cluster, "qtype": "QLOCAL", "defbind": "NOTFIXED"}
-        | attributes
-        for qmgr, queue, cluster, attributes in queues
-    ]
-    tables = {"queue_managers": [{"qmgr": name} for name in names]}
-    tables |= {"cluster_channels": receivers, "queues": defined, "channel_status": list(status)}
-    return {name: pd.DataFrame(rows) for name, rows in tables.items() if rows}
-
-
-def puts_of(counts):
-    """Spread the messages of each (sender, queue, hour) over its hour, in a random order."""
-    chance = random.Random(1)
-    rows = [
-        (sender, queue, START + timedelta(hours=hour + chance.random() * 0.999))
-        for (sender, queue, hour), count in counts.items()
-        for _ in range(count)
-    ]
-    return pd.DataFrame(rows, columns=["qmgr", "object_name", "put_time"]).sort_values("put_time")
-
-
-def route(lake, tables, puts, zone="UTC"):
-    lake.daily(tables, puts, valid_from="2026-12-08T00:00:00Z", time_zone=zone)
-
 
 def paths_of(lake):
     (snapshot_id,) = lake.snapshots()["snapshot_id"]
@@ -62,24 +27,6 @@ def paths_of(lake):
 
 def down(qmgr):
     return (Outage(OutageKind.QMGR, qmgr),)
-
-
-@pytest.fixture(scope="module")
-def lake(spark, tmp_path_factory):
-    """APP reaches PAY through GW. ONLY takes turns from BOTH on A, and HELD binds on open."""
-    channels = [("APP", "F", {}), ("GW", "F", {}), ("GW", "K", {}), ("L1", "K", {})]
-    channels += [("L2", "K", {"clwlwght": 25}), ("L3", "K", {"clwlwght": 25})]
-    channels += [("DR", "K", {"clwlprty": 0})]
-    channels += [(name, "M", {"clwlwght": 20}) for name in ("MIX", "BIND", "A", "B")]
-    queues = [(host, "PAY", "K", {}) for host in ("L1", "L2", "L3", "DR")]
-    queues += [("GW", "PAY.IN", "F", {"qtype": "QALIAS", "target": "PAY"})]
-    queues += [("A", "ONLY", "M", {}), *((host, "BOTH", "M", {}) for host in "AB")]
-    queues += [(host, "HELD", "M", {"defbind": "OPEN"}) for host in "AB"]
-    counts = {("APP", "PAY.IN", 0): 40, ("APP", "PAY.IN", 1): 200, ("GW", "PAY", 1): 200}
-    counts |= {("MIX", "ONLY", 0): 200, ("MIX", "BOTH", 0): 400, ("BIND", "HELD", 0): 10}
-    with cw.lake(tmp_path_factory.mktemp("load") / "lake", create=True, spark=spark) as opened:
-        route(opened, tables_of(channels, queues), puts_of(counts), "Europe/Berlin")
-        yield opened
 
 
 @pytest.fixture(scope="module")

@@ -1,0 +1,136 @@
+"""The sweep's peak hours against declared limits, and their drawing."""
+
+import shutil
+from xml.etree import ElementTree as ET
+
+import pytest
+from analyses.load.estates import puts_of, tables_of
+from support.output.reports import saved_documents
+
+import clwl_spark as cw
+from clwl_spark.analyses import weighted_puts
+from clwl_spark.analyses.load import traffic
+from clwl_spark.errors import UsageError
+
+pytestmark = pytest.mark.full
+
+L1_DOWN = "queue manager L1 down"
+
+
+@pytest.fixture
+def declare(tmp_path):
+    def write(*facts):
+        file = tmp_path / "intent.yml"
+        file.write_text("assertions:\n" + "".join(f"  - {fact}\n" for fact in facts))
+        return file
+
+    return write
+
+
+@pytest.mark.core
+def test_a_failure_that_overloads_a_host_is_harm(lake, declare):
+    options = {
+        "puts": {("GW", "PAY"): 400},
+        "assertions": declare("load(PAY on L*) <= 300 per hour"),
+    }
+    fitting = lake.sweep("channels", **options)
+    assert set(fitting["verdict"]) == {fitting.attrs["verdict"]} == {"ok"}
+
+    grown = lake.sweep("channels", traffic_times=1.2, **options)
+    assert grown.attrs["verdict"] == "harm"
+    harmful = grown[grown["verdict"] == "harm"]
+    assert dict(zip(harmful["name"], harmful["overloaded"], strict=True)) == {
+        "K.L2": ["PAY on L1"],
+        "K.L3": ["PAY on L1"],
+    }
+    worst = harmful.iloc[0]["loads"][0]
+    assert (worst["usual"], worst["peak"], worst["headroom"]) == (240, 320, -20)
+
+
+@pytest.mark.parametrize(
+    ("facts", "usual", "during"),
+    [
+        (["load(PAY on L2) <= 110 per hour"], 110, 110),
+        (["load(PAY on L2) < 200 per hour when any queue manager down"], 199, 199),
+        (["load(PAY on L2) <= 9 per hour when queue manager L3 down"], None, None),
+        (
+            [
+                "load(PAY on L2) <= 110 per hour",
+                "load(PAY on L2) <= 210 per hour when any queue manager down",
+                "load(PAY on L2) <= 150 per hour when any queue manager down and traffic times 0.5",
+            ],
+            110,
+            210,
+        ),
+    ],
+)
+def test_the_limit_that_describes_a_failure_best_applies(lake, declare, facts, usual, during):
+    cells = lake.load_grid(assertions=declare(*facts)).cells.query("queue == 'PAY'")
+    limits = cells.set_index("failure")["limit"].fillna(0)
+    assert (limits[""], limits[L1_DOWN]) == (usual or 0, during or 0)
+
+
+def test_the_drawing_names_the_overloads_of_queues_hosts_and_channels(lake, declare):
+    file = declare(
+        "load(PAY on L2) <= 190 per hour",
+        "load(queue manager L3) <= 150 per hour",
+        "load(channel K.L1) <= 250 per hour",
+    )
+    chart = lake.load_grid(assertions=file)
+    over = chart.cells.query("headroom < 0")
+    assert set(zip(over["failure"], over["host"], over["headroom"], strict=True)) == {
+        (L1_DOWN, "L2", -10),
+        (L1_DOWN, "L3", -50),
+        ("queue manager L2 down", "L1", -17),
+        ("queue manager L3 down", "L1", -17),
+    }
+    text = " ".join(ET.fromstring(chart.svg).itertext())  # noqa: S314
+    assert "L3 (133%), PAY on L2 (105%)" in text
+
+
+def test_routed_messages_are_read_from_the_stored_counts(lake, monkeypatch):
+    monkeypatch.setattr(traffic, "weighted_from_messages", None)
+    assert lake.load_grid().cells.query("host == 'L2'")["peak"].max() == 200
+
+
+def test_the_messages_give_the_same_grid_as_the_counts(lake, monkeypatch):
+    period = {"since": "2026-12-08T22:33:00Z", "until": "2026-12-08T23:47:00Z"}
+    counted = lake.load_grid(**period).cells
+    monkeypatch.setattr(weighted_puts, "counted_puts", lambda *_, **__: None)
+    assert lake.load_grid(**period).cells.equals(counted)
+
+
+@pytest.mark.parametrize("factor", [0, -1, float("nan"), float("inf")])
+def test_a_factor_must_be_a_positive_number(lake, factor):
+    with pytest.raises(UsageError, match="traffic-times"):
+        lake.sweep(traffic_times=factor)
+
+
+def test_limits_without_messages_are_not_an_all_clear(spark, tmp_path, declare):
+    channels = [(name, "K", {}) for name in ("APP", "A", "B")]
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as empty:
+        empty.ingest(tables_of(channels, [(host, "Q", "K", {}) for host in "AB"]), snapshot="S")
+        cases = empty.sweep(assertions=declare("load(Q on A) <= 5 per hour"))
+    assert cases.attrs["verdict"] == "unknown"
+
+
+@pytest.mark.slow
+def test_a_jobs_report_has_the_grid_only_if_a_limit_assumes_a_failure(spark, tmp_path, declare):
+    channels = [(name, "K", {}) for name in ("APP", "A", "B")]
+    tables = tables_of(channels, [(host, "Q", "K", {}) for host in "AB"])
+    report = tmp_path / "report"
+
+    def has_grid():
+        drawing = saved_documents(report / "report.html")["traffic/grid"]["drawing"]
+        shutil.rmtree(report)
+        return bool(drawing)
+
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as fresh:
+        job = {"valid_from": "2026-12-08T00:00:00Z", "time_zone": "UTC", "report": report}
+        fresh.daily(tables, puts_of({("APP", "Q", 0): 10}), **job)
+        assert not has_grid()
+        fresh.report(report)
+        assert has_grid()
+        gates = declare("load(Q on A) <= 50 per hour when any queue manager down")
+        fresh.daily(tables, puts_of({("APP", "Q", 1): 10}), gates=gates, **job)
+        assert has_grid()
