@@ -13,7 +13,12 @@ from dataclasses import replace
 from clwl_spark.checks.gates.new_warnings import find_new_warnings
 from clwl_spark.job.alert import alert_of_error, alert_of_job
 from clwl_spark.job.choice_changes import choice_changes_of_job
-from clwl_spark.job.judged_puts import JudgedPuts, choose_puts, count_problems
+from clwl_spark.job.judged_puts import (
+    JudgedPuts,
+    choose_puts,
+    count_problems,
+    times_of_earlier_input,
+)
 from clwl_spark.job.load import load_records
 from clwl_spark.job.outcome_gates import validate_job_outcomes
 from clwl_spark.job.report import write_daily_report
@@ -32,9 +37,8 @@ from clwl_spark.pipeline.ledger.journal import Changes, record_reported, unrepor
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.parallel import jobs_named
-from clwl_spark.store.time_ranges import TimeRanges
+from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables import MESSAGES
-from clwl_spark.traffic.loaded.feed_period import FeedPeriod
 
 
 def run_daily_job(context: Context, settings: JobSettings) -> DailyResult:
@@ -134,15 +138,17 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         # If --since cuts off some changes, nothing is recorded, so the next job reports them.
         changes=None if judged.omits_changes else replace(changes, problems=problems),
     )
-    if result.load_error and not judged.times and not settings.scope.is_whole_lake:
-        return result  # The gates and the report would be about other jobs' puts.
 
-    checked = context if settings.scope.is_whole_lake else judged.select(context)
-    with _step(checked, "validate outcomes") as current:
-        gates = validate_job_outcomes(current, settings, result.load)
+    is_whole_lake = settings.scope.is_whole_lake
+    checked = context if is_whole_lake else judged.select(context)
+    # If the input was rejected and there is no period, the gates would check other jobs' puts.
+    if is_whole_lake or judged.times or not result.load_error:
+        with _step(checked, "validate outcomes") as current:
+            gates = validate_job_outcomes(current, settings, result.load)
+        result = replace(result, validate_outcomes=gates)
     with _step(checked, "report") as current:
-        page = write_daily_report(current, settings.report, result.choice_changes)
-    return replace(result, validate_outcomes=gates, report=page)
+        page = write_daily_report(current, settings.report, result, is_whole_lake=is_whole_lake)
+    return replace(result, report=page)
 
 
 def _puts_to_judge(
@@ -150,11 +156,16 @@ def _puts_to_judge(
 ) -> tuple[Changes, JudgedPuts]:
     """Return what has changed since the last verdict, and the puts that this one covers."""
     feed = settings.records.feed if settings.records else None
+    given = NEVER
+    if result.load and not feed:
+        given = times_of_earlier_input(context.lake, result.load.summary)
     changes = unreported_changes(
-        context.lake, feed.load_id if feed else None, may_repeat=not result.load_error
+        context.lake, feed.load_id if feed else None, may_repeat=not (result.load_error or given)
     )
-    # A job without input that repeats the last verdict takes over its feed.
-    judged = choose_puts(context.lake, changes, FeedPeriod.of_load(changes.delivery))
+    if not (feed or changes.runs or changes.changed_since):
+        # There is nothing to record, so a job without input still repeats the last full verdict.
+        changes = replace(changes, is_repeated=True)
+    judged = choose_puts(context.lake, changes, given)
     if not settings.scope.span:
         return changes, judged
     stated = TimeRanges.during(settings.scope.stated_period(judged.span if judged.times else None))

@@ -27,14 +27,15 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import PERIOD_COLUMNS
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.store.zone import lake_zone
-from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import LOADS, MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import DELAYED_UNTIL
 from clwl_spark.tables.days import date_sql
 from clwl_spark.tables.hops import DISPOSITION
-from clwl_spark.tables.loading import LOAD_ID
+from clwl_spark.tables.loading import FILE, LOAD_ID, UNLOADED_AT
 from clwl_spark.time_options import ALL_TIME, TimeSpan, start_of_day
 from clwl_spark.traffic.loaded.feed_period import FeedPeriod
+from clwl_spark.traffic.summary import LoadSummary
 
 _DAY: Final = "day"
 _DELIVERY: Final = "delivery"
@@ -80,9 +81,35 @@ class _Count(NamedTuple):
     times_of_others: TimeRanges
 
 
-def choose_puts(lake: Lake, changes: Changes, feed: FeedPeriod | None) -> JudgedPuts:
-    """Return the job's own puts, and the others whose results differ from those last reported."""
-    own_times = changes.routed_times | (feed.times if feed else NEVER)
+def times_of_earlier_input(lake: Lake, loaded: LoadSummary) -> TimeRanges:
+    """Return the put times of input that the lake had already, if later puts were loaded since.
+
+    Such a job runs an earlier day again. Input that includes the latest load, as a growing folder
+    does, is only a retry of the last job.
+    """
+    if loaded.files or not loaded.known:
+        return NEVER
+    rows = lake.in_memory(LOADS.name, c.TABLE, [MESSAGES.name]).to_pylist()
+    loads = [row for row in rows if row[c.LOADED_AT] and not row[UNLOADED_AT]]
+    names = set(loaded.known_files)
+    load_ids = {*loaded.loads.values(), *(row[LOAD_ID] for row in loads if row[FILE] in names)}
+    latest = max((row[c.LOADED_AT] for row in loads), default=None)
+    if not load_ids or any(row[LOAD_ID] in load_ids for row in loads if row[c.LOADED_AT] == latest):
+        return NEVER
+    time = F.unix_micros(c.PUT_TIME)
+    puts = lake.read(MESSAGES.name, LOAD_ID, sorted(load_ids))
+    ((first, last),) = puts.agg(F.min(time), F.max(time)).collect()
+    return NEVER if first is None else TimeRanges.of([(first, last + 1)])
+
+
+def choose_puts(lake: Lake, changes: Changes, given: TimeRanges = NEVER) -> JudgedPuts:
+    """Return the job's own puts, and the others whose results differ from those last reported.
+
+    `given` are the times of puts in the job's input that are neither new nor a feed's.
+    """
+    # A job without input that repeats the last verdict takes over its feed.
+    feed = FeedPeriod.of_load(changes.delivery)
+    own_times = changes.routed_times | given | (feed.times if feed else NEVER)
     if not own_times:
         # The job has only corrected the lake, so all that it may have changed is its own.
         if changes.changed_since is None:

@@ -50,6 +50,20 @@ def test_a_healthy_day_passes_again_after_a_bad_one_which_stays_bad(lake, no_fai
     assert result(deliver(lake, 1, *tuesday)) == ("harm", 20, 3)
 
 
+def test_files_without_a_feed_get_their_own_verdict_again(lake):
+    monday, tuesday = write_puts(0, queue="TYPO"), write_puts(1)
+    for _ in range(2):
+        assert result(lake.daily(write_dumps(0), monday, time_zone="UTC")) == ("harm", 0, 20)
+        assert result(lake.daily(write_dumps(1), tuesday)) == ("ok", 20, 0)
+
+
+def test_an_empty_day_has_no_counts_and_no_new_warnings(lake):
+    deliver(lake, 0, write_puts(0))
+    empty = deliver(lake, 1, write_puts(1, count=0), report="pages")
+    assert (result(empty), empty.to_json()["new_warnings"]) == (("unknown", 0, 0), [])
+    assert "feed orders has no puts" in Path("pages/report.html").read_text()
+
+
 def test_a_correction_that_harms_the_next_day_fails_and_so_does_its_retry(lake):
     dumps = write_dumps(0)
     deliver(lake, 0, write_puts(0))
