@@ -56,7 +56,7 @@ def run(context: Context, options: ReportOptions) -> ReportResult:
     """Write an HTML report on the routed messages as report.html in the --out folder."""
     from clwl_spark.render.report.write import write_report
 
-    return write_report(context.during(options.span_in(context.zone)), options.out)
+    return write_report(context.during(options.span_in(context.zone)), options.out, sweeps=True)
 
 
 def show(_context: Context, _options: ReportOptions, result: ReportResult) -> TextParts:
@@ -82,7 +82,8 @@ def main(common: Common, options: ReportOptions) -> int:
     """Write an HTML report on the routed messages: the verdict, its causes and a map of the flows.
 
     The report shows arrivals and failures over time, what is broken now and what was repaired.
-    It is one file that works offline and can be printed.
+    It also shows each host's peak hour while each queue manager is down. It is one file that works
+    offline and can be printed.
 
     [bold]Examples[/bold]
 

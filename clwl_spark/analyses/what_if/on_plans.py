@@ -30,7 +30,6 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Put
-from clwl_spark.paths.queues import maxmsgl_limits  # noqa: F401
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow

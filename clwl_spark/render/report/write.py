@@ -14,6 +14,7 @@ from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.dispositions import format_amount
 from clwl_spark.render.estate import Inventory, map_estate
+from clwl_spark.render.load_grid import report_grid
 from clwl_spark.render.output_files import write_page
 from clwl_spark.render.report.causes import ListedCause
 from clwl_spark.render.report.charts import main_queues, read_charts
@@ -80,11 +81,16 @@ class ReportResult:
 
 
 def write_report(
-    context: Context, folder: Location, moves: Sequence[ChoiceChange] | None = None
+    context: Context,
+    folder: Location,
+    moves: Sequence[ChoiceChange] | None = None,
+    *,
+    sweeps: bool = False,
 ) -> ReportResult:
     """Write report.html into a folder, which is created if necessary.
 
-    `moves` are the changes of choice, if the caller has listed them already.
+    `moves` are the changes of choice, if the caller has listed them already. With `sweeps`, the
+    report has the load under each failure even if no declared limit asks for that.
 
     Raises:
         MissingLakeError: the lake has neither outcomes nor messages.
@@ -107,6 +113,8 @@ def write_report(
         "traffic/hosts": read_charts(context.lake, main_queues(data.endings.flows)).to_json(),
         **_maps(context, history),
     }
+    if history.present:
+        documents["traffic/grid"] = report_grid(context, is_asked_for=sweeps).to_json()
     lead = _paragraphs_without_scripts(data, history, traffic, warning)
     title = f"Routing report: {Path(head.lake).name}"
     file = folder / "report.html"
