@@ -61,7 +61,6 @@ class IncidentOptions(Options):
 
 def run(context: Context, options: IncidentOptions) -> Incident:
     """Return why a queue's messages changed route in a period, which are stuck, and what to do."""
-    from clwl_spark.analyses.incident.causes import diagnose_incident
     from clwl_spark.analyses.incident.evidence import PutFilter
     from clwl_spark.analyses.incident.incident import investigate_incident, resolve_question
     from clwl_spark.pipeline.account.inquiry import Inquiry
@@ -71,9 +70,7 @@ def run(context: Context, options: IncidentOptions) -> Incident:
 
     puts = PutFilter(options.object_name, options.qmgr, options.object_type)
     question = resolve_question(context.lake, puts, options.since, options.until)
-    found = investigate_incident(
-        context.lake, question, context.routed_rule_set(), diagnose_incident
-    )
+    found = investigate_incident(context.lake, question, context.routed_rule_set())
     # Without --until, the incident ends at the last routed put, but later ones may be missing.
     until = None if question.until is None else from_epoch_micros(question.until)
     period = TimeSpan.including(from_epoch_micros(question.since), until)
@@ -92,9 +89,10 @@ def show(context: Context, options: IncidentOptions, result: Incident) -> TextPa
 def main(common: Common, options: IncidentOptions) -> int:
     """Find out why a queue's messages changed route, which are stuck, and what to do.
 
-    Shows each host's share whenever the choice changed in the period, with the rule or weight
-    behind it, and the configuration changes of every snapshot. Also counts the messages that are
-    bound to a lost route, and those waiting for a channel that is down.
+    Ranks the period's changes by the messages that they moved, with the MQSC that undoes each.
+    Shows each host's share whenever the choice changed, with the rule or weight behind it. Also
+    counts the messages that are bound to a lost route, and those waiting for a channel that is
+    down.
 
     [bold]Examples[/bold]
 

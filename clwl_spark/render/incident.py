@@ -14,7 +14,8 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.analyses.incident.history import CHANGED_AT
-from clwl_spark.analyses.incident.model import Incident, IncidentPut, IncidentWay
+from clwl_spark.analyses.incident.model import Incident, IncidentChange, IncidentPut, IncidentWay
+from clwl_spark.mq.commands import with_warning
 from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.verdicts import Verdict
@@ -25,6 +26,7 @@ from clwl_spark.render.snapshots import change_location, group_changes_by_object
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.render.wording import counted
+from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.text.lists import join_names
 
 
@@ -37,9 +39,9 @@ def render_incident(study: Incident, limit: int, diff_command: str) -> list[Rend
     return [
         *verdict_lines(study.assessment),
         Text(_headline(study, lost)),
-        *_choice_changes(study, limit),
         Text(_snapshots_note(study), style="dim"),
         *(Text(f"warning: {warning}", style="yellow") for warning in study.warnings[:limit]),
+        *_choice_changes(study.choice_changes, limit),
         *cause_lines(_causes_without_projections(study), limit, has_evidence=False),
         # The causes are listed above, so the limit of 0 leaves out the table of problems.
         *disposition_lines(study.dispositions, 0),
@@ -132,9 +134,8 @@ def _losses_and_waits(study: Incident, lost: int) -> list[str]:
     gives `lost`, the number of routes that the puts can no longer take.
     """
     facts = []
-    changes = _changes_of_choice(study)
-    if changes:
-        facts.append(f"{counted(len(changes), 'change')} in the choice of hosts")
+    if study.choice_changes:
+        facts.append(f"{counted(len(study.choice_changes), 'change')} in the choice of hosts")
     elif lost:
         facts.append(f"{counted(lost, 'route')} lost on the first hop")
     waits = sum(queue.of_object for queue in study.waiting if queue.is_down)
@@ -161,18 +162,25 @@ def _eliminated_hosts(study: Incident) -> list[str]:
     return sorted({row.host for row in rows if row.host and row.rule is not None})
 
 
-def _changes_of_choice(study: Incident) -> list[tuple[datetime, str]]:
-    """Return when the choice of hosts changed, and how, in time order."""
-    return sorted({(row.starts_at, row.change) for row in study.shares.rows if row.change})
-
-
-def _choice_changes(study: Incident, limit: int) -> list[Text]:
-    """Return a line for each of the first changes in the choice of hosts, with its time."""
-    changes = _changes_of_choice(study)
-    lines = [Text(f"  {time:%Y-%m-%dT%H:%M:%SZ}  {change}") for time, change in changes[:limit]]
+def _choice_changes(changes: Sequence[IncidentChange], limit: int) -> Iterator[Text]:
+    """Yield the changes that moved most messages, each with how to undo it."""
+    if changes:
+        yield Text("\nWhat moved the messages", "bold")
+    for number, each in enumerate(changes[:limit], 1):
+        yield Text(f"  {number}. {each.change.sentence}")
+        yield from (Text(f"     {line}") for line in _undo_lines(each))
     if changes[limit:]:
-        lines.append(Text(f"  and {len(changes) - limit:,} more", "dim"))
-    return lines
+        yield Text(f"Use --json to see {counted(len(changes) - limit, 'more change')}", "dim")
+
+
+def _undo_lines(found: IncidentChange) -> Iterator[str]:
+    if found.reverts:
+        earlier = format_timestamp(found.reverts, "seconds")
+        yield f"This undoes an earlier change. To see it, use --since {earlier}."
+    for command in found.undo:
+        yield f"To undo it: {with_warning(command)} on {found.change.qmgr}"
+    if found.undone_at and (found.undo or not found.change.until):
+        yield f"It was already undone at {format_timestamp(found.undone_at, 'seconds')}."
 
 
 def _puts_without_final_shares(study: Incident) -> list[IncidentPut]:

@@ -531,3 +531,36 @@ def test_a_change_at_the_start_of_a_period_is_listed_and_an_earlier_one_is_not(l
 
     assert attributes(STARTS["S1"]) == [("CLWLRANK", None)]
     assert attributes(STARTS["S1"] + timedelta(minutes=1)) == []
+
+
+@pytest.mark.core
+def test_incident_ranks_the_changes_and_leaves_the_standby_design_alone(opened):
+    found = opened.incident("RANK.Q", STARTS["S1"] - timedelta(minutes=30))
+    changes = found.choice_changes
+    assert changes["undo"].tolist() == [
+        ["ALTER QLOCAL(RANK.Q) CLWLRANK(0)"],
+        ["ALTER CHANNEL(TO.RANK.A) CHLTYPE(CLUSRCVR) CLWLWGHT(50)"],
+    ]
+    assert changes["undone_at"].notna().tolist() == [True, False]
+    assert [step.partition(":")[0] for step in found.advice] == ["on RANK.A"]
+    assert found.to_json()["causes"] == []
+
+
+def test_incident_does_not_advise_to_undo_a_repair(opened):
+    found = opened.incident("RANK.Q", STARTS["S1"] + timedelta(minutes=30))
+    (repair,) = (each for each in found.incident.choice_changes if each.change.qmgr == "RANK.DR")
+    assert (repair.reverts, repair.undo) == (STARTS["S1"], ())
+
+
+@pytest.mark.parametrize(
+    ("name", "undo"),
+    [
+        ("GONE", "ALTER QLOCAL(GONE.Q) CLUSTER('GONE.B')"),
+        ("KEEP", "DELETE QLOCAL(KEEP.Q)"),
+        ("BACK", "START CHANNEL(TO.BACK.B)"),
+    ],
+)
+def test_incident_knows_that_a_change_was_undone_after_its_period(opened, name, undo):
+    found = opened.incident(f"{name}.IN", STARTS["S1"], until=STARTS["S2"])
+    (change,) = found.incident.choice_changes
+    assert (change.undo, change.undone_at, change.steps) == ([undo], STARTS["S2"], [])

@@ -2,18 +2,22 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
+from datetime import datetime
 from typing import Any
 
 from clwl_spark.analyses.fixes import FixCheck
 from clwl_spark.analyses.host_shares import HostShares
 from clwl_spark.analyses.reallocate.events import UP
+from clwl_spark.mq.commands import with_warning
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Via
 from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.readers import InstanceReaders
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.account.doubt import Doubt
+from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
 from clwl_spark.pipeline.counts.dispositions import DispositionCounts
+from clwl_spark.tables.timestamps import format_timestamp
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +101,37 @@ class WaitingMessages:
 
 
 @dataclass(frozen=True, slots=True)
+class IncidentChange:
+    """A change of choice in an incident's period, and how to undo it.
+
+    Attributes:
+        undo: the MQSC for the changed object's queue manager.
+        undone_at: when it was undone, even if that was after the period.
+        reverts: the time of an earlier change that this one undoes. It then gets no `undo`.
+    """
+
+    change: ChoiceChange
+    undo: Sequence[str] = ()
+    undone_at: datetime | None = None
+    reverts: datetime | None = None
+
+    @property
+    def steps(self) -> list[str]:
+        """The commands that are still to be run, in the form `on QM1: COMMAND`."""
+        commands = () if self.undone_at else self.undo
+        return [f"on {self.change.qmgr}: {with_warning(command)}" for command in commands]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return an item of `choice_changes`."""
+        times = {"undone_at": self.undone_at, "reverts": self.reverts}
+        return {
+            **self.change.to_json(),
+            "undo": list(self.undo),
+            **{name: time and format_timestamp(time) for name, time in times.items()},
+        }
+
+
+@dataclass(frozen=True, slots=True)
 class Incident:
     """What happened to an object's messages in a period, why, and what to do.
 
@@ -111,6 +146,7 @@ class Incident:
         warnings: puts that go to an instance without a reader, and the applications to suspect.
         comparison: the whole flows of the puts, in `before` and in `after`.
         dispositions: how the messages of the period end.
+        choice_changes: the changes that moved messages, those that moved most first.
         causes: the findings, most important first.
         fix_check: the result of simulating the MQSC in `advice`.
         shares: each host's share in the period and its reason, on every hop.
@@ -132,6 +168,7 @@ class Incident:
     assessment: Assessment = field(default=Assessment(Verdict.UNKNOWN, "no paths were followed."))
     comparison: FlowComparison = field(default=FlowComparison(()), compare=False, repr=False)
     dispositions: DispositionCounts = field(default_factory=DispositionCounts)
+    choice_changes: Sequence[IncidentChange] = ()
     causes: Sequence[Finding] = ()
     fix_check: FixCheck | None = None
     doubts: Sequence[Doubt] = ()
@@ -144,6 +181,7 @@ class Incident:
             **self.comparison.to_json(),
             **self.dispositions.to_json(),
             **self.assessment.to_json(),
+            "choice_changes": [change.to_json() for change in self.choice_changes],
             "causes": [cause.to_json() for cause in self.causes],
             "doubts": [doubt.to_json() for doubt in self.doubts],
             "shares": [row.to_json() for row in self.shares.rows],

@@ -4,7 +4,7 @@ A *position* is an index into the period's snapshots. Position 0 is the one in f
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
@@ -113,11 +113,13 @@ class _Step(NamedTuple):
     new: Any
 
 
-def find_edits(source: TableSource, heads: Sequence[SnapshotHead]) -> list[Edit]:
+def find_edits(
+    source: TableSource, heads: Sequence[SnapshotHead], tables: Collection[str] = NAME_COLUMNS
+) -> list[Edit]:
     """Return the edits that can alter a choice, between consecutive snapshots."""
     edits = []
     lasting: dict[Subject, Edit] = {}
-    for table in NAME_COLUMNS:
+    for table in tables:
         for position, pairs in _changed_rows(source, table, heads):
             # An object has a row for each of its clusters, and they usually change alike.
             steps = {step.subject: step for step in _steps(table, pairs)}

@@ -123,7 +123,8 @@ def test_what_is_bound_waits(lake, found):
 
 
 def test_it_says_what_to_do(lake, found):
-    first, second, third = found.advice
+    undo, first, second, third = found.advice
+    assert undo == "on SRV2: ALTER CHANNEL(TO.SRV2) CHLTYPE(CLUSRCVR) CLWLWGHT(50)"
     assert first.startswith("on APP1: DISPLAY CHSTATUS(TO.SRV1)")
     assert f"clwl reallocate --lake {lake.root} --qmgr APP1 --channel TO.SRV1" in second
     assert third.startswith("close and reopen ORDERS in the applications on APP1")
