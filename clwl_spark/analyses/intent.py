@@ -7,6 +7,7 @@ command knows the intent without the file. The parser is loaded only if there is
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from clwl_spark.checks.gates.results import GateScope
@@ -25,6 +26,15 @@ class LoadLimit(NamedTuple):
     text: str
     fact: LoadFact
     statement: Statement
+
+
+def read_assertions(paths: Sequence[Path]) -> Sequence[Assertion]:
+    """Read the assertions in files and folders, if there are any."""
+    if not paths:
+        return ()
+    from clwl_spark.analyses.assertions.files import load_assertions  # noqa: PLC0415
+
+    return load_assertions(paths)
 
 
 def declared_standbys(source: TableSource | None, given: Sequence[Assertion] = ()) -> Standbys:

@@ -12,11 +12,13 @@ from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.exit_codes import BAD_INPUT
 from clwl_spark.commands.base.options import REQUIRED, Options, TextParts, flag
 from clwl_spark.commands.base.runner import LakeOrFiles, execute
+from clwl_spark.commands.base.stated_puts import put_volumes, stated_puts
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
     from clwl_spark.analyses.assertions.model import Assertion
     from clwl_spark.analyses.assertions.results import AssertionReport
+    from clwl_spark.analyses.shares.expected import PutVolume
     from clwl_spark.pipeline.context import Context
 
 
@@ -35,6 +37,7 @@ class AssertOptions(Options):
     snapshot: str | None = flags.snapshot_name()
     at: str | datetime | None = flags.snapshot_time()
     exit: str | None = flags.exit_function()
+    puts: Sequence[str | PutVolume] = stated_puts()
     assertions: Sequence[Assertion] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -45,6 +48,7 @@ class AssertOptions(Options):
                 "no assertion files were specified. Pass a YAML file of assertions, or a folder "
                 "of them"
             )
+        put_volumes(self.puts)
         object.__setattr__(self, "assertions", load_assertions(self.paths))
 
 
@@ -72,18 +76,17 @@ class AssertResult:
 
 def run(context: Context, options: AssertOptions) -> AssertResult:
     """Check the user's routing assertions on a snapshot, and write the --junit file if given."""
-    from clwl_spark.analyses.assertions.answering import SnapshotAnswers
-    from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
     from clwl_spark.analyses.assertions.results import junit_xml
+    from clwl_spark.analyses.intent_checks.proposed import check_assertions
+    from clwl_spark.paths.engine import Paths
     from clwl_spark.paths.network import open_network
     from clwl_spark.render.output_files import write_output_file
 
     snapshot_id = context.snapshot(options.snapshot, options.at)
-    rule_set = context.rule_set()
-    network = open_network(context.source, snapshot_id)
+    paths = Paths(open_network(context.source, snapshot_id), context.rule_set())
     total = len(options.assertions)
     context.progress("assertions", 0, total)
-    report = evaluate_assertions(options.assertions, SnapshotAnswers(network, rule_set))
+    report = check_assertions(options.assertions, paths, context.lake, put_volumes(options.puts))
     context.progress("assertions", total, total)
     if options.junit is not None:
         write_output_file(options.junit, junit_xml(report), "--junit")
@@ -105,11 +108,17 @@ def main(common: LakeOrFiles, options: AssertOptions) -> int:
 
     share(ORDERS from APP1 to QM1) <= 40% when QM2 down
 
+    share(ORDERS to QM1) between 45% and 55%, standby(ORDERS on DR1)
+
+    load(ORDERS on QM1) <= 3000 per hour when any queue manager down and traffic times 2
+
     reachable(ORDERS from APP1) when any channel down
 
     never crosses cluster PUBLIC (AUDIT from APP1)
 
     destinations(ORDERS from APP1) >= 2, hops(ORDERS from APP1) <= 1, reason(OLD from APP1) = 2085
+
+    An assertion without `from` is about the lake's messages, or about the puts of --put.
 
     Exits with code 1 if an assertion fails, or 2 if one refers to something that does not exist.
 

@@ -52,6 +52,7 @@ def run(context: Context, options: InsightsOptions) -> InsightsResult:
     """Find the workload rules that decide routing, attributes with no effect, and failing puts."""
     from clwl_spark.analyses.diagnose.traffic import count_puts
     from clwl_spark.analyses.insights.insights import find_insights
+    from clwl_spark.analyses.intent import declared_standbys
     from clwl_spark.analyses.repository.view import count_view_mismatches
     from clwl_spark.paths.engine import Paths
     from clwl_spark.paths.network import open_network
@@ -61,7 +62,8 @@ def run(context: Context, options: InsightsOptions) -> InsightsResult:
     context.progress("requests", 0, 1)
     views = count_view_mismatches(lake, snapshot_id)
     paths = Paths(open_network(lake, snapshot_id), rule_set)
-    findings, dispositions = find_insights(paths, count_puts(lake, paths), views)
+    standbys = declared_standbys(lake)
+    findings, dispositions = find_insights(paths, count_puts(lake, paths), views, standbys)
     context.progress("requests", 1, 1)
     return InsightsResult(snapshot_id, rule_set.algorithm, findings, dispositions)
 

@@ -78,11 +78,14 @@ class LintRules:
 
 def run(context: Context, options: LintOptions) -> LintResult:
     """Check a snapshot's cluster design against the lint rules, and write any --html file."""
+    from clwl_spark.analyses.intent import declared_standbys, read_assertions
     from clwl_spark.checks.gates.lint import lint_snapshot
+    from clwl_spark.checks.gates.suite_files import assertion_files
     from clwl_spark.render.gates import gates_page
     from clwl_spark.render.output_files import write_output_file
 
-    report = lint_snapshot(context.lake, options.snapshot, options.suites)
+    standbys = declared_standbys(context.source, read_assertions(assertion_files(options.gates)))
+    report = lint_snapshot(context.lake, options.snapshot, options.suites, standbys)
     if options.html is not None:
         write_output_file(options.html, gates_page(report), "--html")
     return LintResult(report, options.strict)

@@ -7,17 +7,20 @@ import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import TableAccess, flag, switch
 from clwl_spark.commands.base.runner import Common, load_settings, open_lake, print_result
+from clwl_spark.commands.base.stated_puts import put_volumes, stated_puts
 from clwl_spark.errors import ClwlError, UsageError
 from clwl_spark.filesystem.locations import without_secrets
 
 if TYPE_CHECKING:
     from clwl_spark.analyses.review.result import BackOut, Review
+    from clwl_spark.analyses.shares.expected import PutVolume
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.counts.covered_period import CoveredPeriod
 
@@ -65,6 +68,7 @@ class ReviewOptions(flags.PeriodOptions):
         default=(),
         kind=list[Path],
     )
+    puts: Sequence[str | PutVolume] = stated_puts()
     traffic: Sequence[Path] = flag(
         "--traffic PATH",
         "Recorded messages, as for clwl load, to rank the findings by. A lake's messages are "
@@ -96,6 +100,8 @@ class ReviewOptions(flags.PeriodOptions):
                 "specify the change in exactly one way: BEFORE AFTER, or BEFORE --script PATH, or "
                 "FOLDER --base REVISION"
             )
+        if put_volumes(self.puts) and not self.assertions:
+            raise UsageError("--put states the traffic for assertions. Add --assertions FILE")
         for path in filter(None, (self.before, self.after, *self.script)):
             if self.back_out and self.back_out.resolve().is_relative_to(Path(str(path)).resolve()):
                 raise UsageError(
@@ -117,7 +123,8 @@ class ReviewOptions(flags.PeriodOptions):
 
 def run(context: Context, options: ReviewOptions) -> Review:
     """Check whether an MQSC change stops or diverts messages; write any back-out or JUnit file."""
-    from clwl_spark.analyses.assertions.files import load_assertions
+    from clwl_spark.analyses.intent import read_assertions
+    from clwl_spark.analyses.intent_checks.proposed import check_assertions
     from clwl_spark.analyses.review.inputs import ReviewInputs, count_traffic, review_inputs
     from clwl_spark.analyses.review.review import Criteria
     from clwl_spark.paths.acceptance import read_accept_patterns
@@ -130,11 +137,14 @@ def run(context: Context, options: ReviewOptions) -> Review:
             "--since and --until select a lake's messages, so they need a lake and cannot be "
             "combined with --traffic"
         )
+    # The change is to today's definitions, whichever period supplies the messages.
+    period = context.during(options.span_in(context.zone))
+    assertions = read_assertions(options.assertions)
+    check = partial(check_assertions, assertions, lake=period.lake, puts=put_volumes(options.puts))
     criteria = Criteria(
         context.rule_set(),
-        # The change is to today's definitions, whichever period supplies the messages.
-        count_traffic(context.during(options.span_in(context.zone)), options.traffic),
-        assertions=load_assertions(options.assertions) if options.assertions else (),
+        count_traffic(period, options.traffic),
+        check_assertions=check if assertions else None,
         allow_unknown=options.allow_unknown,
         wants_back_out=options.back_out is not None,
     )

@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING, Any, Final
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, collector_paused, open_lake, showing_progress
+from clwl_spark.commands.base.stated_puts import put_volumes, stated_puts
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
+    from clwl_spark.analyses.shares.expected import PutVolume
     from clwl_spark.checks.gates.gx_project import GxProject
     from clwl_spark.checks.gates.results import ValidationReport
     from clwl_spark.job.validate import GateRequest
@@ -53,6 +55,7 @@ class ValidateOptions(flags.PeriodOptions):
         "checking the cluster's configuration.",
     )
     gates: Sequence[Path] = flags.gates()
+    puts: Sequence[str | PutVolume] = stated_puts()
     suite_table: str | None = flag(
         "--suite-table TABLE",
         "Table to check with the Great Expectations suite files (JSON) in --gates. By default, "
@@ -112,6 +115,8 @@ class ValidateOptions(flags.PeriodOptions):
             raise UsageError(
                 "--snapshot cannot be combined with --outcomes or --observed; remove --snapshot"
             )
+        if put_volumes(self.puts) and (self.outcomes or self.observed):
+            raise UsageError("--put cannot be combined with --outcomes or --observed; remove --put")
         if self.on_failure is not None:
             split_command(self.on_failure)
         if self.span and not (self.outcomes or self.observed):
@@ -145,6 +150,8 @@ class ValidateOptions(flags.PeriodOptions):
             html=self.html,
             on_failure=self.on_failure,
             is_daily=self.is_daily,
+            puts=put_volumes(self.puts),
+            inherits_standbys=not (self.is_daily or self.outcomes),
         )
 
     def _gates_need_detail(self) -> bool:
@@ -156,7 +163,11 @@ class ValidateOptions(flags.PeriodOptions):
 
         return reads_detail(
             load_gates(
-                GateScope.OUTCOMES, self.project.suites, self.suite_table, is_daily=self.is_daily
+                GateScope.OUTCOMES,
+                self.project.suites,
+                self.suite_table,
+                is_daily=self.is_daily,
+                runs_assertions=True,
             )
         )
 
@@ -211,7 +222,8 @@ def main(common: Common, options: ValidateOptions) -> int:
     Routing skips a quarantined snapshot. Gates are defined in files (conf/gates), as Great
     Expectations expectations or SQL queries that return the failing rows. Results go to the
     gate_results and gate_failures tables. A gate with `quarantine: false` fails the command, but
-    leaves the snapshot in use.
+    leaves the snapshot in use. So does an assertion, because --gates also takes the files of clwl
+    assert.
 
     Exits with code 1 if a gate with severity error fails, or 2 if a gate cannot be evaluated.
 

@@ -5,27 +5,34 @@ evaluated. A report's *subject* is the snapshot that it is about, and its `other
 of further snapshots that were checked with it.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import structlog
 
 from clwl_spark.checks.gates.evaluate import require_evaluated
 from clwl_spark.checks.gates.gx_project import GxProject
 from clwl_spark.checks.gates.results import ValidationReport
+from clwl_spark.checks.gates.suite_files import assertion_files
 from clwl_spark.checks.gates.validate import (
     ValidationSettings,
     validate_outcomes,
     validate_snapshot,
     validate_unchecked,
 )
+from clwl_spark.errors import UsageError
 from clwl_spark.job.alert import alert_of_validation
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, DoubtCheck, Inputs, refresh
 from clwl_spark.pipeline.ingest.ingest import IngestSummary
 from clwl_spark.time_options import ALL_TIME, TimeSpan
+
+if TYPE_CHECKING:
+    from clwl_spark.analyses.shares.expected import PutVolume
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +44,8 @@ class GateRequest:
         span: the puts to check, with `outcomes` or `observed`.
         on_failure: the command to run if a gate fails.
         is_daily: the same gates are given for both the snapshots and the outcomes.
+        puts: an hour's traffic for the assertions about a snapshot, instead of the lake's.
+        inherits_standbys: without assertions, the standbys are those that the last job declared.
     """
 
     project: GxProject
@@ -48,6 +57,8 @@ class GateRequest:
     html: Path | None = None
     on_failure: str | None = None
     is_daily: bool = False
+    puts: Sequence["PutVolume"] = ()
+    inherits_standbys: bool = False
 
 
 def validate_new_snapshots(
@@ -94,6 +105,8 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
     )
     context.progress("gates", 0, 1)
     period = context.during(request.span)
+    if not request.observed:
+        settings = _with_intent(settings, period, request)
     if request.outcomes:
         # The gates read the stored doubts, which only the daily job has just brought up to date.
         if not request.is_daily:
@@ -117,6 +130,26 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
         "validated", subject=report.subject, status=report.status, seconds=report.seconds
     )
     return report
+
+
+def _with_intent(
+    settings: ValidationSettings, period: Context, request: GateRequest
+) -> ValidationSettings:
+    """Add the assertions among the user's gates, and their standbys."""
+    # These are imported late, so that a job without assertions loads none of their code.
+    files = assertion_files(request.project.suites)
+    if files:
+        from clwl_spark.analyses.intent_checks.gates import AssertionGates  # noqa: PLC0415
+
+        gates = AssertionGates(period, files, request.puts, is_daily=request.is_daily)
+        return replace(settings, assertions=gates, standbys=gates.standbys)
+    if request.puts:
+        raise UsageError("--put states the traffic for assertions. Pass their file with --gates")
+    if not request.inherits_standbys:
+        return settings
+    from clwl_spark.analyses.intent import declared_standbys  # noqa: PLC0415
+
+    return replace(settings, standbys=declared_standbys(period.source))
 
 
 def deliver_report(context: Context, request: GateRequest, report: ValidationReport) -> None:

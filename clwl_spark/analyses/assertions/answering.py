@@ -16,6 +16,7 @@ from dataclasses import replace
 
 from clwl_spark.analyses.assertions.model import (
     Answer,
+    CaseClauses,
     ChannelStopped,
     Destination,
     DownClause,
@@ -158,7 +159,11 @@ def _paths_by_question(
 
 def _outages(question: PutQuestion) -> OutageCase:
     """Return the outages that an assertion assumes for a put, as sorted `Outage` values."""
-    return tuple(sorted(_to_outage(clause) for clause in question.case))
+    return outage_case(question.case)
+
+
+def outage_case(case: CaseClauses) -> OutageCase:
+    return tuple(sorted(_to_outage(clause) for clause in case))
 
 
 def _to_outage(hit: OutageClause) -> Outage:
@@ -229,13 +234,13 @@ def _path_share(paths: Paths, flow: Flow, target: ShareTarget) -> PathShare:
     """Return the share that is sent at any hop to the queue manager or channel in `share(...)`."""
     return PathShare(
         target=target,
-        now=_share_sent_to(paths, flow.put, target, waits=True),
-        eventually=_share_sent_to(paths, flow.put, target, waits=False),
+        now=share_sent_to(paths, flow.put, target, waits=True),
+        eventually=share_sent_to(paths, flow.put, target, waits=False),
         is_known=not any(ending.is_unknown for ending in flow.eventual),
     )
 
 
-def _share_sent_to(paths: Paths, start: Put, target: ShareTarget, *, waits: bool) -> float:
+def share_sent_to(paths: Paths, start: Put, target: ShareTarget, *, waits: bool) -> float:
     """Return the share of a put's messages that any hop sends to a queue manager or channel.
 
     With `waits`, messages that wait for a channel go no further. Without it, they are followed as

@@ -39,6 +39,7 @@ from clwl_spark.analyses.assertions.model import (
     Fact,
     GoesToFact,
     KnownChannel,
+    LoadFact,
     OutageClause,
     PutClause,
     PutQuestion,
@@ -52,6 +53,7 @@ from clwl_spark.analyses.assertions.model import (
     XmitqLine,
     case_text,
     condition_text,
+    is_about_traffic,
     parse_share,
     put_clauses,
 )
@@ -158,10 +160,14 @@ _OPERATORS: Final[dict[ComparisonOperator, Callable[[float, float], bool]]] = {
 
 
 class Requirement(NamedTuple):
-    """The comparison that a measured value must satisfy."""
+    """The comparison that a measured value must satisfy.
+
+    With `up_to`, every value from `target` to it counts as equal to the target.
+    """
 
     comparison: ComparisonOperator
     target: Fraction
+    up_to: Fraction | None = None
 
 
 class Measurement(NamedTuple):
@@ -195,11 +201,13 @@ def required_value(statement: Statement) -> Requirement:
     fact = statement.fact
     comparison = ComparisonOperator.EQUAL
     target = Fraction(1)
+    up_to = None
     match fact:
         case ShareFact():
             comparison = fact.comparison
             target = parse_share(fact.figure)
-        case CountFact():
+            up_to = parse_share(fact.up_to) if fact.up_to else None
+        case CountFact() | LoadFact():
             comparison = fact.comparison
             target = Fraction(fact.count)
         case ReasonIs():
@@ -207,7 +215,7 @@ def required_value(statement: Statement) -> Requirement:
             target = Fraction(fact.reason)
         case _:
             return Requirement(comparison, Fraction(0) if statement.is_negated else target)
-    return Requirement(comparison.negated if statement.is_negated else comparison, target)
+    return Requirement(comparison.negated if statement.is_negated else comparison, target, up_to)
 
 
 def is_met(measured: Measurement, required: Requirement) -> bool:
@@ -241,7 +249,8 @@ def violation_size(measured: Measurement, required: Requirement) -> float:
 
 def _difference_from_target(value: float, required: Requirement) -> float:
     """Return a value minus an assertion's target, or 0 if that is only rounding error."""
-    excess = value - float(required.target)
+    nearest = min(max(value, required.target), required.up_to or required.target)
+    excess = value - float(nearest)
     return 0.0 if abs(excess) <= SHARE_TOLERANCE else excess
 
 
@@ -486,11 +495,16 @@ def _expand_condition(
 ) -> list[tuple[OutageClause, ...]]:
     """List the sets of outages that an assertion's `when` condition means; several for `any`."""
     if isinstance(condition, AnyDown):
-        outages = _single_outages(condition, statement.fact.request.sender, network)
+        outages = _single_outages(condition, _sender_of(statement.fact), network)
         return [(outage,) for outage in outages]
     if isinstance(condition, ChannelStopped):
         return [_stopped_together(condition, network)]
     return [(condition,)]
+
+
+def _sender_of(fact: Fact) -> str:
+    """Return the queue manager that a fact names with `from`; blank if it covers all senders."""
+    return "" if fact.kind in ("standby", "load") else fact.request.sender
 
 
 def _single_outages(condition: AnyDown, sender: str, network: SnapshotNames) -> list[OutageClause]:
@@ -607,11 +621,11 @@ def _inconsistency_errors(statement: Statement, network: SnapshotNames) -> Itera
     fact = statement.fact
     if isinstance(fact, SeparateFact):
         yield from _separate_errors(fact, statement)
-    if isinstance(fact, ShareFact) and fact.to and fact.over:
+    if isinstance(fact, ShareFact) and fact.to and fact.over and "*" not in fact.to:
         yield from _wrong_destination_errors(fact.over, fact.to, network)
     for condition in statement.conditions:
         match condition:
-            case DownClause(qmgr=fact.request.sender):
+            case DownClause() if condition.qmgr == _sender_of(fact):
                 yield (
                     f"{condition.qmgr} is the queue manager that puts the message, so the "
                     "assertion cannot assume that it is down. Remove that condition"
@@ -675,7 +689,8 @@ def _mentioned_qmgrs(statement: Statement, network: SnapshotNames) -> Iterator[s
     fact = statement.fact
     yield from dict.fromkeys(put.sender for put in put_clauses(fact))
     # `beyond` has the queue managers that remote queues send to, which may be outside the snapshot.
-    if isinstance(fact, ShareFact) and fact.to and fact.to not in network.beyond:
+    is_one_share = isinstance(fact, ShareFact) and not is_about_traffic(fact)
+    if is_one_share and fact.to and fact.to not in network.beyond:
         yield fact.to
     if isinstance(fact, GoesToFact):
         yield fact.qmgr
@@ -691,8 +706,9 @@ def _mentioned_channels(statement: Statement, network: SnapshotNames) -> Iterato
 
     A `stopped` condition may also name a known sender or server channel, which is not yielded.
     """
-    if isinstance(statement.fact, ShareFact) and statement.fact.over:
-        yield statement.fact.over
+    fact = statement.fact
+    if isinstance(fact, ShareFact) and fact.over and not is_about_traffic(fact):
+        yield fact.over
     senders = {sender.channel for sender in network.senders}
     for condition in statement.conditions:
         if isinstance(condition, ChannelStopped) and condition.channel not in senders:
@@ -722,7 +738,9 @@ class _AssertionCases:
 
 
 def evaluate_assertions(assertions: Sequence[Assertion], answers: Answerer) -> AssertionReport:
-    """Check assertions about routing in order, predicting all their puts in one batch.
+    """Check assertions about single puts in order, predicting all their puts in one batch.
+
+    Those that are about traffic belong to `intent_checks`.
 
     Raises:
         UnansweredError: the engine omitted an answer, or a part of one.
@@ -763,7 +781,9 @@ def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
     return questions
 
 
-class _CaseOutcome(NamedTuple):
+class CaseOutcome(NamedTuple):
+    """Whether an assertion holds in one case, and by how much it misses its target."""
+
     holds: bool
     violation: float
     result: CaseResult
@@ -779,7 +799,7 @@ def _evaluate_assertion(
         )
     statement = expanded.assertion.statement
     requirement = required_value(statement)
-    outcomes: list[_CaseOutcome] = []
+    outcomes: list[CaseOutcome] = []
     for case in expanded.cases:
         outages = case_text(case)
         answers = [
@@ -791,27 +811,29 @@ def _evaluate_assertion(
                 expanded.assertion, AssertionVerdict.ERROR, error=f"{error} (when {outages})"
             )
         measurement = measure_fact(statement.fact, *answers)
-        outcomes.append(_case_outcome(measurement, requirement, outages))
-    return _result_of_cases(expanded.assertion, outcomes)
+        outcomes.append(case_outcome(measurement, requirement, outages))
+    return result_of_cases(expanded.assertion, outcomes)
 
 
-def _case_outcome(measurement: Measurement, requirement: Requirement, outages: str) -> _CaseOutcome:
+def case_outcome(measurement: Measurement, requirement: Requirement, outages: str) -> CaseOutcome:
     """Check one case's value against the assertion. `outages` describes the case for the report."""
-    return _CaseOutcome(
+    return CaseOutcome(
         holds=is_met(measurement, requirement),
         violation=violation_size(measurement, requirement),
         result=CaseResult(outages, measurement.text),
     )
 
 
-def _result_of_cases(assertion: Assertion, outcomes: Sequence[_CaseOutcome]) -> AssertionResult:
+def result_of_cases(assertion: Assertion, outcomes: Sequence[CaseOutcome]) -> AssertionResult:
     """Combine an assertion's cases into its verdict, its worst case and its failing cases."""
     # The worst case comes first: failures before passes, and then the largest violation.
     ranked = sorted(outcomes, key=lambda outcome: (outcome.holds, -outcome.violation))
     worst = ranked[0].result
     failing = tuple(outcome.result for outcome in ranked if not outcome.holds)
     verdict = AssertionVerdict.FAILED if failing else AssertionVerdict.PASSED
-    return AssertionResult(assertion, verdict, len(ranked), worst, failing)
+    return AssertionResult(
+        assertion, verdict, len(ranked), worst, failing, violation=ranked[0].violation
+    )
 
 
 def _answer_to(question: PutQuestion, answered: Mapping[PutQuestion, Answer]) -> Answer:

@@ -11,6 +11,7 @@ from typing import Any, Final
 from xml.etree import ElementTree as ET
 
 from clwl_spark.analyses.assertions.model import Assertion, statement_text
+from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.tables.timestamps import format_timestamp
 
 
@@ -38,6 +39,7 @@ class AssertionResult:
         cases: the number of cases tried, which exceeds 1 only for `any ... down`.
         worst: the case that fails by most, or is nearest to failing; None after an error.
         failing: the cases in which it does not hold, the worst first.
+        violation: how far the worst case misses the target.
     """
 
     assertion: Assertion
@@ -46,6 +48,7 @@ class AssertionResult:
     worst: CaseResult | None = None
     failing: tuple[CaseResult, ...] = ()
     error: str = ""
+    violation: float = 0.0
 
     @property
     def said(self) -> str:
@@ -98,6 +101,18 @@ class AssertionReport:
     def broken(self) -> bool:
         """Whether some assertion could not be evaluated."""
         return bool(self.having(AssertionVerdict.ERROR))
+
+    def applied_to(self, assessment: Assessment) -> Assessment:
+        """Let an assertion that does not pass worsen the verdict on a change or a sweep."""
+        failed = self.having(AssertionVerdict.FAILED)
+        broken = self.having(AssertionVerdict.ERROR)
+        if failed and assessment.verdict != Verdict.HARM:
+            name = failed[0].assertion.name
+            return Assessment(Verdict.HARM, f"assertion {name} fails: {failed[0].said}.")
+        if broken and assessment.verdict == Verdict.OK:
+            text = f"assertion {broken[0].assertion.name} cannot be evaluated: {broken[0].said}"
+            return Assessment(Verdict.UNKNOWN, text)
+        return assessment
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl assert --json`."""

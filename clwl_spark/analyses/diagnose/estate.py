@@ -20,10 +20,11 @@ from clwl_spark.analyses.diagnose.traffic import (
     puts_and_history,
     tables_of_files,
 )
+from clwl_spark.analyses.intent import declared_standbys
 from clwl_spark.checks.channels import in_doubt_findings, worst_channel_status
 from clwl_spark.checks.gates.findings import risk_findings
 from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
-from clwl_spark.checks.usage import FlowUsage, History
+from clwl_spark.checks.usage import FlowUsage
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.mq.read.owners import unconfirmed_names
 from clwl_spark.mq.vocabulary import Algorithm
@@ -43,6 +44,7 @@ from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
+    GATE_RESULTS,
     MESSAGES,
     OBSERVED_ROUTES,
     SNAPSHOTS,
@@ -76,7 +78,7 @@ def diagnose_snapshot(
             return diagnose_evidence(estate, snapshot_id, files, asked)
 
     key = ("diagnose", snapshot_id, asked, context.settings.exit, context.settings.algorithm)
-    return context.cached(key, ACCOUNT_TABLES, compute)
+    return context.cached(key, (*ACCOUNT_TABLES, GATE_RESULTS.name), compute)
 
 
 def examine_estate(
@@ -188,11 +190,15 @@ class _Checks:
     ) -> tuple[Diagnosis, PutSplit | None]:
         """Return the unranked findings, and the split of the put that the user asks about."""
         if put_to_explain is None:
-            return _diagnose_unranked(self.paths, self.traffic, None, self.history), None
+            return _diagnose_unranked(self._usage(None)), None
         put = _with_usual_bind(put_to_explain, self.traffic)
-        diagnosis = _diagnose_unranked(self.paths, self.traffic, put, self.history)
+        diagnosis = _diagnose_unranked(self._usage(put))
         split, skew_causes = self._explain_split(put, algorithm)
         return replace(diagnosis, findings=[*diagnosis.findings, *skew_causes]), split
+
+    def _usage(self, put_to_explain: Put | None) -> FlowUsage:
+        standbys = declared_standbys(self.context.source)
+        return follow_usage(self.paths, self.traffic, put_to_explain, self.history, standbys)
 
     def _explain_split(self, put: Put, algorithm: Algorithm) -> tuple[PutSplit, list[Finding]]:
         """Predict a put's split. If it has messages, add the real split and any causes of skew."""
@@ -241,21 +247,17 @@ def _with_usual_bind(put: Put, traffic: Mapping[Put, int]) -> Put:
     return replace(put, bind=max(binds, key=binds.__getitem__, default=put.bind))
 
 
-def _diagnose_unranked(
-    paths: Paths,
-    traffic: Mapping[Put, float],
-    put_to_explain: Put | None = None,
-    history: History | None = None,
-) -> Diagnosis:
+def _diagnose_unranked(usage: FlowUsage) -> Diagnosis:
     """Run all checks on a snapshot and its traffic, without merging or ranking the findings."""
-    usage = follow_usage(paths, traffic, put_to_explain, history)
+    paths = usage.paths
+    put_to_explain = usage.asked
     network = paths.network
     findings = [*snapshot_findings(usage), *risk_findings(network.snapshot)]
     examined = Examined(
         qmgrs=len(network.defined),
         qmgrs_with_status=sum(map(network.has_status, network.defined)),
         flows=len(usage.flows),
-        messages=round(sum(traffic.values())),
+        messages=round(sum(usage.traffic.values())),
         messages_of_other_times=round(sum(usage.history.other_times.values())),
     )
     # Add the settings that make this put's split uneven, and check their fixes by simulation.

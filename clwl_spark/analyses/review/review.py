@@ -6,14 +6,16 @@ yet been compared with the user's --accept patterns. A finding's `accept` is emp
 information.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from clwl_spark.analyses.assertions.answering import SnapshotAnswers
-from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
-from clwl_spark.analyses.assertions.model import Assertion
-from clwl_spark.analyses.assertions.results import AssertionVerdict
+from clwl_spark.analyses.assertions.model import is_about_traffic
+from clwl_spark.analyses.assertions.results import (
+    AssertionReport,
+    AssertionResult,
+    AssertionVerdict,
+)
 from clwl_spark.analyses.mqsc.edits import Edit, edits_between
 from clwl_spark.analyses.mqsc.findings import Kind, change_finding
 from clwl_spark.analyses.mqsc.statements import QmgrObjectKey, ScriptStatement
@@ -34,6 +36,7 @@ from clwl_spark.mq.vocabulary import Bind, DefBind, QmType, QueueType, Via
 from clwl_spark.paths.changes.effect import Effect, unchanged_paths
 from clwl_spark.paths.changes.restart import after_restart
 from clwl_spark.paths.compare import FlowChange, FlowComparison
+from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.findings import Cause, Finding, finding_sort_key
 from clwl_spark.paths.model import Put
@@ -47,6 +50,7 @@ from clwl_spark.text.lists import join_names
 
 _SMALL_ESTATE: Final = 150_000
 """Up to this product of queues and queue managers, old problems are counted in every flow."""
+_NEGLIGIBLE: Final = 1e-6
 _RANKS: Final[dict[str, int]] = {Kind.REFERENCE: 1, Kind.GATE: 1, Kind.NOT_CHECKED: 2}
 """Findings of a higher rank say less about a command than those of a lower one."""
 _BOUND: Final = (
@@ -96,7 +100,7 @@ class Criteria:
     rule_set: RuleSet = field(default_factory=RuleSet)
     traffic: Mapping[Put, float] = field(default_factory=dict)
     acceptance: Acceptance = field(default_factory=Acceptance)
-    assertions: Sequence[Assertion] = ()
+    check_assertions: Callable[[Paths], AssertionReport] | None = None
     allow_unknown: bool = False
     wants_back_out: bool = False
     only_verdict: bool = False
@@ -194,7 +198,7 @@ class _Reviewer:
         yield from _bound_handles(self._drained, self._traffic)
         yield from faults.of_bound_channels()
         yield from _lost_repositories(change.after, self._edits)
-        yield from _failing_assertions(change, self._criteria)
+        yield from _failing_assertions(self._effect, self._criteria)
 
     def _unproven_concerns(self) -> Iterator[Concern]:
         """Yield the risky parts of the change whose effect no flow shows."""
@@ -493,28 +497,29 @@ def _ended_repository_roles(edits: Sequence[Edit]) -> dict[str, list[Cause]]:
     return lost
 
 
-def _assertion_verdict(old: AssertionVerdict, new: AssertionVerdict) -> tuple[Verdict, str]:
+def _assertion_verdict(old: AssertionResult, new: AssertionResult) -> tuple[Verdict, str]:
     """Return the verdict on an assertion that does not pass, and a phrase for its state."""
-    if new == AssertionVerdict.ERROR:
+    if new.verdict == AssertionVerdict.ERROR:
         return Verdict.UNKNOWN, "cannot be evaluated"
-    if old == AssertionVerdict.FAILED:
-        return Verdict.OK, "already failed before the change"
-    return Verdict.HARM, "now fails"
+    if old.verdict != AssertionVerdict.FAILED:
+        return Verdict.HARM, "now fails"
+    # A host that is over its limit already must not get more.
+    is_worse = new.violation > old.violation + _NEGLIGIBLE or len(new.failing) > len(old.failing)
+    if is_worse and is_about_traffic(new.assertion.statement.fact):
+        return Verdict.HARM, "fails by more than before the change"
+    return Verdict.OK, "already failed before the change"
 
 
-def _failing_assertions(change: ReviewedChange, criteria: Criteria) -> Iterator[Finding]:
-    """Yield a finding for each assertion that fails after the change. Only a new one is harm."""
-    if not criteria.assertions:
+def _failing_assertions(effect: Effect, criteria: Criteria) -> Iterator[Finding]:
+    """Yield a finding for each assertion that fails after the change. An old failure is no harm."""
+    check = criteria.check_assertions
+    after = check(effect.after) if check else None
+    if not (check and after and (after.failed or after.broken)):
         return
-    results = evaluate_assertions(
-        criteria.assertions, SnapshotAnswers(change.after, criteria.rule_set)
-    ).results
-    failing = [result for result in results if result.verdict != AssertionVerdict.PASSED]
-    earlier = evaluate_assertions(
-        [result.assertion for result in failing], SnapshotAnswers(change.before, criteria.rule_set)
-    )
-    for old, new in zip(earlier.results, failing, strict=True):
-        verdict, state = _assertion_verdict(old.verdict, new.verdict)
+    for old, new in zip(check(effect.before).results, after.results, strict=True):
+        if new.verdict == AssertionVerdict.PASSED:
+            continue
+        verdict, state = _assertion_verdict(old, new)
         rule = new.assertion
         cause = Cause("", rule.name, rule.file, rule.line)
         yield change_finding(

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from clwl_spark.analyses.assertions.results import AssertionReport
 from clwl_spark.analyses.new_host import NewHost, advise_new_host
 from clwl_spark.analyses.options import WhatIfMethod
 from clwl_spark.analyses.what_if.comparison import BEFORE, Moves
@@ -93,6 +94,7 @@ class WhatIf:
         not_simulated: the parts of the change that can stop messages but that `flows` ignores.
         had_outage: the period of the messages had one, which a single snapshot cannot show.
         notes: what binding means for the messages that the change moves.
+        assertions: the user's assertions after the change; None if there are none.
     """
 
     snapshot_id: str
@@ -109,6 +111,7 @@ class WhatIf:
     not_simulated: Sequence[str] = ()
     had_outage: bool = False
     notes: Sequence[str] = ()
+    assertions: AssertionReport | None = None
 
     @property
     def has_traffic(self) -> bool:
@@ -129,6 +132,7 @@ class WhatIf:
             "not_simulated": list(self.not_simulated),
             "had_outage": self.had_outage,
             "notes": list(self.notes),
+            "assertions": self.assertions and self.assertions.to_json(),
             "snapshot_id": self.snapshot_id,
             "changes": list(self.said),
             "method": str(self.method),

@@ -3,7 +3,7 @@
 import re
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Final, NamedTuple
 
@@ -11,7 +11,7 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 
 from clwl_spark.checks.gates.engines import SparkSqlEngine, SqliteEngine, SqlView
-from clwl_spark.checks.gates.results import KEPT_ROWS, GateResult
+from clwl_spark.checks.gates.results import KEPT_ROWS, GateFinding, GateResult
 from clwl_spark.checks.gates.scopes import LAKE_VIEWS, PATH_TABLE_COLUMNS, PREVIOUS_TABLES
 from clwl_spark.checks.gates.suites import (
     Gates,
@@ -29,6 +29,7 @@ from clwl_spark.checks.gates.views import (
     snapshot_views,
     table_views,
 )
+from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import InputError
 from clwl_spark.snapshots.losses import ReadTable
 from clwl_spark.snapshots.table_source import TableSource
@@ -38,6 +39,8 @@ from clwl_spark.tables import (
 
 IN_MEMORY_ROWS: Final = 1_500_000
 """A snapshot is validated in memory if no table has more rows than this."""
+_PUT_DISABLED: Final = "some-put-disabled"
+"""The one rule about idle instances that does not read `findings`, which has no standbys."""
 
 
 _Engine = SqliteEngine | SparkSqlEngine
@@ -174,6 +177,8 @@ def _run_rule(rule: SqlRule, tables: GateInput, max_rows: int) -> GateResult:
     started = time.monotonic()
     engine = tables.engine_for_rule(rule)
     finding = engine.failing(rule.words.sql, max_rows)
+    if rule.id == _PUT_DISABLED and tables.paths:
+        finding = _without_standbys(finding, tables.paths.standbys)
     return GateResult(
         gate=rule.words.id,
         suite=rule.suite,
@@ -188,6 +193,11 @@ def _run_rule(rule: SqlRule, tables: GateInput, max_rows: int) -> GateResult:
         quarantine=rule.words.quarantine,
         compares=_reads_previous_snapshot(rule),
     )
+
+
+def _without_standbys(finding: GateFinding, standbys: Standbys) -> GateFinding:
+    rows = tuple(row for row in finding.rows if not standbys.has(row["queue"], row["qmgr"]))
+    return replace(finding, failing=finding.failing - len(finding.rows) + len(rows), rows=rows)
 
 
 def _reads_previous_snapshot(rule: SqlRule) -> bool:

@@ -10,21 +10,24 @@ from clwl_spark.checks.gates.findings import ranked_causes
 from clwl_spark.checks.gates.results import GateScope, ValidationReport
 from clwl_spark.checks.gates.suites import Gates
 from clwl_spark.checks.gates.views import read_gate_tables
+from clwl_spark.checks.standbys import NO_STANDBYS, Standbys
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 
 
-def lint_snapshot(lake: Lake, snapshot_id: str | None, gates: Gates) -> ValidationReport:
+def lint_snapshot(
+    lake: Lake, snapshot_id: str | None, gates: Gates, standbys: Standbys = NO_STANDBYS
+) -> ValidationReport:
     """Run gates on a snapshot, by default the newest. The report is not stored."""
     if gates.expectations:
         # Great Expectations takes seconds to import, and the built-in lint rules do not need it.
         from clwl_spark.checks.gates.validate import run_gates_unstored  # noqa: PLC0415
 
-        return run_gates_unstored(lake, snapshot_id, gates)
+        return run_gates_unstored(lake, snapshot_id, gates, standbys)
 
     started = time.monotonic()
     head = snapshot_catalog(lake).whole(snapshot_id)
-    rows = read_gate_tables(lake, head.snapshot_id, IN_MEMORY_ROWS)
+    rows = read_gate_tables(lake, head.snapshot_id, IN_MEMORY_ROWS, standbys)
     gate_input = snapshot_gate_input(lake, rows, gates)
     try:
         results = run_rules(gates.rules, gate_input)

@@ -110,7 +110,7 @@ def validation_digest(lake: TableSource, rows: SnapshotRows, gates: Gates) -> st
     expectations = [(gate.words, gate.severity) for gate in gates.expectations]
     rules = [(gate.words, gate.severity) for gate in gates.rules]
     setup = (__version__, gx.__version__, lake_semantics(lake), expectations, rules)
-    digest = hashlib.sha256(repr(setup).encode())
+    digest = hashlib.sha256(repr((setup, rows.paths.standbys)).encode())
     for name, table in sorted(rows.arrow.items()):
         # The rows are hashed as CSV, because Arrow's own buffers can differ for equal values.
         columns = [column for column in table.column_names if column != c.SNAPSHOT_ID]

@@ -44,6 +44,12 @@ class SuiteDocument:
     lines: dict[YamlPath, int]
     gx_suite: GxSuite | None = None
 
+    @property
+    def has_assertions(self) -> bool:
+        """Whether it is a file for `clwl assert`, and not a suite."""
+        content = self.content
+        return isinstance(content, dict) and "assertions" in content and "suite" not in content
+
     def where(self, path: YamlPath) -> str:
         """Return `file:line` of the value at a YAML path, or of its nearest known parent."""
         if self.gx_suite:
@@ -71,6 +77,15 @@ def read_suites(
 
     gx_suites = [suite for suite in found if isinstance(suite, GxSuite)]
     yield from _convert_gx_suites(gx_suites, default_table, notes)
+
+
+def assertion_files(sources: Sequence[Path | GxSuite]) -> list[Path]:
+    """Return the files of assertions among the user's gates."""
+    paths = [source for source in sources if isinstance(source, Path)]
+    documents = (
+        found for found in _read_suite_files(paths, []) if isinstance(found, SuiteDocument)
+    )
+    return [Path(document.name) for document in documents if document.has_assertions]
 
 
 def _convert_gx_suites(
@@ -115,7 +130,7 @@ def _read_suite_files(paths: Sequence[Path], notes: list[str]) -> Iterator[Suite
                 continue
 
             # A folder can hold unrelated JSON. Any other file is meant to be a suite.
-            is_suite = isinstance(content, dict) and "suite" in content
+            is_suite = document.has_assertions or (isinstance(content, dict) and "suite" in content)
             is_json_in_folder = file != path and file.suffix.lower() == ".json"
             if is_json_in_folder and not is_suite:
                 notes.append(f"Not evaluated: {file} is not a suite")

@@ -46,6 +46,7 @@ _COMMANDS: Final = {
     GateScope.OUTCOMES: "Gates on routed messages run in `clwl validate --outcomes` and `cw.check`",
     GateScope.OBSERVED: "Gates on MQ's records run in `clwl validate --observed`",
 }
+_ASSERTION_COMMANDS: Final = "Assertions run in `clwl assert`, `clwl validate` and `clwl daily`"
 _AnyGate = TypeVar("_AnyGate", "Expectation", "SqlRule")
 
 
@@ -250,6 +251,7 @@ def load_gates(  # noqa: PLR0913
     has_lake: bool = True,
     is_daily: bool = False,
     is_lint: bool = False,
+    runs_assertions: bool = False,
 ) -> Gates:
     """Load the built-in and the user's quality gates for snapshots, outcomes or observed data.
 
@@ -257,6 +259,7 @@ def load_gates(  # noqa: PLR0913
     the gates that only `cw.check` can run. `is_daily` means that the same command validates both
     the snapshots and the outcomes, so neither reports the other's gates as skipped.
     `is_lint` means that the command has no other validation that could run the skipped gates.
+    `runs_assertions` means that the caller evaluates the files of assertions among `added`.
 
     Raises:
         SettingsError: a file is missing or not a suite, a key, table or column is unknown, or two
@@ -266,7 +269,10 @@ def load_gates(  # noqa: PLR0913
     documents = list(read_suites([gates_folder(), *added], suite_table, notes))
     if is_daily and scope == GateScope.OUTCOMES:
         notes.clear()  # The snapshot's validation has listed the skipped files and suites.
-    suites = [_Suite(document, _validate_suite(document)) for document in documents]
+    assertions = [document.name for document in documents if document.has_assertions]
+    if assertions and not runs_assertions:
+        notes.append(f"Not evaluated: {', '.join(assertions)}. {_ASSERTION_COMMANDS}")
+    suites = [_Suite(each, _validate_suite(each)) for each in documents if not each.has_assertions]
     overrides = _severity_overrides(suites)
     if not has_batch:
         suites = [suite for suite in suites if suite.definition.suite != _BATCH_SUITE]
@@ -281,7 +287,8 @@ def load_gates(  # noqa: PLR0913
     # The user is shown which of their gates belong to another command.
     own_scopes = [GateScope.TOPOLOGY, GateScope.OUTCOMES] if is_daily else [scope]
     skipped: list[Gate] = []
-    has_effect = False
+    # Lint does not check assertions, but leaves their standbys alone.
+    has_effect = bool(assertions) and (runs_assertions or is_lint)
     for gate_scope, gates in gates_by_scope.items():
         if gate_scope in own_scopes:
             has_effect |= any(_is_user_gate(gate) or gate.id in overrides for gate in gates)
@@ -295,10 +302,9 @@ def load_gates(  # noqa: PLR0913
     # A job may pass one folder to each of its validations, whichever gates are in it today.
     is_one_of_several = not (is_daily or is_lint)
     is_shared = is_one_of_several and any(_has_several_suites(source) for source in added)
-    if skipped and not (has_effect or is_shared):
-        raise SettingsError(
-            f"{skipped[0].where}: none of your gates can run here. {'. '.join(notes)}"
-        )
+    unused = [*(gate.where for gate in skipped), *assertions]
+    if unused and not (has_effect or is_shared):
+        raise SettingsError(f"{unused[0]}: none of your gates can run here. {'. '.join(notes)}")
 
     return Gates(
         expectations=tuple(

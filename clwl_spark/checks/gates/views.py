@@ -24,6 +24,7 @@ from clwl_spark.checks.gates.engines import SqlView
 from clwl_spark.checks.gates.scopes import PATH_TABLE_COLUMNS
 from clwl_spark.checks.gates.suites import Gates, tables_read_by_gate
 from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
+from clwl_spark.checks.standbys import NO_STANDBYS, Standbys
 from clwl_spark.checks.usage import FlowUsage
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind
@@ -132,6 +133,7 @@ class PathTables:
     """
 
     open_paths: Callable[[], Paths] | None = None
+    standbys: Standbys = NO_STANDBYS
 
     @property
     def missing(self) -> str:
@@ -145,7 +147,9 @@ class PathTables:
         The string is the error, or is empty if there is no configuration to trace.
         """
         try:
-            return follow_usage(self.open_paths(), {}) if self.open_paths else ""
+            if self.open_paths is None:
+                return ""
+            return follow_usage(self.open_paths(), {}, standbys=self.standbys)
         except (LakeStateError, PySparkException, *_INVALID_VALUE_ERRORS) as error:
             # Gates must also run on invalid rows, such as CLWLWGHT(0), which the engine cannot use.
             return f"no gate could check paths: {error!r}"
@@ -346,7 +350,9 @@ class SnapshotRows:
     previous: losses.ReadTable | None = None
 
 
-def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> SnapshotRows:
+def read_gate_tables(
+    lake: TableSource, snapshot_id: str, max_rows: int, standbys: Standbys = NO_STANDBYS
+) -> SnapshotRows:
     """Read the tables that a snapshot's quality gates query, into memory if all are small."""
     arrow, frames = _read_snapshot_tables(lake, snapshot_id, max_rows)
     read_previous = _previous_tables(lake, snapshot_id)
@@ -376,7 +382,7 @@ def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> Snap
         return Paths(open_network(source, snapshot_id), RuleSet(lake_semantics(lake)))
 
     all_frames = LazyFrames({**frames.factories, **derived})
-    return SnapshotRows(arrow, all_frames, PathTables(open_paths), read_previous)
+    return SnapshotRows(arrow, all_frames, PathTables(open_paths, standbys), read_previous)
 
 
 def _read_snapshot_tables(

@@ -1,0 +1,310 @@
+"""Check a file of assertions against one topology, with the stored traffic or with stated puts."""
+
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import UTC, datetime
+from functools import cached_property
+from zoneinfo import ZoneInfo
+
+import numpy as np
+
+from clwl_spark.analyses.assertions.answering import SnapshotAnswers, outage_case
+from clwl_spark.analyses.assertions.evaluate import (
+    CaseOutcome,
+    Measurement,
+    case_outcome,
+    evaluate_assertions,
+    expand_cases,
+    precise_percent,
+    required_value,
+    result_of_cases,
+)
+from clwl_spark.analyses.assertions.model import (
+    AnyDown,
+    Assertion,
+    CaseClauses,
+    LoadFact,
+    ShareFact,
+    StandbyFact,
+    Statement,
+    case_text,
+    is_about_traffic,
+    matches,
+)
+from clwl_spark.analyses.assertions.results import (
+    AssertionReport,
+    AssertionResult,
+    AssertionVerdict,
+)
+from clwl_spark.analyses.intent import declared_standbys
+from clwl_spark.analyses.intent_checks.flows import bypassed_hosts, is_for_queue, portion_of
+from clwl_spark.analyses.intent_checks.targets import NotEvaluatedError, Target, Targets
+from clwl_spark.analyses.load.scenarios import Loaded, Loads, loads_during
+from clwl_spark.analyses.load.traffic import ByHour, HourlyPuts, hourly_puts
+from clwl_spark.analyses.shares.expected import PutVolume
+from clwl_spark.checks.standbys import Standbys
+from clwl_spark.errors import first_names
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.paths.changes.outages import down_qmgrs, paths_during
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Put
+from clwl_spark.snapshots.views import UnknownQueueManagerError
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.zone import lake_zone
+
+_Mix = Mapping[Put, float]
+"""Puts whose messages are added up, with the number of messages of each."""
+
+
+def check_assertions(
+    assertions: Sequence[Assertion],
+    paths: Paths,
+    lake: Lake,
+    puts: Sequence[PutVolume] = (),
+    *,
+    standbys: Standbys | None = None,
+    may_be_idle: bool = False,
+) -> AssertionReport:
+    """Check assertions of every kind, in order.
+
+    Args:
+        lake: its period supplies the traffic, unless there are `puts`.
+        standbys: all that are declared, if `assertions` are only some of the user's.
+        may_be_idle: a period without messages has the load 0, instead of an unknown one.
+    """
+    started = time.monotonic()
+    answers = SnapshotAnswers(paths.network, paths.rule_set)
+    of_one_put = [each for each in assertions if not is_about_traffic(each.statement.fact)]
+    results = {}
+    if of_one_put:
+        report = evaluate_assertions(of_one_put, answers)
+        results = {result.assertion: result for result in report.results}
+
+    def read_traffic() -> HourlyPuts | None:
+        idle = HourlyPuts([], {}) if may_be_idle else None
+        return hourly_puts(lake, paths, puts) or idle
+
+    of_traffic = [assertion for assertion in assertions if assertion not in results]
+    if of_traffic:
+        targets = Targets(paths.network.snapshot, answers.network())
+        standbys = standbys or declared_standbys(None, assertions)
+        check = _TrafficCheck(paths, targets, standbys, read_traffic, lake_zone(lake))
+        results |= {assertion: check.result_of(assertion) for assertion in of_traffic}
+    in_order = tuple(results[assertion] for assertion in assertions)
+    return AssertionReport(in_order, datetime.now(UTC), round(time.monotonic() - started, 3))
+
+
+def hour_text(hour: datetime, zone: ZoneInfo) -> str:
+    return f"{hour.astimezone(zone):%Y-%m-%d %H:%M %Z}"
+
+
+class _TrafficCheck:
+    """Measures shares, standbys and loads on one topology, in each case of outages."""
+
+    def __init__(
+        self,
+        paths: Paths,
+        targets: Targets,
+        standbys: Standbys,
+        read_traffic: Callable[[], HourlyPuts | None],
+        zone: ZoneInfo,
+    ) -> None:
+        self._paths = paths
+        self._targets = targets
+        self._standbys = standbys
+        self._read_traffic = read_traffic
+        self._zone = zone
+
+    @cached_property
+    def _traffic(self) -> HourlyPuts | None:
+        traffic = self._read_traffic()
+        self._paths.explore(traffic.messages if traffic else ())
+        return traffic
+
+    def result_of(self, assertion: Assertion) -> AssertionResult:
+        statement = assertion.statement
+        cases, problems = expand_cases(statement, self._targets.names)
+        if problems:
+            return AssertionResult(assertion, AssertionVerdict.ERROR, error="; ".join(problems))
+        fact = statement.fact
+        try:
+            if isinstance(fact, LoadFact):
+                measured = self._loads(statement, fact, cases)
+            else:
+                assert isinstance(fact, ShareFact | StandbyFact)  # noqa: S101
+                measured = self._shares(fact, cases)
+            requirement = required_value(statement)
+            outcomes: dict[CaseClauses, list[CaseOutcome]] = defaultdict(list)
+            for case, measurement in measured:
+                outcomes[case].append(case_outcome(measurement, requirement, case_text(case)))
+        except (NotEvaluatedError, UnknownQueueManagerError) as error:
+            return AssertionResult(assertion, AssertionVerdict.ERROR, error=str(error))
+        if not outcomes:
+            why = "no queue manager that is up can put to it"
+            return AssertionResult(assertion, AssertionVerdict.ERROR, error=why)
+        worst_of_each = [
+            min(of_case, key=lambda outcome: (outcome.holds, -outcome.violation))
+            for of_case in outcomes.values()
+        ]
+        return result_of_cases(assertion, worst_of_each)
+
+    def _shares(
+        self, fact: ShareFact | StandbyFact, cases: Sequence[CaseClauses]
+    ) -> Iterator[tuple[CaseClauses, Measurement]]:
+        """Measure each target's share in each case, or whether a standby is left alone."""
+        if isinstance(fact, ShareFact):
+            targets = self._targets.of_share(fact)
+        else:
+            targets = self._targets.of_standby(fact, self._standbys)
+        queues = {target.queue for target in targets}
+        mixes = {queue: self._mixes_for(queue, fact) for queue in queues}
+        puts = {put for of_queue in mixes.values() for mix in of_queue for put in mix}
+        outages = {case: outage_case(case) for case in cases}
+        during = paths_during(self._paths, dict.fromkeys(outages.values(), puts))
+
+        for case, outage in outages.items():
+            down = down_qmgrs(outage) | self._paths.network.down
+            for target in targets:
+                for mix in mixes[target.queue]:
+                    sent = {put: count for put, count in mix.items() if put.qmgr not in down}
+                    if not sent:
+                        continue
+                    if isinstance(fact, ShareFact):
+                        yield case, _share(during[outage], sent, target)
+                    else:
+                        yield case, _is_idle(during[outage], sent, target, self._standbys)
+
+    def _mixes_for(self, queue: str, fact: ShareFact | StandbyFact) -> list[_Mix]:
+        """Return a queue's traffic as one mix. Without any, each possible sender is its own."""
+        sender = fact.request.sender if isinstance(fact, ShareFact) else ""
+        object_qmgr = fact.request.object_qmgr if isinstance(fact, ShareFact) else ""
+        traffic = {
+            put: float(by_hour.sum())
+            for put, by_hour in (self._traffic.messages if self._traffic else {}).items()
+            if matches(sender, put.qmgr)
+            and matches(object_qmgr, put.object_qmgr)
+            and (put.object_name == queue or is_for_queue(self._paths.flow(put), queue))
+        }
+        if traffic:
+            return [traffic]
+
+        senders = sorted(qmgr for qmgr in self._paths.network.defined if matches(sender, qmgr))
+        flows = self._paths.flows([Put(qmgr, queue, object_qmgr) for qmgr in senders])
+        possible = [
+            put
+            for put, flow in flows.items()
+            if any(ending.disposition != Disposition.REFUSED for ending in flow.endings)
+        ]
+        # A host usually keeps its own puts, which says nothing about the balance.
+        remote = [put for put in possible if put.qmgr not in self._targets.hosts[queue]]
+        return [{put: 1.0} for put in remote or possible]
+
+    def _loads(
+        self, statement: Statement, fact: LoadFact, cases: Sequence[CaseClauses]
+    ) -> Iterator[tuple[CaseClauses, Measurement]]:
+        """Measure the busiest hour of each matching host or channel in each case."""
+        self._targets.check_load(fact)
+        traffic = self._traffic
+        if traffic is None:
+            raise NotEvaluatedError(
+                "a load needs traffic. Load messages into the lake, or state an hour's puts with "
+                "--put QM:QUEUE=COUNT"
+            )
+        if all(isinstance(condition, AnyDown) for condition in statement.conditions):
+            # Each failure may silence the sender or the host, so the load without one counts too.
+            cases = list(dict.fromkeys([(), *cases]))
+        if not traffic.messages:
+            yield (), Measurement(0.0, "there are no messages")
+            return
+        factor = statement.traffic_factor
+        own = {} if fact.queue or fact.channel else self._kept_puts(traffic.times(factor))
+        during = loads_during(self._paths, traffic, [outage_case(case) for case in cases], factor)
+        for case, (_, loads) in zip(cases, during, strict=True):
+            yield case, Measurement(0.0, "it gets no messages")
+            for name, keys in _loaded_groups(fact, loads).items():
+                yield case, self._peak(name, _messages_of(fact, loads, keys, own), loads, keys)
+
+    def _kept_puts(self, traffic: HourlyPuts) -> dict[str, ByHour]:
+        """Return the messages that each queue manager's applications put to its own queues."""
+        kept: dict[str, ByHour] = defaultdict(lambda: np.zeros(len(traffic.hours)))
+        for put, messages in traffic.messages.items():
+            for ending, share in self._paths.flow(put).endings.items():
+                if ending.has_arrived and ending.qmgr == put.qmgr:
+                    kept[put.qmgr] += messages * share
+        return kept
+
+    def _peak(self, name: str, by_hour: ByHour, loads: Loads, keys: list[Loaded]) -> Measurement:
+        busiest = int(by_hour.argmax())
+        messages = round(float(by_hour[busiest]), 6)
+        hour = loads.hours[busiest]
+        when = f"in the hour from {hour_text(hour, self._zone)}" if hour else "per hour"
+        figure = f"{messages:,.1f}".removesuffix(".0")
+        estimates = "; ".join(sorted(loads.peak(keys).estimates))
+        caveat = f" (an estimate: {estimates})" if estimates else ""
+        return Measurement(messages, f"{name} gets {figure} messages {when}{caveat}")
+
+
+def load_name(fact: LoadFact, host: str, channel: str = "") -> str:
+    """Name one of the hosts or channels that a limit covers."""
+    if channel:
+        return f"channel {channel} to {host}"
+    return f"{fact.queue} on {host}" if fact.queue else host
+
+
+def _loaded_groups(fact: LoadFact, loads: Loads) -> dict[str, list[Loaded]]:
+    """Return the queues and channels that count for each host or channel of a limit."""
+    groups: dict[str, list[Loaded]] = defaultdict(list)
+    for queue in loads.queues:
+        if fact.covers_queue(queue.queue, queue.host):
+            groups[load_name(fact, queue.host)].append(queue)
+    for link in loads.channels:
+        if fact.covers_channel(link.channel, link.sender, link.dest):
+            groups[load_name(fact, link.dest, link.channel)].append(link)
+        elif not (fact.queue or fact.channel) and matches(fact.host, link.dest):
+            groups[load_name(fact, link.dest)].append(link)
+    return groups
+
+
+def _messages_of(
+    fact: LoadFact, loads: Loads, keys: Sequence[Loaded], kept: Mapping[str, ByHour]
+) -> ByHour:
+    """Add up a group. A whole queue manager's load includes what it forwards as a gateway."""
+    nothing = np.zeros(len(loads.hours))
+    queues = [key for key in loads.queues if key in keys]
+    delivered = sum((loads.queues[key] for key in queues), nothing)
+    received = sum((loads.messages[key] for key in keys if key in loads.channels), nothing)
+    if fact.queue or fact.channel:
+        return delivered + received
+    own = np.minimum(kept.get(queues[0].host, nothing), delivered) if queues else nothing
+    return np.maximum(delivered, received + own)
+
+
+def _share(paths: Paths, mix: _Mix, target: Target) -> Measurement:
+    reached = total = 0.0
+    for put, messages in mix.items():
+        portion = portion_of(paths, put, target, frozenset())
+        reached += messages * portion.reached
+        total += messages * portion.total
+    senders = first_names(sorted({put.qmgr for put in mix}))
+    if not total:
+        return Measurement(None, f"no message from {senders} reaches {target.queue}")
+    share = reached / total
+    return Measurement(
+        share, f"the share of {target.text} is {precise_percent(share)} (from {senders})"
+    )
+
+
+def _is_idle(paths: Paths, mix: _Mix, standby: Target, standbys: Standbys) -> Measurement:
+    """Return 1 if a standby gets nothing that another host could take, or else less."""
+    name = f"{standby.queue} on {standby.host}"
+    bypassed = {put: bypassed_hosts(paths, put, standby, standbys) for put in mix}
+    wrong = [put for put, hosts in bypassed.items() if hosts]
+    if not wrong:
+        return Measurement(1.0, f"{name} gets nothing while another host can be used")
+    reached = sum(mix[put] * portion_of(paths, put, standby, frozenset()).reached for put in wrong)
+    share = reached / sum(mix.values())
+    senders = first_names(sorted({put.qmgr for put in wrong}))
+    hosts = first_names(sorted({host for put in wrong for host in bypassed[put]}))
+    text = f"{name} gets {precise_percent(share)} of the messages (from {senders})"
+    return Measurement(-share, f"{text}, although {hosts} can be used")
