@@ -6,10 +6,11 @@ from typing import Final, NamedTuple
 from clwl_spark.analyses.assertions.answering import share_sent_to
 from clwl_spark.analyses.intent_checks.targets import Target
 from clwl_spark.checks.standbys import Standbys
-from clwl_spark.mq.vocabulary import Disposition, PlanKind, Via
+from clwl_spark.mq.vocabulary import Disposition, PlanKind, QueueType, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Hop, Put
+from clwl_spark.paths.readers import ReaderState, readers_at
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 
@@ -126,8 +127,16 @@ def _hosts_served(
         return
     object_qmgr = hop.plan[c.RESOLVED_QMGR] if hop.plan[c.KIND] == PlanKind.QMGR else ""
     name = hop.plan[c.RESOLVED_OBJECT]
-    arrival = hop.place.forwarded(candidate[c.DEST_QMGR], name, object_qmgr, Via.CLUSTER.value)
+    host = candidate[c.DEST_QMGR]
+    queue = paths.network.queue(host, name)
+    # A flow from the host would not do, since the rank that favours the standby applies there too.
+    if host == (object_qmgr or host) and queue.get(c.QTYPE) == QueueType.QLOCAL:
+        readers = readers_at(paths.network.snapshot, [(host, name, 1.0)])
+        if all(instance.state != ReaderState.NO_READER for instance in readers):
+            yield host
+        return
+    arrival = hop.place.forwarded(host, name, object_qmgr, Via.CLUSTER.value)
     for ending in paths.flow(arrival).endings:
         is_live = not standbys.has(standby.queue, ending.qmgr)
         if ending.disposition == Disposition.DELIVERED and is_live:
-            yield ending.qmgr if standby.is_final else candidate[c.DEST_QMGR]
+            yield ending.qmgr if standby.is_final else host
