@@ -201,7 +201,7 @@ def test_a_failure_is_stored_and_reaches_the_alert_and_the_metrics(night, lake):
     fact = "standby(RANK.IN on RANK.DR)"
     assert fact in [gate["gate"] for gate in night[2]["failed_gates"]]
     assert fact in {row.gate for row in lake.sql("SELECT gate FROM gate_failures").collect()}
-    assert f'gate="{fact}"' in str(lake.metrics())
+    assert fact in json.dumps(lake.metrics().to_json())
 
 
 def test_a_declared_standby_gets_no_warning_until_a_job_withdraws_it(night, lake):
