@@ -209,24 +209,29 @@ rules:
     # routes have been picked. No route can therefore lead another by more than one. With weights,
     # the same holds for picks divided by pace, per reset of the history. Picks by all of the queue
     # manager's plans count, because they share counters. Plans limited by CLWLMRUC and routes whose
-    # weight changed are skipped. So are weighted plans once old outcomes have expired, because
-    # their counters still include those. Forwarded puts share the counters, so their picks count.
+    # weight changed are skipped. Forwarded puts share the counters, so their picks count. If the
+    # counters include choices that are not checked, a weighted route may be catching up at first.
+    # It is then compared only with routes that its plan has chosen, from that time on.
     title: Each route's share of messages is consistent with its weight.
     why: One route has more messages than the workload algorithm could have given it.
     remedy: Check whether rows were added to or deleted from outcomes. If not, report a bug.
     runs_on: any
     sql: |
       SELECT p.qmgr, p.object_name, a.plan_id, a.way,
-        MIN(n.picks) || ' choices, against ' || MIN(COALESCE(t.picks, 0)) || ' for '
+        MIN(COALESCE(s.picks, n.picks)) || ' choices, against ' || MIN(COALESCE(t.picks, 0)) || ' for '
           || CASE WHEN MIN(b.way) = '' THEN 'the local queue' ELSE MIN(b.way) END AS detail
       FROM plan_ways w JOIN plans p ON p.plan_id = w.plan_id
       JOIN ways a ON a.plan_id = w.plan_id AND a.choice = w.choice
       JOIN ways b ON b.plan_id = w.plan_id AND b.choice = w.choice AND b.way <> a.way
       JOIN turns n ON n.plan_id = a.plan_id AND n.way = a.way
       LEFT JOIN picked t ON t.qmgr = p.qmgr AND t.way = b.way
-      JOIN accounts h ON h.figure = 'has_horizon'
-      WHERE w.remote_channels <= p.clwlmruc AND (w.is_weighted = 0 OR h.counted = 0)
-        AND n.picks > 0.000001 + CASE WHEN w.is_weighted = 0
+      LEFT JOIN settled_turns s ON s.plan_id = a.plan_id AND s.way = a.way AND w.is_weighted = 1
+      LEFT JOIN settled_turns o ON o.plan_id = b.plan_id AND o.way = b.way
+      JOIN accounts h ON h.figure = 'has_other_choices'
+      WHERE w.remote_channels <= p.clwlmruc
+        AND (w.is_weighted = 0 OR h.counted = 0
+          OR (s.picks IS NOT NULL AND o.picks IS NOT NULL AND b.channels = 1 AND p.choices = 1))
+        AND COALESCE(s.picks, n.picks) > 0.000001 + CASE WHEN w.is_weighted = 0
           THEN a.channels * (1.0 + COALESCE(t.picks, 0) * 1.0 / b.channels)
           ELSE (p.epochs + 1) * a.channels + a.pace * COALESCE(t.picks, 0) / b.pace END
         AND (w.is_weighted = 0 OR NOT EXISTS (

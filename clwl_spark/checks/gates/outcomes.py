@@ -3,6 +3,7 @@
 - `outcome_counts`: outcomes by plan, route, reason and day.
 - `choice_counts`: the same with the later hops, each as a put on its own queue manager.
 - `forwarded_counts`: the choices of later hops, by snapshot, queue manager and route.
+- `settled_turns`: the choices of weighted plans, after any catching up from before the period.
 - `rejected_counts`: rejected messages by queue manager and error.
 - `rejected_days`: the same by day and error.
 - `accounts`, `message_offences`, `binding_offences`: whether each message has the right outcomes.
@@ -23,6 +24,7 @@ from datetime import tzinfo
 from functools import reduce
 from typing import Final
 
+import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
@@ -30,14 +32,15 @@ from clwl_spark.checks.gates.engines import SqlView
 from clwl_spark.checks.gates.reconcile import Accounts
 from clwl_spark.checks.gates.replanned import IS_TURN, ReplannedHops, lacks_stored_plan
 from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, count_ordered_messages
-from clwl_spark.mq.vocabulary import RouteSource, Via
+from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, RouteSource, Via
 from clwl_spark.pipeline.account.stored import stored_doubts
 from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
+from clwl_spark.pipeline.ledger.horizon import horizon
 from clwl_spark.pipeline.ledger.staleness import stale_causes
 from clwl_spark.routing.plans.classes import RENAMED
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.snapshots.views import with_clwlmruc
-from clwl_spark.spark.frames import frame_from_rows, is_known_empty
+from clwl_spark.spark.frames import frame_from_rows, has_row, is_known_empty
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.lookups import read_referenced
@@ -52,6 +55,7 @@ from clwl_spark.tables import (
     REJECTED_MESSAGES,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
+    RUNS,
     SNAPSHOT_RESETS,
 )
 from clwl_spark.tables import columns as c
@@ -59,10 +63,12 @@ from clwl_spark.tables.counts import STEP_NAMES, WEIGHT
 from clwl_spark.tables.days import date_sql, round_down_sql
 from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HAPPENS, HOP
 from clwl_spark.tables.portable import nullif
+from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
 from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _DOUBT_COLUMNS: Final = "kind string, since string, qmgr string, detail string, remedy string"
+_SETTLED_COLUMNS: Final = "plan_id bigint, way string, picks bigint"
 
 
 def outcome_tables(
@@ -83,18 +89,22 @@ def outcome_tables(
         outcomes = with_unit_weight(_consecutive_outcomes(lake))
         plans, candidates = _plans_of_period(counts.lake, outcomes, later_counts)
         forwarded = _forwarded_counts(read_counts(_with_adjacent_days(lake)))
+        has_other_choices = _has_puts_outside_period(lake)
+        ordered = outcomes if has_other_choices else None
     else:
         outcomes = counts.outcomes
         plans = counts.plans
         candidates = counts.candidates
         forwarded = _forwarded_counts(counts)
+        has_other_choices = bool(accounts.figures["has_horizon"])
+        ordered = None
 
     if replanned:
         later_counts = later_counts.union(_outcome_counts(replanned.hops, zone, HOP, IS_TURN))
         plans = plans.unionByName(replanned.plans, allowMissingColumns=True)
         candidates = candidates.unionByName(replanned.candidates, allowMissingColumns=True)
 
-    figures = sorted(accounts.figures.items())
+    figures = sorted((accounts.figures | {"has_other_choices": int(has_other_choices)}).items())
     has_valid_counts = counts.stored is not None and accounts.is_clean
     return {
         "stale_causes": stale,
@@ -102,6 +112,7 @@ def outcome_tables(
         "outcome_counts": _outcome_counts(outcomes, zone),
         "later_counts": later_counts,
         "forwarded_counts": forwarded,
+        "settled_turns": _settled_turns(ordered, candidates),
         "rejected_counts": _rejected_counts(lake, blank_if_null(c.QMGR)),
         "rejected_days": _rejected_counts(lake, day_text(c.PUT_TIME, zone)),
         "message_words": _message_counts(lake, uses_stored_counts=has_valid_counts),
@@ -177,6 +188,44 @@ def _consecutive_outcomes(lake: Lake) -> DataFrame:
     near = _with_adjacent_days(lake).read_or_empty(OUTCOMES.name).join(F.broadcast(ranges), c.QMGR)
     is_between = F.col(c.PUT_SEQ).between(F.col("first_seq"), F.col("last_seq"))
     return near.where(is_between).select(*outcomes.columns)
+
+
+def _has_puts_outside_period(lake: Lake) -> bool:
+    """Return whether choices that a lake's period leaves out can have advanced the counters."""
+    since = lake.span.since
+    until = lake.span.until
+    runs = lake.in_memory(RUNS.name, names=(OLDEST_PUT_TIME, NEWEST_PUT_TIME, "outcomes"))
+    times = column_tuples(runs.filter(pc.field("outcomes") > 0), OLDEST_PUT_TIME, NEWEST_PUT_TIME)
+    is_inside = bool(times) and all(
+        oldest and newest and (since or oldest) <= oldest and (until is None or newest < until)
+        for oldest, newest in times
+    )
+    return not is_inside or horizon(replace(lake, span=ALL_TIME)) is not None
+
+
+def _settled_turns(outcomes: DataFrame | None, candidates: DataFrame) -> DataFrame:
+    """Count each weighted route's choices after its plan has chosen all routes that it ever does.
+
+    The factors at the start of a period are unknown, so a route may be catching up. But MQ chooses
+    the lowest factor. Once it has chosen a route, no other is more than one turn behind that one.
+    """
+    weighted = candidates.where(F.col(c.CLWLWGHT) != DEFAULT_WEIGHT).select(c.PLAN_ID)
+    if outcomes is None or not has_row(weighted):
+        return frame_from_rows(candidates.sparkSession, [], _SETTLED_COLUMNS)
+    # A late message was routed after others with a higher put_seq.
+    is_turn = (F.col(c.REASON) == 0) & ~F.col(c.BOUND) & ~F.col(c.OUT_OF_ORDER)
+    is_turn &= ~F.col(c.ROUTE_SOURCE).eqNullSafe(RouteSource.RECORDED.value)
+    turns = outcomes.where(is_turn).join(weighted, c.PLAN_ID, "left_semi")
+    turns = turns.select(c.PLAN_ID, _way(), c.PUT_SEQ)
+    first_turns = turns.groupBy(c.PLAN_ID, "way").agg(F.min(c.PUT_SEQ).alias(c.PUT_SEQ))
+    settled = first_turns.groupBy(c.PLAN_ID).agg(F.max(c.PUT_SEQ).alias("settled_seq"))
+    picks = F.count_if(F.col(c.PUT_SEQ) > F.col("settled_seq")).alias("picks")
+    return turns.join(F.broadcast(settled), c.PLAN_ID).groupBy(c.PLAN_ID, "way").agg(picks)
+
+
+def _way() -> Column:
+    remote = F.concat_ws(" ", c.DEST_QMGR, c.CHANNEL)
+    return F.when(F.col(c.IS_LOCAL), "").otherwise(remote).alias("way")
 
 
 def _message_counts(lake: TableSource, *, uses_stored_counts: bool) -> DataFrame:
@@ -266,10 +315,9 @@ def _forwarded_counts(counts: Counts) -> DataFrame:
     chose = (F.col(HOP) > 1) & (F.col(c.REASON) == 0) & ~F.coalesce(c.BOUND, F.lit(False))
     # A hop without `via` may have taken one even if it does not happen.
     chose &= F.coalesce(HAPPENS, F.lit(True)) | F.isnull(c.VIA)
-    route = F.when(F.col(c.IS_LOCAL), "").otherwise(F.concat_ws(" ", c.DEST_QMGR, c.CHANNEL))
     return (
         counts.hops.where(chose)
-        .select(c.SNAPSHOT_ID, F.col(AT_QMGR).alias(c.QMGR), route.alias("way"), WEIGHT)
+        .select(c.SNAPSHOT_ID, F.col(AT_QMGR).alias(c.QMGR), _way(), WEIGHT)
         .groupBy(c.SNAPSHOT_ID, c.QMGR, "way")
         .agg(F.sum(WEIGHT).alias("picks"))
     )
@@ -337,6 +385,7 @@ OUTCOME_INDEXES: Final[Mapping[str, tuple[str, ...]]] = {
     "routes": ("plan_id, way",),
     "ways": ("plan_id, choice", "plan_id, way"),
     "picks": ("plan_id, way",),
+    "settled_turns": ("plan_id, way",),
     "turns": ("plan_id, way",),
     "plans": ("plan_id",),
     "picked": ("qmgr, way",),
