@@ -142,10 +142,10 @@ def _reject_unread_tables(others: Sequence[Path], paths: Sequence[Path], sources
 
 
 def read_table_files(
-    files: Sequence[Path], encoding: str | None, fields: Fields | None = None
+    files: Sequence[Path], encoding: str | None, fields: Fields
 ) -> pa.Table:
     """Read one table's files, with lower-case names. Raise `IngestError` if one is unreadable."""
-    mapped = {field.strip().lower() for field in (fields or {}).values()}
+    mapped = {field.strip().lower() for field in fields.values()}
     parts = []
     for file in files:
         try:

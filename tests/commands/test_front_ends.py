@@ -52,9 +52,10 @@ MODES = {
     "what-if": {"sweep": "sweep", "start": "what_if_history"},
 }
 """Options that select another method or function."""
+RENAMED_EVERYWHERE = {"exit": "exit_function", "topology_map": "topology_fields"}
 RENAMED = {
-    "daily": {"topology_map": "topology_fields", "topology_table": "topology", "map": "fields"},
-    "ingest": {"topology_map": "topology_fields", "topology_table": "paths"},
+    "daily": {"topology_table": "topology", "map": "fields"},
+    "ingest": {"topology_table": "paths"},
     "load": {"map": "fields", "synthesize": "seed"},
     "shares": {"objects": "puts"},
     "what-if": {"change": "changes", "script": "scripts"},
@@ -117,7 +118,7 @@ def test_python_has_the_defaults_of_the_command_line(command):
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_each_option_of_a_command_is_available_in_python(command):
-    modes, renamed = MODES.get(command, {}), {"exit": "exit_function", **RENAMED.get(command, {})}
+    modes, renamed = MODES.get(command, {}), {**RENAMED_EVERYWHERE, **RENAMED.get(command, {})}
     functions = map(api_function, [python_name(command), *modes.values()])
     accepted = {x for function in functions for x in parameter_types(function)}
     options = {x.name for x in COMMANDS[command].params} - {x.name for x in fields(Common)}

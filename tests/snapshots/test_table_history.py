@@ -97,9 +97,7 @@ def test_a_row_can_end_in_the_second_pass_before_the_local_time_of_its_start():
 
 
 @pytest.mark.core
-@pytest.mark.parametrize(
-    "is_spark", [False, True, pytest.param(True, marks=pytest.mark.spark, id="apache")]
-)
+@pytest.mark.parametrize("is_spark", [False, True])
 def test_intervals_give_the_same_snapshots_as_whole_exports(spark, tmp_path, is_spark):
     far = datetime(9999, 12, 31, tzinfo=UTC)
     rows = [("A", "ENABLED", at(5), at(7)), ("A", "DISABLED", at(7), far)]

@@ -122,5 +122,5 @@ def test_the_error_about_a_malformed_topology_row_names_it_without_its_values(tm
     file = tmp_path / "queues.csv"
     file.write_text(f"qmgr,queue,owner\nQM1,A,somebody\n{row}\n")
     with pytest.raises(IngestError, match="line 3") as caught:
-        read_table_files([file], None)
+        read_table_files([file], None, {})
     assert "hush" not in str(caught.value)
