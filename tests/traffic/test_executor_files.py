@@ -87,4 +87,4 @@ def test_overlapping_grown_and_corrected_files_equal_those_of_the_driver(load_bo
     grown.to_csv("records/a.csv", index=False)
     assert not load_both_ways()
     grown.assign(queue="ORDERS").to_csv("records/a.csv", index=False)
-    load_both_ways()
+    load_both_ways(keep_repeated=True)

@@ -70,7 +70,11 @@ def describe_unclear_puts(lake: Lake, inputs: Sequence[LoadFile]) -> str:
     files = [file for file in inputs if file.times and file.counts.get(MESSAGES.name)]
     if not files:
         return ""
-    return _describe_earlier_loads(lake, files) or _describe_equal_rows(lake, files)
+    return (
+        _describe_earlier_loads(lake, files)
+        or _describe_equal_rows(lake, files)
+        or _describe_traced_rows(lake, files)
+    )
 
 
 def _describe_changed_rows(rows: Overlap) -> str:
@@ -151,6 +155,22 @@ def _describe_equal_rows(lake: Lake, files: Sequence[LoadFile]) -> str:
         f"as one of {row[c.QMGR]} at {format_timestamp(from_epoch_micros(row['time']))}, so "
         f"nothing was loaded. If one file replaces the other, load only that one. {_ADD}"
     )
+
+
+def _describe_traced_rows(lake: Lake, files: Sequence[LoadFile]) -> str:
+    """Describe a table without IDs whose puts MQ's records in the same command may have too."""
+    records = [file for file in files if not _is_table(file)]
+    tables = [file for file in files if records and _is_table(file) and _may_lack_ids(file)]
+    if not tables:
+        return ""
+    names = {file.load_id: file.name for file in files}
+    for shared in puts_in_covered_time(_new_puts(lake, tables), _new_puts(lake, records)):
+        return (
+            f"{names[shared.load_id]} and {names[shared.other_id]} both have puts of {shared.qmgr} "
+            f"{_period_text(shared.first, shared.last)}, and no message ID shows whether they are "
+            f"the same, so nothing was loaded. If they are, load only one of the files. {_ADD}"
+        )
+    return ""
 
 
 def loads_during(loads: Iterable[Row], times: RecordTimes | None) -> Iterator[Row]:

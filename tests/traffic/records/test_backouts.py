@@ -177,14 +177,15 @@ def test_a_trace_with_whole_seconds_repeats_a_tables_puts(lake, trace, tmp_path)
 
 @pytest.mark.full
 @pytest.mark.parametrize("loads", [[[0], [1]], [[0, 1]]], ids=["trace later", "one load"])
-def test_a_traced_put_that_a_table_has_without_its_id_is_a_doubt(lake, trace, tmp_path, loads):
+def test_a_traced_put_that_a_table_has_without_its_id_is_refused(lake, trace, tmp_path, loads):
     table = tmp_path / "puts.csv"
     table.write_text(f"qmgr,put_time,object_name\nGATE,{at(10).isoformat()},LOANS\n")
     files = [table, trace(0, put(1), put(2))]
-    for numbers in loads:
-        lake.load([files[number] for number in numbers])
-    (problem,) = lake.tables.rows("load_problems")
-    assert (problem["kind"], problem["rows"]) == ("REPEATED", 1)
+    *earlier, last = ([files[number] for number in numbers] for numbers in loads)
+    for paths in earlier:
+        lake.load(paths)
+    with pytest.raises(cw.InputError, match="no message ID"):
+        lake.load(last)
 
 
 @pytest.mark.full
