@@ -21,6 +21,7 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.errors import first_names
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_arrow, where_in
 from clwl_spark.store.lake import Lake
@@ -73,6 +74,7 @@ def describe_unclear_puts(lake: Lake, inputs: Sequence[LoadFile]) -> str:
     return (
         _describe_earlier_loads(lake, files)
         or _describe_equal_rows(lake, files)
+        or _describe_second_export(lake, files)
         or _describe_traced_rows(lake, files)
     )
 
@@ -140,8 +142,7 @@ def _describe_equal_rows(lake: Lake, files: Sequence[LoadFile]) -> str:
     The parts of an export can be divided in any way, so a shared period means nothing here.
     """
     tables = [file for file in files if _is_table(file) and _may_lack_ids(file)]
-    periods = sorted(file.times for file in tables if file.times)
-    if not any(earlier.overlaps(later) for earlier, later in pairwise(periods)):
+    if not _share_a_period(tables):
         return ""
     rows = _new_puts(lake, tables).where(~_has_id()).groupBy(*_VALUES)
     loads = rows.agg(F.min(LOAD_ID).alias("one"), F.max(LOAD_ID).alias("other"))
@@ -155,6 +156,35 @@ def _describe_equal_rows(lake: Lake, files: Sequence[LoadFile]) -> str:
         f"as one of {row[c.QMGR]} at {format_timestamp(from_epoch_micros(row['time']))}, so "
         f"nothing was loaded. If one file replaces the other, load only that one. {_ADD}"
     )
+
+
+def _describe_second_export(lake: Lake, files: Sequence[LoadFile]) -> str:
+    tables = list(filter(_is_table, files))
+    if not _share_a_period(tables):
+        return ""
+    # A skipped repeat has the time of its first copy.
+    puts = _new_puts(lake, tables).dropDuplicates([*IDENTITY])
+    return describe_doubled_ids(puts, first_names([file.name for file in tables]))
+
+
+def describe_doubled_ids(puts: DataFrame, source: str) -> str:
+    """Describe an input in which most message IDs have two times; else return ''.
+
+    An application can reuse an ID, but this is what two exports with different clocks look like.
+    """
+    copies = puts.where(has_message_id()).groupBy(*MESSAGE).count()
+    ((doubled, total),) = copies.agg(F.count_if(F.col("count") == 2), F.count("*")).collect()  # noqa: PLR2004
+    if doubled <= max(total / 2, 1):
+        return ""
+    return (
+        f"{doubled:,} of the {total:,} message IDs of {source} occur with two different times, so "
+        f"nothing was loaded. If one export corrects another, load only that one. {_ADD}"
+    )
+
+
+def _share_a_period(files: Sequence[LoadFile]) -> bool:
+    periods = sorted(file.times for file in files if file.times)
+    return any(earlier.overlaps(later) for earlier, later in pairwise(periods))
 
 
 def _describe_traced_rows(lake: Lake, files: Sequence[LoadFile]) -> str:

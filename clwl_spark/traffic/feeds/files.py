@@ -89,7 +89,7 @@ def load_feed_files(
         inputs = Inputs(keeps_copies=True)
         reader = InputReader(lake, LoadedContents(), fetched, Path(folder), options, inputs)
         reader.read(table_sources, on_progress)
-    require_whole_parts(period, listing, table_sources, inputs.files)
+    require_whole_parts(period, listing, table_sources, inputs)
     delivery = _as_delivery(lake, inputs, period, options)
     delivery = replace(delivery, empty_folders=table_sources.empty_folders)
 

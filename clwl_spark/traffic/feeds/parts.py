@@ -14,6 +14,7 @@ from clwl_spark.filesystem.locations import Location, StorePath
 from clwl_spark.filesystem.store_inputs import StoreFile, find_file, in_threads, list_below
 from clwl_spark.text.archives import HEAD_BYTES, detect_container
 from clwl_spark.text.markers import is_marker_of_size, is_unfinished
+from clwl_spark.traffic.inputs.load_inputs import Inputs
 from clwl_spark.traffic.inputs.record_sources import (
     NothingLoadedError,
     RecordSources,
@@ -65,16 +66,19 @@ def require_whole_parts(
     period: FeedPeriod,
     listing: Mapping[str, tuple[PurePath, int]],
     sources: RecordSources,
-    files: Sequence[LoadFile],
+    inputs: Inputs,
 ) -> None:
     """Raise if a part is unfinished, unreadable, empty, or cut in its last column.
 
-    `listing` is the result of `list_parts`, and `files` is what was read from the `sources`.
+    `listing` is the result of `list_parts`, and `inputs` is what was read from the `sources`.
     """
+    files = inputs.files
     # A Delta table's log says which of its files count.
     tables = tuple(f"{table}/" for table in sources.delta_tables)
     parts = {name: part for name, part in listing.items() if not name.startswith(tables)}
     paths = {str(file): PurePath(PurePath(str(file)).name) for file in sources.files}
+    # These include the members of archives that were skipped.
+    paths |= {passed.file: PurePath(passed.file) for passed in inputs.passed}
     paths |= {name: path for name, (path, _) in parts.items()}
 
     faults = [f"{name} is unfinished" for name, path in paths.items() if is_unfinished(path)]

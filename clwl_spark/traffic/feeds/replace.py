@@ -45,6 +45,7 @@ from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.traffic.compare.overlap import IDENTITY, without_repeated_ids
+from clwl_spark.traffic.compare.unclear_puts import describe_doubled_ids
 from clwl_spark.traffic.feeds.losses import describe_loss
 from clwl_spark.traffic.feeds.model import Delivery
 from clwl_spark.traffic.feeds.problems import (
@@ -120,6 +121,9 @@ def replace_period(
     rows = survey.puts
     distinct = without_repeated_ids(delivery.puts) if survey.has_ids and not keep_repeated else None
     if distinct is not None:
+        problem = describe_doubled_ids(distinct, period.label)
+        if problem:
+            raise NothingLoadedError(problem)
         delivery = replace(delivery, puts=distinct)
         survey = _survey(delivery)
     copies = rows - survey.puts

@@ -384,3 +384,12 @@ def test_a_whole_export_may_have_markers_and_parts_without_rows(opened, tmp_path
 def test_a_last_value_is_cut_if_earlier_ones_show_that_it_goes_on(values, is_cut):
     lines = [f"A;{value}" for value in ["last", *values.split(" ")]]
     assert ends_within_value("\r\n".join(lines)) == is_cut
+
+
+@pytest.mark.parametrize("options", [{}, {"feed": "orders", "period": MONDAY}])
+def test_two_exports_with_the_same_ids_but_other_times_are_refused(opened, tmp_path, options):
+    right = with_ids(1, 2, 3)
+    wrong = [row | {"put_time": row["put_time"] + pd.Timedelta("1min")} for row in right]
+    files = [write_csv(tmp_path / "wrong.csv", wrong), write_csv(tmp_path / "right.csv", right)]
+    with pytest.raises(InputError, match="two different times"):
+        opened.load(*files, **options)
