@@ -20,7 +20,7 @@ from clwl_spark.tables.puts.mapping import NEEDED, count_needed_columns
 from clwl_spark.text import limits
 from clwl_spark.text.archives import HEAD_BYTES, ArchiveError, detect_container, read_members
 from clwl_spark.text.csv_rows import HEADER_BYTES
-from clwl_spark.text.markers import is_marker
+from clwl_spark.text.markers import is_marker, is_unfinished
 from clwl_spark.traffic.tabular.csv_tables import find_header
 from clwl_spark.traffic.tabular.file_table import LoadReject
 
@@ -93,6 +93,9 @@ class Unpacker:
             with tempfile.NamedTemporaryFile(dir=self.folder, delete=False) as copy:
                 copy.write(head)
                 shutil.copyfileobj(member.stream, copy)
+            if is_unfinished(Path(member.name.removeprefix(name))):
+                self.passed.append(PassedOver(member.name, "it was still being written"))
+                continue
             # Skip the markers that other programs leave next to their data, such as _SUCCESS.
             if is_marker(Path(member.name.removeprefix(name)), Path(copy.name)):
                 continue
