@@ -2,11 +2,13 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
+from numbers import Integral
 from pathlib import Path
 from typing import Any, Unpack
 
 from clwl_spark.analyses.review.result import Review
 from clwl_spark.analyses.shared_queue.simulation import SharingResult
+from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.api.arguments import (
     CollectOptions,
     Paths,
@@ -28,7 +30,7 @@ from clwl_spark.commands import doctor as doctor_command
 from clwl_spark.commands import review as review_command
 from clwl_spark.commands import share_queue as sharing
 from clwl_spark.commands.base.session import without_lake
-from clwl_spark.errors import SetupError
+from clwl_spark.errors import SetupError, UsageError
 from clwl_spark.logs import start_library_logs
 from clwl_spark.render.gates import rule_list
 from clwl_spark.render.questions.asking import QuestionList, ViewList
@@ -79,10 +81,27 @@ def review(
 def review_options(options: Mapping[str, Any]) -> review_command.ReviewOptions:
     """Convert the Python API's keyword arguments to the options of `clwl review`."""
     values = {x: y for x, y in options.items() if x != "exit_function"}
+    values["puts"] = as_puts(options.get("puts"))
     values |= {x: as_paths(options.get(x, ())) for x in ("script", "assertions", "traffic")}
     values |= {x: optional_path(options.get(x)) for x in ("back_out", "accept_file", "junit")}
     values |= {x: [options[x]] for x in ("accept", "member") if isinstance(options.get(x), str)}
     return review_command.ReviewOptions(**values)
+
+
+def as_puts(puts: Mapping[tuple[str, str], int] | None) -> list[PutVolume]:
+    """Convert {(queue manager, queue): message count} to `PutVolume`s, or raise `UsageError`."""
+    example = "{('QM1', 'ORDERS'): 3}"
+    volumes = []
+    for key, count in as_dict("puts", puts or {}, example).items():
+        match key:
+            case (str(qmgr), str(name)) if name and isinstance(count, Integral) and int(count) > 0:
+                volumes.append(PutVolume(qmgr, name, messages=float(count)))
+            case _:
+                raise UsageError(
+                    f"invalid puts {puts!r}: expected a dict that maps (queue manager, queue) "
+                    f"pairs to positive message counts, as in {example}"
+                )
+    return volumes
 
 
 def review_result(result: Review) -> CheckResult[Review]:

@@ -11,19 +11,13 @@ from typing import TYPE_CHECKING
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
+from clwl_spark.commands.base.stated_puts import parse_object_count
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
     from clwl_spark.analyses.lake_shares import SharesResult, TrafficSharesResult
     from clwl_spark.pipeline.context import Context
-
-
-def parse_object_count(text: str) -> tuple[str, int] | None:
-    """Parse `NAME` or `NAME=COUNT`. Return None if the name is blank or the count not positive."""
-    name, equals, number = text.rpartition("=")
-    name, count = (name, number) if equals else (text, "1")
-    return (name, int(count)) if name and count.isdecimal() and int(count) else None
 
 
 def _parse_objects(texts: Sequence[str]) -> Counter[str]:

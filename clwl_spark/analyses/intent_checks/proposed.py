@@ -236,13 +236,12 @@ class _TrafficCheck:
 
     def _peak(self, name: str, by_hour: ByHour, loads: Loads, keys: list[Loaded]) -> Measurement:
         busiest = int(by_hour.argmax())
-        messages = round(float(by_hour[busiest]), 6)
+        messages = round(float(by_hour[busiest]))  # As in the sweep's grid.
         hour = loads.hours[busiest]
         when = f"in the hour from {hour_text(hour, self._zone)}" if hour else "per hour"
-        figure = f"{messages:,.1f}".removesuffix(".0")
         estimates = "; ".join(sorted(loads.peak(keys).estimates))
         caveat = f" (an estimate: {estimates})" if estimates else ""
-        return Measurement(messages, f"{name} gets {figure} messages {when}{caveat}")
+        return Measurement(messages, f"{name} gets {messages:,} messages {when}{caveat}")
 
 
 def load_name(fact: LoadFact, host: str, channel: str = "") -> str:
