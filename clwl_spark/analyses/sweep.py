@@ -14,6 +14,7 @@ from itertools import islice
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
+from clwl_spark.analyses.assertions.results import AssertionReport
 from clwl_spark.analyses.intent import LoadLimit
 from clwl_spark.analyses.load.traffic import HourlyPuts
 from clwl_spark.analyses.load_grid import Cell, LoadGrid, compute_grid
@@ -514,6 +515,7 @@ class SweepResult:
         cases: the worst first.
         grid: the hosts' peak hours; None without traffic.
         has_limits: some limits on the load are declared.
+        assertions: the results of the user's file, as in `clwl assert`; None without one.
     """
 
     snapshot_id: str
@@ -527,9 +529,15 @@ class SweepResult:
     cases: Sequence[SweepCase]
     grid: LoadGrid | None = None
     has_limits: bool = False
+    assertions: AssertionReport | None = None
 
     @property
     def assessment(self) -> Assessment:
+        """The verdict on the failures, and on the user's assertions."""
+        assessment = self._assess_failures()
+        return self.assertions.applied_to(assessment) if self.assertions else assessment
+
+    def _assess_failures(self) -> Assessment:
         """The verdict on whether there are single points of failure, or overloaded hosts."""
         names = [case.name for case in self.cases if case.flows_harmed]
         overload = self.grid.overload_text if self.grid else ""
@@ -566,6 +574,7 @@ class SweepResult:
             "copies": self.copies,
             "waiting_already": {"messages": waiting, "requests_stranded": stranded},
             "failing_already": self.failing_already,
+            "assertions": self.assertions and self.assertions.to_json(),
             "old_problems": self.old_problems.to_json(),
             "traffic_times": self.grid.factor if self.grid else 1.0,
             "loads": [cell.to_json() for cell in self.grid.cells(None)] if self.grid else [],

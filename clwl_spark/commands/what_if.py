@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from clwl_spark.analyses.options import SweepTarget, WhatIfMethod
 from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.exit_codes import BAD_INPUT
 from clwl_spark.commands.base.options import TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import LakeOrFiles, execute
-from clwl_spark.commands.shares import parse_object_count
+from clwl_spark.commands.base.stated_puts import put_volumes
 from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
+    from clwl_spark.analyses.assertions.results import AssertionReport
     from clwl_spark.analyses.intent import LoadLimit
     from clwl_spark.analyses.load.traffic import HourlyPuts
     from clwl_spark.analyses.shares.expected import PutVolume
@@ -149,6 +151,7 @@ class WhatIfOptions(flags.ReplayOptions):
             "--to": self.to,
             "--sweep": self.sweep,
             "--put": self.puts,
+            "--assertions": self.assertions,
             "--snapshot": self.snapshot,
             "--at": self.at,
         }
@@ -176,7 +179,7 @@ class WhatIfOptions(flags.ReplayOptions):
 
     def put_volumes(self) -> list[PutVolume]:
         """Return the --put values, parsed into a queue manager, object and message count each."""
-        return [_parse_put(x) if isinstance(x, str) else x for x in self.puts]
+        return put_volumes(self.puts)
 
     @property
     def replaces_traffic(self) -> str:
@@ -194,24 +197,33 @@ class WhatIfOptions(flags.ReplayOptions):
         return replace(super().table_access(), reads=reads)
 
 
-def _parse_put(text: str) -> PutVolume:
-    """Parse a --put value, `QM:OBJECT[=COUNT]`, into a sender, an object and a message count."""
-    from clwl_spark.analyses.shares.expected import PutVolume
+def _assertion_check(
+    context: Context, options: WhatIfOptions
+) -> Callable[[Paths], AssertionReport] | None:
+    """Return a function that checks the files of --assertions against a topology, if any."""
+    if not options.assertions:
+        return None
+    from clwl_spark.analyses.intent import read_assertions
+    from clwl_spark.analyses.intent_checks.proposed import check_assertions
 
-    qmgr, _, rest = text.partition(":")
-    if not qmgr or not (parsed := parse_object_count(jms.without_options(rest))):
-        raise UsageError(
-            f"invalid --put {text}: expected QM:OBJECT or QM:OBJECT=COUNT with a positive "
-            "count, such as QM1:ORDERS=3"
-        )
-    return PutVolume(qmgr, parsed[0], messages=float(parsed[1]))
+    assertions = read_assertions(options.assertions)
+    return partial(check_assertions, assertions, lake=context.lake, puts=options.put_volumes())
+
+
+def _exit_code(_options: WhatIfOptions, result: WhatIf | SweepResult) -> int:
+    """Return the exit code of `clwl assert`, or 0 without assertions."""
+    if result.assertions is None:
+        return 0
+    return BAD_INPUT if result.assertions.broken else int(result.assertions.failed)
 
 
 def run(context: Context, options: WhatIfOptions) -> WhatIf:
     """Compare where messages end up before and after a simulated change. Nothing is written."""
     from clwl_spark.analyses.what_if.simulate import simulate_change
 
-    return simulate_change(context, options.proposal(), options.put_volumes(), options.method)
+    check = _assertion_check(context, options)
+    puts = options.put_volumes()
+    return simulate_change(context, options.proposal(), puts, options.method, check)
 
 
 def show(context: Context, options: WhatIfOptions, result: WhatIf) -> TextParts:
@@ -245,7 +257,9 @@ def sweep(context: Context, options: WhatIfOptions) -> SweepResult:
     factor = options.traffic_times
     if factor != 1 and not traffic:
         raise UsageError("--traffic-times needs traffic. Load messages, or specify some with --put")
-    return run_sweep(paths, traffic, kinds, context.progress, limits=limits, factor=factor)
+    result = run_sweep(paths, traffic, kinds, context.progress, limits=limits, factor=factor)
+    check = _assertion_check(context, options)
+    return replace(result, assertions=check(paths)) if check else result
 
 
 def chart_loads(context: Context, options: WhatIfOptions) -> GridChart:
@@ -300,8 +314,9 @@ def main(common: LakeOrFiles, options: WhatIfOptions) -> int:
     QMGR, RESUME QMGR, ENDMQM and STRMQM also work. STOP CONSUMERS(QUEUE) removes a queue's readers;
     add AMQSCLM if that sample switches the queue's CLWLPRTY. The lake is not changed.
 
-    The answer starts with a verdict: ok, harm or unknown. The exit code is 0 for all three. Without
-    --put or loaded messages, every put that the change can affect is tested.
+    The answer starts with a verdict: ok, harm or unknown. The exit code is 0 for all three, unless
+    one of the --assertions fails (1) or cannot be evaluated (2). Without --put or loaded messages,
+    every put that the change can affect is tested.
 
     With --method history, the period is replayed with its outages, to show whether a fix would
     have helped. Add --start and --end to rehearse an outage, and see when transmission queues fill.
@@ -329,5 +344,5 @@ def main(common: LakeOrFiles, options: WhatIfOptions) -> int:
     if options.replays_history:
         return execute(common, options, run_history, _show_history, progress="what-if")
     if options.sweep:
-        return execute(common, options, sweep, _show_sweep, progress="sweep")
-    return execute(common, options, run, show, progress="what-if")
+        return execute(common, options, sweep, _show_sweep, progress="sweep", exit_code=_exit_code)
+    return execute(common, options, run, show, progress="what-if", exit_code=_exit_code)
