@@ -23,10 +23,11 @@ from clwl_spark.render.svg import Element, bold, document, element, measure, tex
 from clwl_spark.render.wording import counted
 from clwl_spark.rows import Row
 
-_MAX_COLUMNS: Final = 14
+_USUAL_COLUMNS: Final = 12
+_MAX_COLUMNS: Final = 18
 _USUAL_ROWS: Final = 16
 _MAX_ROWS: Final = 60
-"""Only failures that overload a host get a row after the usual ones."""
+"""Only an overload gets a row or a column after the usual ones."""
 _NAMED_OVERLOADS: Final = 2
 _CELL_HEIGHT: Final = 30
 _LEAST_CELL_WIDTH: Final = 60
@@ -105,7 +106,8 @@ def _shown_gauges(grid: LoadGrid, failures: Sequence[Outage]) -> list[Gauge]:
         *(cell for row in risen for cell in row),
     ]
     cells += sorted(grid.cells(None), key=lambda cell: (-cell.utilization, -cell.usual))
-    chosen = list(dict.fromkeys(cell.gauge for cell in cells))[:_MAX_COLUMNS]
+    count = min(max(len({cell.gauge for cell in overloaded}), _USUAL_COLUMNS), _MAX_COLUMNS)
+    chosen = list(dict.fromkeys(cell.gauge for cell in cells))[:count]
     return sorted(chosen, key=lambda gauge: (gauge not in grid.limits, gauge.queue, gauge))
 
 
@@ -244,10 +246,10 @@ class _Drawing:
 
     def _cell(self, failure: Outage | None, column: int, cell: Cell) -> Element:
         is_down = failure == Outage(OutageKind.QMGR, cell.gauge.host)
-        kind = _CALM if is_down else _kind_of(cell)
-        colour, opacity = _FILLS[kind]
         # The cells that a failure leaves as they are step back, so that its effect stands out.
-        is_quiet = failure is not None and cell.rise <= 0 and kind != _OVER
+        is_quiet = failure is not None and cell.rise <= 0 and not cell.is_overloaded
+        kind = _CALM if is_quiet else _kind_of(cell)
+        colour, opacity = _FILLS[kind]
         box = element(
             "rect",
             x=self.left + column * self.cell_width + 1,
@@ -276,7 +278,7 @@ class _Drawing:
             *lines,
             text_anchor="middle",
             fill="#fff" if kind == _OVER else "currentColor",
-            opacity=0.55 if is_quiet else 1,
+            opacity=0.7 if is_quiet else 1,
         )
 
     def _key(self) -> Iterator[Element]:
