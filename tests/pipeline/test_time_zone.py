@@ -98,9 +98,9 @@ def test_later_calls_use_the_first_zone_for_dates_and_local_times(lake, tmp_path
     assert not lake.load(file, feed="orders", period="2026-03-09").written
 
     for day in HOURS:
-        lake.load_frame(hourly(day, queue=day), feed="orders", period=day)
+        lake.load_frame(hourly(day, queue=day.replace("-", ".")), feed="orders", period=day)
     assert lake.unload("orders@2026-03-08").removed == 23
-    assert queues(lake) == {"LOCAL": 1, "2026-03-07": 24, "2026-11-01": 25}
+    assert queues(lake) == {"LOCAL": 1, "2026.03.07": 24, "2026.11.01": 25}
 
     # Another zone applies to its own file, but cannot change what a date means.
     with pytest.raises(UsageError, match="unclear"):
@@ -117,7 +117,7 @@ def test_a_date_takes_no_puts_of_a_delivery_with_other_midnights(lake):
     for day in ("2026-03-02", "2026-03-03"):
         start = pd.Timestamp(day, tz=NEW_YORK)
         period = (start, start + pd.Timedelta(days=1))
-        lake.load_frame(hourly(day, queue=day), feed="orders", period=period)
+        lake.load_frame(hourly(day, queue=day.replace("-", ".")), feed="orders", period=period)
 
     with pytest.raises(InputError, match="would remove"):
         lake.unload("orders@2026-03-03")
@@ -128,7 +128,7 @@ def test_a_date_takes_no_puts_of_a_delivery_with_other_midnights(lake):
 
     lake.init(time_zone=NEW_YORK)
     lake.unload("orders@2026-03-03")
-    assert queues(lake) == {"2026-03-02": 24}
+    assert queues(lake) == {"2026.03.02": 24}
 
 
 def check_days(lake):

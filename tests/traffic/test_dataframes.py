@@ -68,7 +68,7 @@ def test_dataframes_of_topology_and_messages_are_loaded_and_routed(context):
     assert (loaded.messages, loaded.load_id) == (4, "427e72b1c3f58724")  # on either engine
     first = route_lake(context).summary
     assert load_frame(context.lake, puts(spark, 1, 4).orderBy(F.desc("put_seq"))).already_loaded
-    overlapping = load_frame(context.lake, puts(spark, 4, 7))
+    overlapping = load_frame(context.lake, puts(spark, 4, 7), keep_repeated=True)
     assert (overlapping.messages, overlapping.reused) == (4, 1)
     second = route_lake(context).summary
     assert put_seqs(read_outcomes(context.lake, first)) == [1, 2, 3, 4]
@@ -85,7 +85,7 @@ def test_dataframes_of_topology_and_messages_are_loaded_and_routed(context):
 def test_spark_identifies_a_dataframe_as_the_embedded_engine_does(context, spark):
     assert load_frame(context.lake, puts(spark, 1, 4)).load_id == "427e72b1c3f58724"
     assert load_frame(context.lake, puts(spark, 1, 4).orderBy(F.desc("put_seq"))).already_loaded
-    overlapping = load_frame(context.lake, puts(spark, 4, 7))
+    overlapping = load_frame(context.lake, puts(spark, 4, 7), keep_repeated=True)
     assert (overlapping.messages, overlapping.reused) == (4, 1)
 
 
@@ -142,7 +142,8 @@ def test_rows_with_the_lakes_arrow_schema_can_be_appended_by_delta_rs(context):
     lake = context.lake
     put = {"qmgr": "APP", "put_time": NOON, "object_name": "ORDERS"}
     for number, kept in enumerate([[], [KeptColumn("order_id", "order_id")]]):
-        load_frame(lake, pd.DataFrame([put | {"put_seq": number, "order_id": "7"}]), kept=kept)
+        frame = pd.DataFrame([put | {"put_seq": number, "order_id": "7"}])
+        load_frame(lake, frame, kept=kept, keep_repeated=True)
         rows = pa.Table.from_pylist([put | {"put_seq": 10 + number}], lake.arrow_schema("messages"))
         write_deltalake(lake.path("messages"), rows, mode="append")
     stored = {row["put_seq"]: row["kept_values"] for row in lake.rows("messages")}

@@ -204,13 +204,14 @@ def test_a_changed_type_widens_with_a_note_and_loses_no_value(
 
 
 @pytest.mark.full
-def test_repeated_rows_and_retries_are_recognized_after_a_type_widens(spark, tmp_path):
+def test_retries_are_recognized_after_a_type_widens(spark, tmp_path):
     before = puts(1, quantity=[5, 6]).to_pandas()
     widening = puts(1, 3, quantity=[5, 6, 7.5]).to_pandas()
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
         lake.load_frame(before, keep_columns="quantity")
-        overlapping = lake.load_frame(widening, keep_columns="quantity")
-        assert overlapping.messages == 1 or overlapping.warnings
+        with pytest.raises(cw.InputError, match="--keep-repeated"):
+            lake.load_frame(widening, keep_columns="quantity")
+        assert lake.load_frame(widening, keep_columns="quantity", keep_repeated=True).messages == 3
         for frame in (before, widening):
             assert lake.load_frame(frame, keep_columns="quantity").already_loaded
 
@@ -402,7 +403,8 @@ def test_a_batch_that_lacks_a_kept_column_is_not_taken_for_a_repeat(spark, tmp_p
     put = {"qmgr": "APP", "put_time": NOON, "object_name": "IN"}
     lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
     for own in ({"order_id": "1", "region": "north"}, {"order_id": "2"}):
-        lake.load_frame(pd.DataFrame([put | own]), keep_columns=["order_id", "region"])
+        frame = pd.DataFrame([put | own])
+        lake.load_frame(frame, keep_columns=["order_id", "region"], keep_repeated=True)
     assert lake.table("messages").count() == 2
 
 
