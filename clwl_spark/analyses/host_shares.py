@@ -15,10 +15,9 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.pipeline.views.choices import stored_paths
+from clwl_spark.pipeline.views.choices import snapshots_before, stored_paths
 from clwl_spark.pipeline.views.frames import open_views_over
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import NamedFrames, distinct_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
@@ -27,11 +26,8 @@ from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET, PATH_ID
 from clwl_spark.tables.days import round_down_sql
-from clwl_spark.tables.timestamps import format_timestamp, to_epoch_micros
+from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.time_options import TimeSpan
-
-_EARLIER_SNAPSHOTS: Final = 50
-"""This many snapshots before a period are searched for the choice that preceded it."""
 
 
 class ShareReason(StrEnum):
@@ -198,7 +194,7 @@ def read_host_shares(
     # Build the views in two steps. The first gives the current paths of all queues. Those are
     # narrowed to `names`, so that the second computes shares only for them.
     current = ("current_paths", "current_counts", "channel_turns")
-    with open_views_over(lake, current, stored_paths(lake, _snapshots_before(lake))) as whole:
+    with open_views_over(lake, current, stored_paths(lake, snapshots_before(lake))) as whole:
         frames = {name: _view(whole, name) for name in current}
         paths = frames["current_paths"]
         if sender:
@@ -225,15 +221,6 @@ def _collect_shares(views: NamedFrames, period: TimeSpan) -> list[HostShare]:
 
 def _view(views: NamedFrames, name: str) -> DataFrame:
     return views.query(f"SELECT * FROM {name}")  # noqa: S608  (one of our views)
-
-
-def _snapshots_before(lake: Lake) -> list[str]:
-    """Return the IDs of the last few snapshots that became valid before the lake's period."""
-    if lake.span.since is None:
-        return []
-    since = to_epoch_micros(lake.span.since)
-    earlier = [ref.snapshot_id for ref in snapshot_catalog(lake).refs if ref.valid_from < since]
-    return earlier[-_EARLIER_SNAPSHOTS:]
 
 
 def _narrowed(

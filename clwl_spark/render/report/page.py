@@ -38,7 +38,6 @@ from clwl_spark.render.wording import (
     format_count,
     format_share,
     object_at_qmgr,
-    route_over_channel,
 )
 from clwl_spark.rows import Row
 
@@ -213,17 +212,17 @@ def _out_of_order_finding(qmgr: str, messages: int) -> Finding:
 
 
 def _deviation_finding(deviation: Deviation) -> Finding:
-    """Build the finding that a route's share differs from the expected one."""
+    """Build the finding that a host's share differs from the expected one."""
     name = display_name(deviation.object_name)
     return _surprise(
         SurpriseKind.DEVIATES,
         name,
         deviation.misplaced,
-        f"{route_over_channel(deviation.dest_qmgr, deviation.channel)} received "
+        f"{display_name(deviation.dest_qmgr)} received "
         f"{format_share(deviation.share)} of the puts from {display_name(deviation.qmgr)} "
         f"to {name}; {format_share(deviation.expected)} was expected. "
         f"The difference is {format_count(deviation.misplaced)} of "
-        f"{counted(deviation.messages, 'message')}.",
+        f"{counted(deviation.messages, 'message')} ({printable(deviation.reason)}).",
         _explain_command(deviation),
     )
 

@@ -1,6 +1,6 @@
-"""The report's routes: actual and expected shares, eliminated candidates and unused channels.
+"""The report's routes: eliminated candidates and unused channels.
 
-A *plan* is the candidates and routes of one kind of put. A *pair* is a sender and an object name.
+A *plan* is the candidates and routes of one kind of put.
 
 The *aggregate* has the routing choices of all hops, summed by put, route and reason code. Its COUNT
 is the number of outcomes, and `keep` materializes a frame that is read more than once. A *link* is
@@ -9,7 +9,6 @@ otherwise only one.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -20,13 +19,10 @@ from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.counts.dispositions import DispositionCounts
 from clwl_spark.pipeline.counts.reading import Counts
-from clwl_spark.render.report.aggregate import COUNT, EXPECTED, PAIR, OutcomeSums
+from clwl_spark.render.report.aggregate import COUNT, OutcomeSums
 from clwl_spark.render.report.data import (
     ChannelFinding,
-    Deviation,
     Funnel,
-    ObjectShares,
-    ReportedShare,
 )
 from clwl_spark.rules.marking import keep_most_recently_used
 from clwl_spark.snapshots.table_source import TableSource
@@ -66,6 +62,7 @@ _ROUTE_OBJECT: Final = "route_object"
 _AVOIDED: Final = "avoided"
 _AVOIDED_OBJECT: Final = "avoided_object"
 _AVOIDED_RULE: Final = "avoided_rule"
+_TOTAL: Final = "total"
 _DIGITS: Final = 6
 """Sums of messages are compared to this many decimals, because copies give fractions."""
 
@@ -395,141 +392,3 @@ def _from_busiest_object(messages: str, value: Column) -> Column:
 def _sum_where(condition: Column, messages: Column) -> Column:
     """Return a Spark aggregate that sums `messages` over the rows where the condition holds."""
     return F.sum(F.when(condition, messages).otherwise(0.0))
-
-
-TOP_OBJECTS: Final = 12
-DESTINATIONS: Final = 8
-MIN_DEVIATION: Final = 0.05
-"""Shares are reported as deviating if at least this part of the messages is misplaced."""
-MIN_MESSAGES: Final = 10
-"""Fewer messages give no finding, because an unfinished round skews their shares."""
-
-_ROUTE: Final = (*PAIR, c.DEST_QMGR, c.CHANNEL)
-_TOTAL: Final = "total"
-_PLACE: Final = "place"
-_WAYS: Final = "ways"
-_OFF: Final = "off"
-_SHARE: Final = "share"
-_WORST: Final = "worst"
-
-
-def actual_and_expected_shares(aggregate: OutcomeSums, expected: DataFrame) -> DataFrame:
-    """Return each route's routed message count next to its expected share of the messages.
-
-    Grain: one row per sender, object, destination and channel: (qmgr, object_name, dest_qmgr,
-    channel, outcomes, expected, total); total is the outcomes of the sender and object. An expected
-    route that was not taken has 0 outcomes. `expected` is null for a pair without expectations.
-    """
-    arrived = aggregate.rows.where((F.col(c.REASON) == 0) & F.col(c.DEST_QMGR).isNotNull())
-    taken = arrived.select(
-        *_ROUTE, c.OBJECT_TYPE, COUNT, F.lit(None).cast("double").alias(EXPECTED)
-    )
-    no_type = F.lit(None).cast("string").alias(c.OBJECT_TYPE)
-    awaited = expected.select(*_ROUTE, no_type, F.lit(0).cast("bigint").alias(COUNT), EXPECTED)
-    both = taken.unionByName(awaited)
-    pair = Window.partitionBy(*PAIR)
-    has_expectation = F.count(EXPECTED).over(pair) > 0
-    return (
-        both.groupBy(*_ROUTE)
-        .agg(_object_type(), F.sum(COUNT).alias(COUNT), F.sum(EXPECTED).alias(EXPECTED))
-        .withColumn(EXPECTED, F.when(has_expectation, F.coalesce(EXPECTED, F.lit(0.0))))
-        .withColumn(_TOTAL, F.sum(COUNT).over(pair))
-        .where(F.col(_TOTAL) > 0)
-    )
-
-
-def busiest_objects(route_shares: DataFrame) -> tuple[tuple[ObjectShares, ...], int, int]:
-    """Return the route shares of the busiest sender and object pairs.
-
-    Also return the total numbers of pairs and of their messages.
-
-    `route_shares` is the result of `actual_and_expected_shares`.
-    """
-    totals = route_shares.groupBy(*PAIR).agg(
-        F.first(_TOTAL).alias(_TOTAL), F.count("*").alias(_WAYS)
-    )
-    ((pairs, messages),) = totals.agg(F.count("*"), F.coalesce(F.sum(_TOTAL), F.lit(0))).collect()
-    busiest = totals.orderBy(F.desc(_TOTAL), *PAIR).limit(TOP_OBJECTS)
-    # Rank a pair's routes by the greater of the actual and the expected share, so that a route that
-    # was expected but not taken is listed too.
-    weight = F.greatest(F.col(COUNT) / F.col(_TOTAL), F.coalesce(EXPECTED, F.lit(0.0)))
-    order = Window.partitionBy(*PAIR).orderBy(weight.desc(), c.DEST_QMGR, c.CHANNEL)
-    rows = (
-        route_shares.withColumn(_PLACE, F.row_number().over(order))
-        .where(F.col(_PLACE) <= DESTINATIONS)
-        .join(F.broadcast(busiest.drop(_TOTAL)), [*PAIR])
-        .orderBy(F.desc(_TOTAL), *PAIR, _PLACE)
-        .collect()
-    )
-    by_pair = {(row[c.QMGR], row[c.OBJECT_NAME]): (row[_TOTAL], row[_WAYS]) for row in rows}
-    shares = tuple(
-        _object_shares(pair, total, ways, rows) for pair, (total, ways) in by_pair.items()
-    )
-    return shares, pairs, messages
-
-
-def find_deviations(route_shares: DataFrame) -> tuple[Deviation, ...]:
-    """Return the senders and objects whose routes' shares are far from the expected ones.
-
-    `route_shares` has each route's outcomes and EXPECTED share, and the `total` of its pair.
-    """
-    # The sum of the positive differences is the share of the messages that are misplaced.
-    excess_share = F.col(_SHARE) - F.col(EXPECTED)
-    rows = (
-        route_shares.where(F.col(EXPECTED).isNotNull() & (F.col(_TOTAL) >= MIN_MESSAGES))
-        .withColumn(_SHARE, F.col(COUNT) / F.col(_TOTAL))
-        .groupBy(*PAIR)
-        .agg(
-            _object_type(),
-            F.first(_TOTAL).alias(_TOTAL),
-            F.sum(F.greatest(excess_share, F.lit(0.0))).alias(_OFF),
-            _most_changed_route(_SHARE, EXPECTED, excess_share).alias(_WORST),
-        )
-        .where(F.col(_OFF) >= MIN_DEVIATION)
-        .orderBy(F.desc(F.col(_OFF) * F.col(_TOTAL)), *PAIR)
-        .limit(TOP_FINDINGS)
-        .collect()
-    )
-    return tuple(
-        Deviation(
-            row[c.QMGR], row[c.OBJECT_NAME], row[_TOTAL], round(row[_OFF] * row[_TOTAL]),
-            **row[_WORST].asDict(), object_type=row[c.OBJECT_TYPE],
-        )
-        for row in rows
-    )  # fmt: skip
-
-
-def _object_shares(
-    pair: tuple[str, str], total: int, route_count: int, rows: Sequence[Any]
-) -> ObjectShares:
-    """Return how one sender's messages to one object split over routes, from collected rows.
-
-    `total` and `route_count` cover all routes of the pair. `rows` has only the busiest routes, but
-    of every pair.
-    """
-    pair_rows = [row for row in rows if (row[c.QMGR], row[c.OBJECT_NAME]) == pair]
-    listed = tuple(
-        ReportedShare(row[c.DEST_QMGR], row[c.CHANNEL], row[COUNT], row[EXPECTED])
-        for row in pair_rows
-    )
-    return ObjectShares(
-        *pair, total, listed, total - sum(share.messages for share in listed), route_count
-    )
-
-
-def _most_changed_route(before: str, after: str, by: Column) -> Column:
-    """Return a Spark aggregate: the route whose share of messages differs most; gains win ties.
-
-    `before` and `after` name the two columns of shares to return with it, and `by` is their
-    difference.
-    """
-    route = F.struct(c.DEST_QMGR, c.CHANNEL, before, after)
-    return greatest_by(route, F.round(F.abs(by), 9), F.round(by, 9))
-
-
-def _object_type() -> Column:
-    """Return a Spark aggregate for the `object_type` of a group of rows, QUEUE or TOPIC.
-
-    `max` only picks one of the values, and skips the nulls.
-    """
-    return F.max(c.OBJECT_TYPE).alias(c.OBJECT_TYPE)

@@ -31,9 +31,9 @@ function surprises() {
 function shares(one) {
   const name = `${one.object_name} from ${one.qmgr}`;
   return table(name, [
-    column("Destination", "dest_qmgr"), column("Channel", (x) => x.channel ?? (x.dest_qmgr === one.qmgr ? "local" : "transmission queue")),
+    column("Destination", "dest_qmgr"),
     numberColumn("Messages", "messages"), shareColumn("Share", (x) => x.messages / one.messages), numberColumn("Expected", "expected", percent),
-  ], one.shares, { note: one.others > 0 && `${counted(one.others, "message")} took ${counted(one.ways - one.shares.length, "other route")}.` });
+  ], one.shares, { note: one.others > 0 && `${counted(one.others, "message")} went to ${counted(one.ways - one.shares.length, "other host")}.` });
 }
 
 const rules = () => table(`Candidates after each rule, in ${head.algorithm} order`, [

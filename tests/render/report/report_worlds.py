@@ -36,17 +36,17 @@ def parcels() -> ReportData:
             ObjectShares(
                 "SHOP1", "PARCEL.IN", 1_400,
                 (
-                    ReportedShare("DEPOT1", "FREIGHT.DEPOT1", 1_000, 0.5),
-                    ReportedShare("DEPOT2", "FREIGHT.DEPOT2", 300, 0.5),
+                    ReportedShare("DEPOT1", 1_000, 0.5),
+                    ReportedShare("DEPOT2", 300, 0.5),
                 ),
                 100, 5,
             ),
-            ObjectShares("HUB1", "TARIFF", 500, (ReportedShare("HUB1", None, 500),), 0, 1),
+            ObjectShares("HUB1", "TARIFF", 500, (ReportedShare("HUB1", 500),), 0, 1),
         ),
         3, 2_000,
         (
             Deviation(
-                "SHOP1", "PARCEL.IN", 1_400, 300, "DEPOT1", "FREIGHT.DEPOT1", 0.714, 0.5
+                "SHOP1", "PARCEL.IN", 1_400, 300, "DEPOT1", "CLWLWGHT 50 of 100", 0.714, 0.5
             ),
         ),
         (

@@ -22,10 +22,8 @@ from support.output.reports import saved_documents
 
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError, MissingLakeError
-from clwl_spark.render.report import reading
 from clwl_spark.render.report.page import SurpriseKind, route_findings
 from clwl_spark.render.report.reading import read_report
-from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
 
 pytestmark = pytest.mark.full
@@ -70,11 +68,9 @@ def test_figures_are_counts_of_the_outcomes(routed):
     assert [(x.snapshot_id, x.outcomes) for x in head.snapshots] == [("S1", 40), ("S2", 32)]
 
     good = [x for x in outcomes if x["reason"] == 0]
-    ways = Counter((x["object_name"], x["dest_qmgr"], x["channel"]) for x in good)
+    ways = Counter((x["object_name"], x["dest_qmgr"]) for x in good)
     assert {
-        (one.object_name, x.dest_qmgr, x.channel): x.messages
-        for one in data.shares
-        for x in one.shares
+        (one.object_name, x.dest_qmgr): x.messages for one in data.shares for x in one.shares
     } == ways
     assert (data.pairs, data.paired) == (2, 65)
 
@@ -82,11 +78,7 @@ def test_figures_are_counts_of_the_outcomes(routed):
     assert [(x["object_name"], x["messages"]) for x in data.puts] == puts.most_common()
 
 
-def test_surprises_of_a_lake(routed, monkeypatch):
-    halves = [("GATE", "Q", x, f"TO.{x}", 0.5) for x in ("QM1", "QM2")]
-    types = "qmgr string, object_name string, dest_qmgr string, channel string, expected double"
-    told = frame_from_rows(routed[0].spark, halves, types)
-    monkeypatch.setattr(reading, "expected_route_shares", lambda *_: told)
+def test_surprises_of_a_lake(routed):
     found = {x.kind: x for x in route_findings(read_report(routed[0]))}
     assert found[SurpriseKind.AVOIDED].messages == 60
     assert "SLOW.QM1 to QM1 because it is RETRYING" in found[SurpriseKind.AVOIDED].summary
@@ -100,11 +92,18 @@ def test_surprises_of_a_lake(routed, monkeypatch):
     )
     assert "QLOCAL(Q) on QM2" in found[SurpriseKind.MOVED].summary
     assert found[SurpriseKind.MOVED].messages == 10
-    assert found[SurpriseKind.DEVIATES].messages == 10
-    assert "QM1 over TO.QM1 received 66.7%" in found[SurpriseKind.DEVIATES].summary
+    assert SurpriseKind.DEVIATES not in found
     assert "no valid snapshot" in found[SurpriseKind.REJECTED].summary
     assert SurpriseKind.IDLE not in found
     assert SurpriseKind.LATE not in found
+
+
+def test_a_skewed_share_has_the_reason_of_host_shares(spark, tmp_path):
+    puts = [message("GATE", "Q", n, bind="ON_OPEN", open_id=1) for n in range(1, 21)]
+    lake = routed_lake(spark, tmp_path, tables(*CLUSTER, *HALVES), puts)
+    (found,) = read_report(lake).deviations
+    assert (found.dest_qmgr, found.share, found.expected, found.misplaced) == ("QM1", 1, 0.5, 10)
+    assert "bound" in found.reason
 
 
 def test_a_lake_whose_snapshots_are_gone_or_not_valid_has_a_report(routed, tmp_path):
