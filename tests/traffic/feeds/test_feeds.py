@@ -149,9 +149,9 @@ def test_input_that_cannot_be_the_whole_period_changes_nothing(opened, deliver, 
     without_queue = pd.DataFrame([puts[0], puts[1] | {"object_name": None}])
 
     attempts = {
-        "NO_OBJECT": lambda: opened.load_frame(without_queue, **options),
+        "object_name is empty": lambda: opened.load_frame(without_queue, **options),
         "outside its period": lambda: deliver([*puts, midnight]),
-        "1 of 2 puts outside": lambda: opened.load_frame(without_time, **options),
+        "put_time is empty": lambda: opened.load_frame(without_time, **options),
         "is empty, but": lambda: deliver([]),
         "unload orders@2026-09-07": lambda: opened.load_frame(without_time[:0], **options),
         "invalid row": lambda: deliver([puts[1] | {"put_time": "soon"}, puts[0]]),
