@@ -141,9 +141,7 @@ def _reject_unread_tables(others: Sequence[Path], paths: Sequence[Path], sources
             )
 
 
-def read_table_files(
-    files: Sequence[Path], encoding: str | None, fields: Fields
-) -> pa.Table:
+def read_table_files(files: Sequence[Path], encoding: str | None, fields: Fields) -> pa.Table:
     """Read one table's files, with lower-case names. Raise `IngestError` if one is unreadable."""
     mapped = {field.strip().lower() for field in fields.values()}
     parts = []

@@ -7,7 +7,7 @@ next time.
 import re
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import accumulate, groupby, pairwise
 from typing import Final, NamedTuple
@@ -32,6 +32,7 @@ from clwl_spark.tables.timestamps import format_timestamp
 _Spelling = str | datetime | None
 """A value of a time column. Several can stand for the same time."""
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
+_UNCERTAIN: Final = " uncertain "
 _FAR: Final = timedelta(days=3653)
 """An end that is this far in the future, such as 9999-12-31, means that the row is current."""
 
@@ -61,14 +62,11 @@ class TableHistory:
     Attributes:
         invalid: the faults of the rows that have been read, and of all times.
         states_deletions: it has an end column, so it has a time only where something changes.
-        uncertain: the times that have been read whose rows may belong to the other pass of such
-            an hour, if that makes a difference.
     """
 
     def __init__(self, table: UserTable, zone: tzinfo | None) -> None:
         self.invalid: list[InvalidRow] = []
         self.states_deletions = VALID_TO in table.columns
-        self.uncertain: set[datetime] = set()
         self._table = table
         self._zone = zone
         self._first_passes: dict[datetime, datetime] = {}
@@ -78,6 +76,10 @@ class TableHistory:
         self._intervals = [interval for interval in parsed if interval]
         times = {time for _, start, end in self._intervals for time in (start, end)}
         self._times = sorted(times - {_NEVER})
+        # The times of an invalid group have no rows.
+        self._first_passes = {
+            time: first for time, first in self._first_passes.items() if first in times
+        }
         if not self.states_deletions:
             ends = dict(pairwise([*self._times, _NEVER]))
             self._intervals = [each._replace(end=ends[each.start]) for each in self._intervals]
@@ -117,7 +119,10 @@ class TableHistory:
         return first
 
     def fingerprints(self) -> dict[datetime, str]:
-        """Return a hash of each time's rows as the user wrote them, whatever their order."""
+        """Return a hash of each time's rows as the user wrote them, whatever their order.
+
+        In a repeated hour it also has the time, and what `uncertain_period` returns.
+        """
         row_changes: Counter[datetime] = Counter()
         hash_changes: Counter[datetime] = Counter()
         for group, start, end in self._intervals:
@@ -131,47 +136,43 @@ class TableHistory:
             time: xxhash.xxh64_hexdigest(repr((columns, [(rows, total % 2**64)])).encode())
             for time, rows, total in zip(self._times, counts, sums, strict=True)
         }
-        # A row with an offset can state a second pass itself.
-        passes = self._first_passes.items()
-        repeated = {time: fingerprints[first] for time, first in passes if first in fingerprints}
-        return repeated | fingerprints
+        for time, first in self._first_passes.items():
+            fingerprints[time] = fingerprints.get(time) or fingerprints[first]
+        times = sorted(fingerprints)
+        for is_repeated, run in groupby(times, self._first_passes.__contains__):
+            if is_repeated:
+                hour = list(run)
+                mark = self._mark_of(hour, times)
+                fingerprints |= {time: f"{fingerprints[time]} {time}{mark}" for time in hour}
+        return fingerprints
 
     def read(self, times: Collection[datetime]) -> dict[datetime, pa.Table]:
         """Return the cleaned rows of some times, and add their faults to `invalid`."""
         if not times:
             return {}
-        hours = [hour for hour in self._repeated_hours() if not set(hour).isdisjoint(times)]
-        captures = self._captures(sorted(set(times).union(*hours)))
-        for hour in hours:
-            self.uncertain.update(self._uncertain_times(hour, captures))
-        return {time: captures[time] for time in times}
+        captures, invalid = self._captures(sorted(times))
+        self.invalid += invalid
+        return captures
 
-    def _repeated_hours(self) -> Iterator[list[datetime]]:
-        """Yield the times of each repeated hour, after the time before it if there is one."""
-        known = self.fingerprints()
-        before: list[datetime] = []
-        for is_repeated, run in groupby(sorted(known), self._first_passes.__contains__):
-            times = list(run)
-            if is_repeated:
-                yield [*before, *times]
-            before = times[-1:]
-
-    def _uncertain_times(
-        self, hour: Sequence[datetime], captures: Mapping[datetime, pa.Table]
-    ) -> list[datetime]:
-        """Return the times of a repeated hour that are in doubt because something has changed."""
+    def _mark_of(self, hour: list[datetime], times: Sequence[datetime]) -> str:
+        """Describe the period that a repeated hour leaves in doubt; '' if nothing changes in it."""
+        position = times.index(hour[0])
+        captures, _ = self._captures([*times[:position][-1:], *hour])
         attributes = ATTRIBUTES.get(self._table.table.name, {}).values()
         counts = [attribute.column for attribute in attributes if attribute.role is Role.COUNT]
-        digests = {time: content_digest(captures[time].drop_columns(counts)) for time in hour}
-        times = [time for time in hour if time in self._first_passes]
+        digests = [content_digest(rows.drop_columns(counts)) for rows in captures.values()]
         # A row that ends before the local time of its start is in none of the captures.
-        is_hidden = any(start == end and start in times for _, start, end in self._intervals)
-        if len(set(digests.values())) == 1 and not is_hidden:
-            return []
-        is_end_known = self.states_deletions or len({digests[time] for time in times}) == 1
-        return times[:-1] if is_end_known else times
+        is_hidden = any(start == end and start in hour for _, start, end in self._intervals)
+        if len(set(digests)) == 1 and not is_hidden:
+            return ""
+        # Exports that differ could be in either order, which only the next one settles.
+        is_settled = self.states_deletions or len(set(digests[-len(hour) :])) == 1
+        until = hour[-1] if is_settled else [*times, ""][position + len(hour)]
+        return f"{_UNCERTAIN}{hour[0]}/{until}"
 
-    def _captures(self, times: Sequence[datetime]) -> dict[datetime, pa.Table]:
+    def _captures(
+        self, times: Sequence[datetime]
+    ) -> tuple[dict[datetime, pa.Table], list[InvalidRow]]:
         stated = set(self._times)
         sources = {time: time if time in stated else self._first_passes[time] for time in times}
         texts, positions = self._rows_at(sorted(set(sources.values())))
@@ -180,13 +181,12 @@ class TableHistory:
         cells = names.take(np.repeat(np.arange(len(times)), [len(rows) for rows in chosen]))
         texts = texts.take(pa.array([row for rows in chosen for row in rows], pa.int64()))
         rows, invalid = clean_rows(self._table.table, texts.append_column(AS_OF, cells))
-        self.invalid += invalid
 
         counts = Counter(rows[AS_OF].to_pylist())
         lengths = [counts[name] for name in names.to_pylist()]
         rows = rows.drop_columns(AS_OF)
         slices = zip(times, accumulate(lengths, initial=0), lengths, strict=False)
-        return {time: rows.slice(offset, length) for time, offset, length in slices}
+        return {time: rows.slice(offset, length) for time, offset, length in slices}, invalid
 
     def _of_pass(self, texts: pa.Table, positions: list[int], time: datetime) -> list[int]:
         """Choose among the rows of a local time that stands for two times."""
@@ -235,6 +235,17 @@ class TableHistory:
         if isinstance(texts, DataFrame):
             return to_arrow(texts.where(F.col(AS_OF).isin(list(spellings))))
         return texts.filter(pc.is_in(texts[AS_OF], pa.array(spellings, pa.string())))
+
+
+def uncertain_period(fingerprint: str) -> tuple[datetime, datetime | None] | None:
+    """Return the period in which a capture's local time leaves its table in doubt, if any.
+
+    The period has no end while no later export has settled it.
+    """
+    since, _, until = fingerprint.partition(_UNCERTAIN)[2].partition("/")
+    if not since:
+        return None
+    return datetime.fromisoformat(since), datetime.fromisoformat(until) if until else None
 
 
 def _time_columns(table: UserTable) -> list[str]:

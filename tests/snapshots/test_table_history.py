@@ -1,6 +1,6 @@
 """A topology table with time columns gives its whole content at each of its times."""
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pandas as pd
@@ -8,7 +8,7 @@ import pytest
 
 import clwl_spark as cw
 from clwl_spark.snapshots.from_frames import name_columns
-from clwl_spark.snapshots.table_history import TableHistory
+from clwl_spark.snapshots.table_history import TableHistory, uncertain_period
 
 PARIS = ZoneInfo("Europe/Paris")
 COLUMNS = ["queue", "put", "dbt_valid_from", "dbt_valid_to"]
@@ -75,14 +75,20 @@ def test_a_time_without_a_zone_or_an_impossible_interval_is_invalid(rows, column
 @pytest.mark.core
 @pytest.mark.parametrize(
     ("repeated", "uncertain"),
-    [(["ENABLED", "ENABLED"], set()), (["DISABLED"], {0}), (["DISABLED", "ENABLED"], {0, 1})],
+    [
+        (["ENABLED", "ENABLED"], None),
+        (["DISABLED"], (at(0), at(1))),
+        (["DISABLED", "ENABLED"], (at(0), None)),
+    ],
 )
 def test_the_repeated_hour_is_uncertain_only_if_something_changes(repeated, uncertain):
     rows = [("A", put, "2026-10-25 02:00") for put in repeated]
     clocks_go_back = history(queues(("A", "ENABLED", "2026-10-25 01:00"), *rows))
     first, last = ({"A": put == "ENABLED"} for put in (repeated[0], repeated[-1]))
     assert states(clocks_go_back) == {23: {"A": True}, 0: first, 1: last}
-    assert {time.hour for time in clocks_go_back.uncertain} == uncertain
+    fingerprints = clocks_go_back.fingerprints()
+    assert len(set(fingerprints.values())) == len(fingerprints)
+    assert uncertain_period(fingerprints[at(0)]) == uncertain
 
 
 def test_a_row_can_end_in_the_second_pass_before_the_local_time_of_its_start():
@@ -93,7 +99,22 @@ def test_a_row_can_end_in_the_second_pass_before_the_local_time_of_its_start():
     )
     changes = history(rows)
     assert all(state == {"A": True} for state in states(changes).values())
-    assert at(0).replace(minute=50) in changes.uncertain
+    period = uncertain_period(changes.fingerprints()[at(0).replace(minute=50)])
+    assert period == (at(0).replace(minute=10), at(1).replace(minute=50))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("minute", "verdict"), [(30, "unknown"), (150, "ok")])
+def test_only_the_puts_of_an_uncertain_hour_are_in_doubt(spark, tmp_path, minute, verdict):
+    exports = [("ENABLED", 1), ("ENABLED", 2), ("DISABLED", 2), ("ENABLED", 3), ("ENABLED", 4)]
+    rows = queues(*(("A", put, f"2026-10-25 0{hour}:00") for put, hour in exports))
+    tables = {"queue_managers": pd.DataFrame({"qmgr": ["QM1"]}), "queues": rows}
+    put = {"qmgr": "QM1", "object_name": "A", "put_time": at(0) + timedelta(minutes=minute)}
+    with cw.lake(tmp_path, spark=spark, create=True) as lake:
+        job = lake.daily(
+            tables, pd.DataFrame([put]), as_of="dbt_valid_from", time_zone="Europe/Paris"
+        )
+    assert job.verdict == verdict
 
 
 @pytest.mark.core
