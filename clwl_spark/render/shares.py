@@ -63,9 +63,16 @@ def _routes_table(shares: Balance, *, several: bool) -> list[RenderableType]:
 
 
 def render_traffic(
-    snapshot_id: str, messages: float, queue_managers: Sequence[Row], channels: Sequence[Row]
+    snapshot_id: str,
+    messages: float,
+    queue_managers: Sequence[Row],
+    channels: Sequence[Row],
+    routed: Sequence[Row] = (),
 ) -> Iterator[RenderableType]:
-    """Render the expected message counts of the busiest destinations and channels."""
+    """Render the expected message counts of the busiest destinations and channels.
+
+    `routed` has the messages that each destination got under the snapshots of their time.
+    """
     title = (
         f"{messages:,.0f} messages on snapshot {snapshot_id}, counted on each hop that routes them"
     )
@@ -78,10 +85,15 @@ def render_traffic(
         yield from (title, Listing(headings, rows, headings[1:]))
         # The second table gets a blank line instead of the title.
         title = ""
-    yield (
-        "This is a simulation on one snapshot, from an empty balancing history. To see how the "
-        "messages were routed, use clwl ask shares-per-hour."
-    )
+    yield "This is a simulation on one snapshot, from an empty balancing history."
+    if routed:
+        rows = [
+            (row[c.DEST_QMGR], f"{row[MESSAGE_COUNT]:,}", f"{row[SHARE]:.2%}")
+            for row in routed[:_MAX_ROWS]
+        ]
+        headings = ("queue manager", "routed messages", "share")
+        yield from ("", Listing(headings, rows, headings[1:]))
+        yield "This is how they were routed. To see why, use clwl ask host-shares."
 
 
 def _route_row(name: str, route: Row, *, several: bool) -> tuple[str, ...]:

@@ -22,12 +22,6 @@ def object_at_qmgr(object_name: str, object_qmgr: str) -> str:
     return f"{display_name(object_name)}{at}"
 
 
-def route_over_channel(dest_qmgr: str, channel: str | None) -> str:
-    """Return "QMGR over CHANNEL", or only the queue manager if there is no channel."""
-    over = f" over {display_name(channel)}" if channel else ""
-    return f"{display_name(dest_qmgr)}{over}"
-
-
 def format_count(number: float) -> str:
     """Format a number as a whole one with thousands separators."""
     return f"{number:,.0f}"

@@ -13,9 +13,9 @@ from analyses.what_if.plain import (
 )
 from support.random_cases.seed import CASES, SEED
 from support.random_cases.worlds import merged_tables, random_cases
+from support.reference.route_shares import route_shares
 from support.reference.router import Reference
 
-from clwl_spark.analyses.shares.expected import route_shares, shares_of_shape
 from clwl_spark.mq.algorithm.resolution import REQUEST, REQUEST_TYPES
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm
@@ -56,18 +56,3 @@ def test_shares_are_those_of_the_reference_in_random_clusters(spark):
             assert sum(of_choice) == pytest.approx(1)
         compared += any(len(choice.routes) > 1 for choice in choices_of(reference, request))
     assert compared >= cases // 3
-
-
-@pytest.mark.parametrize(
-    ("shape", "shares"),
-    [
-        ("R50,R50,L50|3|", [1 / 3, 1 / 3, 1 / 3]),
-        ("R50,R50,L50|1|", [1 / 2, 0, 1 / 2]),
-        ("R20,R80|2|", [12 / 62, 50 / 62]),
-        ("R50,R50,R50|3|1,1,3", [1 / 2, 0, 1 / 2]),
-        ("L50,L20|2|", [1, 0]),
-        ("|0|", []),
-    ],
-)
-def test_a_shape_has_all_that_shares_depend_on(shape, shares):
-    assert shares_of_shape(shape) == pytest.approx(shares)
