@@ -31,8 +31,6 @@ def ingest_tables(
     context: Context, captures: Captures, options: TableOptions, delivery: Delivery
 ) -> IngestedCaptures:
     """Store a configuration that comes as tables."""
-    if captures.retire:
-        raise UsageError("--retire applies only to dumps. Remove its rows from the tables")
     return IngestedCaptures(TableIngest(context, captures, options).store(delivery), None)
 
 

@@ -212,7 +212,9 @@ CAPTURE_LOG: Final = Table(
         SNAPSHOT_KEY,
         key(c.QMGR, "Queue manager"),
         text(
-            "state", "COMPLETE, RETIRED, ACCEPTED, or a gap: MISSING, FAILED, CUT, OLD, UNANSWERED"
+            "state",
+            "COMPLETE, RETIRED, ACCEPTED, or a gap: MISSING, FAILED, CUT, OLD, UNANSWERED or "
+            "REJECTED",
         ),
         Column(
             "captured_at", "timestamp", "When its definitions were captured; null = it has none"
@@ -281,14 +283,21 @@ ARCHIVE_FILES: Final = Table(
 
 TABLE_CAPTURES: Final = Table(
     "table_captures",
-    "One row per table of a snapshot that daily has built from a user's topology tables",
+    "One row per table and capture time in a snapshot that was built from a user's topology tables",
     (
         SNAPSHOT_KEY,
         key(c.TABLE, "Topology table"),
-        Column("captured_at", "timestamp", "The time of the table's rows in this snapshot"),
-        boolean("is_carried", "An earlier snapshot starts at that time"),
+        Column("captured_at", "timestamp", "The time of these rows", key=True, nullable_key=True),
+        boolean("is_carried", "An earlier snapshot has this capture too"),
         text("fingerprint", "Hash of the rows as the user wrote them; blank = they had no time"),
         text("digest", "Hash of the cleaned rows"),
+        Column("parts", "string", "JSON: queue manager -> hash of its rows", optional=True),
+        Column(
+            "absence",
+            "string",
+            "What it means that a queue manager has no rows: UNKNOWN, DELETED or NO_TROUBLE",
+            optional=True,
+        ),
     ),
 )
 

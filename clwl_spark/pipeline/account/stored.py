@@ -1,4 +1,4 @@
-"""Keep the table behind the view `doubts` current, for readers that have only SQL.
+"""Keep the tables behind the views `doubts` and `coverage` current, for readers that have only SQL.
 
 There are two groups of doubts. Those of LAKE_FINDERS are cheap, and are found again for all time
 whenever doubts are stored. Those of PERIOD_FINDERS are found only for one period, so the stored
@@ -18,11 +18,12 @@ from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.missing_puts import check_volumes
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, PERIOD_FINDERS, find_doubts
 from clwl_spark.pipeline.account.unplaced import CHANGE_DOUBTS
+from clwl_spark.pipeline.coverage.periods import SourceKind, SourcePeriod
 from clwl_spark.pipeline.ledger.horizon import horizon
 from clwl_spark.pipeline.ledger.stated_handles import are_handles_stated
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import STORED_DOUBTS
+from clwl_spark.tables import STORED_COVERAGE, STORED_DOUBTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.account import FOUND_AT
 from clwl_spark.time_options import TimeSpan
@@ -51,15 +52,28 @@ def store_doubts(
         All of the lake's doubts, each with the time when it was first found.
     """
     lake = inquiry.whole_lake
-    if is_uri(lake.root) and not lake.exists(STORED_DOUBTS.name):
-        # A DuckDB script for a lake in a store reads the table without knowing whether it exists.
-        lake.create([STORED_DOUBTS])
+    if is_uri(lake.root):
+        # A DuckDB script for a lake in a store reads the tables without knowing whether they exist.
+        tables = (STORED_DOUBTS, STORED_COVERAGE)
+        lake.create([table for table in tables if not lake.exists(table.name)])
     stored = stored_doubts(lake)
     doubts = _all_doubts(inquiry, stored, new_doubts, changed)
     current = _with_times_found(_unexpired(lake, doubts), stored)
     if current != stored:
         _replace_all(lake, current)
+    _store_coverage(lake, inquiry.coverage)
     return current
+
+
+def _store_coverage(lake: Lake, periods: Sequence[SourcePeriod]) -> None:
+    """Replace the rows behind the view `coverage`, unless they are the same."""
+    rows = [period.to_row() for period in periods]
+    stored = lake.in_memory(STORED_COVERAGE.name).to_pylist()
+    if {tuple(row.values()) for row in rows} == {tuple(row.values()) for row in stored}:
+        return
+    lake.create([STORED_COVERAGE])
+    table = pa.Table.from_pylist(rows, lake.arrow_schema(STORED_COVERAGE.name))
+    lake.replace(STORED_COVERAGE.name, table, c.KIND, [kind.value for kind in SourceKind])
 
 
 def _all_doubts(
@@ -77,7 +91,10 @@ def _all_doubts(
     period_doubts = [doubt for doubt in new_doubts if doubt.kind in PERIOD_FINDERS]
     # This inquiry has no period. It reuses the volume check, which would need weeks of counts.
     all_time = Inquiry(
-        inquiry.context.for_all_time(), inquiry.runs, volume_doubts=inquiry.volume_doubts
+        inquiry.context.for_all_time(),
+        inquiry.runs,
+        volume_doubts=inquiry.volume_doubts,
+        known_coverage=inquiry.coverage,
     )
     return [*unchecked, *period_doubts, *find_doubts(all_time, LAKE_FINDERS, is_stored=True)]
 

@@ -220,6 +220,11 @@ def _findings_between(
     return [*_compare(inquiry, pair, gaps), *_overflows(inquiry, pair, gaps)]
 
 
+def open_changes(inquiry: Inquiry) -> list[Gap]:
+    """Return the gaps of the changes whose time is open during an inquiry's period."""
+    return [gap for gaps in _read_gaps(inquiry).values() for gap in gaps]
+
+
 def _read_gaps(inquiry: Inquiry) -> dict[str, list[Gap]]:
     """Return the period's changes whose time is open, by the capture that precedes them."""
     gaps_by_capture = defaultdict(list)

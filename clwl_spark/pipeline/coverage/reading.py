@@ -4,15 +4,18 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.coverage.definitions import definition_periods
 from clwl_spark.pipeline.coverage.feeds import feed_periods
 from clwl_spark.pipeline.coverage.periods import SourcePeriod, join_periods
+from clwl_spark.pipeline.coverage.status import status_periods
 
 Deriver = Callable[[Context], Iterable[SourcePeriod]]
 """Yields the periods of one kind of source, for all time. It reads only small tables."""
 
 DERIVERS: Final[tuple[Deriver, ...]] = (
     feed_periods,
-    # Definitions and status:
+    definition_periods,
+    status_periods,
 )
 
 

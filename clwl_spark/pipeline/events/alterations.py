@@ -8,7 +8,7 @@ an object whose definition differs between them, with its `old` and `new` rows. 
 its definition, and not another queue manager's view of it.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta, timezone
 from functools import cached_property
 from operator import itemgetter
@@ -48,12 +48,20 @@ class _Dating(NamedTuple):
 class Alterations:
     """Dates the changes between two captures, which start at `start` and `end`.
 
-    `times` has the `FactTimes` of both captures, which include their time zones.
+    `times` has the `FactTimes` of both captures, which include their time zones. `last_seen`
+    returns when a queue manager's rows of a table were captured, which is before `start` if the
+    first snapshot has only a newer status.
     """
 
     def __init__(
-        self, pair: CapturePair, start: datetime, end: datetime, times: tuple[FactTimes, FactTimes]
+        self,
+        pair: CapturePair,
+        start: datetime,
+        end: datetime,
+        times: tuple[FactTimes, FactTimes],
+        last_seen: Callable[[str, str], datetime | None] = lambda _table, _qmgr: None,
     ) -> None:
+        self._last_seen = last_seen
         self._pair = pair
         self._start = start
         self._end = end
@@ -140,8 +148,10 @@ class Alterations:
             yield Gap(GapKind.POSTPONED_CHANGE, latest, applied_at, *subject)
 
     def _undated_gap(self, difference: Difference) -> Gap:
-        """Return the gap for a change whose time is unknown. It covers the whole period."""
-        period_and_subject = (self._start, self._end, difference.qmgr, difference.label)
+        """Return the gap for a change whose time is unknown. It lasts until the next capture."""
+        last_seen = self._last_seen(difference.table, difference.qmgr) or self._start
+        since = last_seen if last_seen < self._start - _LONGEST_CAPTURE else self._start
+        period_and_subject = (since, self._end, difference.qmgr, difference.label)
         # Puts to a deleted queue fail from some unknown time on. `hop_name` lets the doubt find the
         # hops to that queue.
         if self._was_last_instance(difference):

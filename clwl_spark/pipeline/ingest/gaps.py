@@ -23,12 +23,14 @@ import pyarrow.compute as pc
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.read.captures import SCRIPT
 from clwl_spark.mq.read.rows import TEMPORARY_NAMES
+from clwl_spark.pipeline.ingest.partial_exports import DEFINING, PartialExport, channels_down_to
 from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles, DefiningFile
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import SnapshotHead
 from clwl_spark.snapshots.default_view import full_repositories
 from clwl_spark.snapshots.losses import ReadTable, defined_qmgrs, distinct
+from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.reading import Tables, as_table
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import (
@@ -166,6 +168,7 @@ class GapSearch:
         tables: the rows that the capture's files gave.
         files: what is known about those files, such as each queue manager's main file.
         start: when the capture's snapshot begins.
+        rejected: the queue managers about which a statement was rejected.
     """
 
     tables: Tables
@@ -174,6 +177,7 @@ class GapSearch:
     previous: Previous
     policy: GapPolicy
     still_putting: Callable[[Collection[str]], set[str]] = field(default=lambda _qmgrs: set())
+    rejected: Collection[str] = ()
 
     def captures(self) -> list[QmgrCapture]:
         """Return the state of every queue manager that the capture has, or should have."""
@@ -232,7 +236,26 @@ class GapSearch:
             return CaptureState.CUT
         if file and file.dumped_at and self._newest_dump - file.dumped_at > self.policy.max_lag:
             return CaptureState.OLD
-        return CaptureState.COMPLETE
+        if not self.files.counts and self._lacks_tables(qmgr):
+            return CaptureState.CUT
+        return CaptureState.REJECTED if qmgr in self.rejected else CaptureState.COMPLETE
+
+    def _lacks_tables(self, qmgr: str) -> bool:
+        """Return whether DataFrames have lost a queue manager's rows of a table by mistake."""
+        present = {table for table in DEFINING if _has_rows(self.tables[table], qmgr)}
+        lost = {table for table in DEFINING if _has_rows(self.previous.table(table), qmgr)}
+        lost -= present
+        if not lost:
+            return False
+        queues = self.tables[QUEUES.name]
+        export = PartialExport(
+            lost,
+            present,
+            has_other_queues=bool(queues.num_rows),
+            shares_queues=bool(distinct(queues, c.CLUSTER, qmgr=qmgr)),
+            is_unreachable=qmgr in channels_down_to(self.tables[CHANNEL_STATUS.name]),
+        )
+        return not export.is_deletion
 
     def _lacks_main_file(self, qmgr: str, file: DefiningFile | None) -> bool:
         """Return whether a queue manager's dump is missing, although it has other files.
@@ -571,9 +594,12 @@ class GapSearch:
         """Return a gap's row of the log, set to use the best definitions that are available.
 
         Those are normally the previous snapshot's. The gap's own file, which is from `file_time`,
-        is used only in the two cases below.
+        is used only in the three cases below.
         """
         filled = self.previous.fill(gap)
+        # If no object is lost, the rest of the file is newer than anything that the lake has.
+        if gap.state == CaptureState.REJECTED and not self._has_lost_objects(gap.qmgr):
+            return gap
         # An old dump is still used, unless the previous snapshot's log shows newer definitions.
         # Without a row in that log, their real age is unknown.
         if gap.state == CaptureState.OLD:
@@ -584,6 +610,10 @@ class GapSearch:
         # file. That is used if the previous snapshot has none.
         has_only_collected_file = gap.state == CaptureState.UNANSWERED and filled.is_unknown
         return gap if has_only_collected_file else filled
+
+
+def _has_rows(rows: pa.Table, qmgr: str) -> bool:
+    return bool(pc.any(pc.equal(row_owners(rows), qmgr)).as_py())
 
 
 def _has_channels(definitions: pa.Table, qmgr: str) -> bool:

@@ -1,47 +1,56 @@
 """Turn the captures of topology tables into snapshots. Source: SEMANTICS S10.
 
-Each time of any table starts a snapshot, which has every table's latest capture. `table_captures`
-records which those are, so the lake keeps the history even if the user's tables do not.
-
-A *capture* is one table's whole content at one time, and the table's *history* is the series of its
-captures. For example, if `queues` is captured on Monday and Tuesday and `channel_status` only on
-Monday, then Tuesday's snapshot *carries* Monday's status.
+`table_states` decides what holds when, and each such state becomes a snapshot. `table_captures`
+records which captures it consists of, so the lake keeps the history even if the user's tables do
+not. If `queues` is captured on Monday and Tuesday and `channel_status` only on Monday, then
+Tuesday's snapshot *carries* Monday's status.
 
 A *fingerprint* is a hash of a capture's rows as the user wrote them, and a *digest* one of the
 cleaned rows. A snapshot is *respelled* if only its fingerprints change.
 """
 
+import json
 import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict, replace
 from datetime import datetime
 from functools import lru_cache
+from itertools import zip_longest
 from typing import Final, NamedTuple
 
 import pyarrow as pa
+import pyarrow.compute as pc
 import xxhash
 
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.ingest.gaps import GapPolicy
 from clwl_spark.pipeline.ingest.revisions import start_of
+from clwl_spark.pipeline.ingest.stored_status import MOMENTARY_TABLES
+from clwl_spark.pipeline.ingest.table_states import (
+    Absence,
+    Histories,
+    Part,
+    Replay,
+    State,
+    TableCapture,
+)
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.pipeline.snapshots.fact_times import OTHER_CHANNELS, FactTimes
 from clwl_spark.pipeline.snapshots.write import commit_snapshots
+from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.from_frames import in_snapshot
 from clwl_spark.snapshots.inspection import Inspection
-from clwl_spark.snapshots.losses import defined_qmgrs
+from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.reading import ON_DEMAND, as_table
-from clwl_spark.snapshots.table_values import complete_snapshot
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     CAPTURE_LOG,
-    CLUSTER_CHANNELS,
-    QUEUE_MANAGERS,
-    QUEUES,
+    CAPTURE_TIMES,
     SNAPSHOTS,
     STATUS_TABLES,
     TABLE_CAPTURES,
@@ -49,46 +58,53 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import to_epoch_micros
 
-DEFINING: Final = (QUEUE_MANAGERS.name, CLUSTER_CHANNELS.name, QUEUES.name)
-"""The tables without which a snapshot would refuse the puts."""
-
+_COMPLETE: Final = CaptureState.COMPLETE
 _ROWS_AT_ONCE: Final = 500_000
 """A backfill writes many snapshots with each commit, up to this size."""
 
 
-@dataclass(frozen=True, slots=True)
-class TableCapture:
-    """One table's whole content at one time.
-
-    Attributes:
-        fingerprint: a hash of the rows as the user wrote them; '' if the table has no time column.
-        digest: a hash of the cleaned rows.
-        rows: the cleaned rows; None if only the snapshot `stored_in` has them.
-    """
-
-    time: datetime
-    fingerprint: str
-    digest: str
-    rows: pa.Table | None = None
-    stored_in: str = ""
-
-
-Histories = dict[str, dict[datetime, TableCapture]]
-"""Captures by table and time."""
-
-
 class TableSnapshot(NamedTuple):
-    """A snapshot, and the capture of each table that it consists of."""
+    """A state as a snapshot, with its rows of `table_captures` and `capture_log`."""
 
     snapshot_id: str
-    start: datetime
-    captures: Mapping[str, TableCapture]
+    state: State
+    records: list[Row]
+    log: list[QmgrCapture]
     times: FactTimes = FactTimes()
 
     @property
-    def content(self) -> dict[str, tuple[datetime, str]]:
-        """The time and the digest of each table."""
-        return {table: (capture.time, capture.digest) for table, capture in self.captures.items()}
+    def start(self) -> datetime:
+        return self.state.start
+
+
+class _Stored(NamedTuple):
+    """A stored snapshot, its rows of `table_captures`, and its incomplete queue managers."""
+
+    snapshot_id: str
+    records: list[Row]
+    incomplete: Mapping[str, QmgrCapture]
+
+    def has_content_of(self, snapshot: TableSnapshot) -> bool:
+        """Return whether a snapshot would have the same rows and the same gaps."""
+        columns = (c.TABLE, "captured_at", "parts")
+        gaps = {qmgr: capture.state for qmgr, capture in self.incomplete.items()}
+        new_gaps = {new.qmgr: new.state for new in snapshot.log if new.state != _COMPLETE}
+        return gaps == new_gaps and _cells(self.records, columns) == _cells(
+            snapshot.records, columns
+        )
+
+    def is_respelled_by(self, snapshot: TableSnapshot) -> bool:
+        columns = (c.TABLE, "captured_at", "is_carried", "fingerprint", "absence")
+        return _cells(self.records, columns) != _cells(snapshot.records, columns)
+
+
+def _cells(records: Sequence[Row], columns: Sequence[str]) -> set[tuple[object, ...]]:
+    return {tuple(record[column] for column in columns) for record in records}
+
+
+def parts_text(parts: Mapping[str, Part]) -> str:
+    """Return the column `parts` of `table_captures`."""
+    return json.dumps({qmgr: part.digest for qmgr, part in parts.items()}, sort_keys=True)
 
 
 class SnapshotPlan(NamedTuple):
@@ -103,21 +119,6 @@ class SnapshotPlan(NamedTuple):
     new: list[TableSnapshot]
     respelled: list[TableSnapshot]
 
-    def add_stored(self, snapshot: TableSnapshot, stored: TableSnapshot) -> None:
-        """Add a snapshot that the lake already has, as `stored`, with the same cleaned rows.
-
-        If the user has written those rows differently, it is noted for an update of its
-        fingerprints.
-        """
-        self.snapshots.append(snapshot)
-        if _fingerprints(stored) != _fingerprints(snapshot):
-            self.respelled.append(snapshot)
-
-    def add_new(self, snapshot: TableSnapshot) -> None:
-        """Add a snapshot that has to be written."""
-        self.snapshots.append(snapshot)
-        self.new.append(snapshot)
-
 
 class _NewSnapshot(NamedTuple):
     """A snapshot to write, with its rows by table."""
@@ -126,28 +127,60 @@ class _NewSnapshot(NamedTuple):
     tables: dict[str, pa.Table]
 
 
-def _assemble(snapshot: TableSnapshot, stored_rows: Callable[[str, str], pa.Table]) -> _NewSnapshot:
-    """Collect a snapshot's tables from its captures.
+def _rows_of(
+    capture: TableCapture, qmgrs: Sequence[str], stored_rows: Callable[[str, str], pa.Table]
+) -> list[pa.Table]:
+    """Return some queue managers' rows of a capture, from memory or with `stored_rows`."""
+    # Most parts share their source, which is then filtered only once.
+    by_source: dict[tuple[int, str], list[str]] = defaultdict(list)
+    for qmgr in qmgrs:
+        part = capture.parts[qmgr]
+        by_source[id(part.rows), part.stored_in].append(qmgr)
+    pieces = []
+    for owners in by_source.values():
+        part = capture.parts[owners[0]]
+        rows = stored_rows(capture.table, part.stored_in) if part.rows is None else part.rows
+        pieces.append(rows.filter(pc.is_in(row_owners(rows), pa.array(owners))))
+    return pieces
 
-    A capture that is not in memory is copied with `stored_rows`, from the snapshot that has it.
-    """
-    tables = {table: as_table(table, ()) for table in CONTENT}
-    for table, capture in snapshot.captures.items():
-        rows = stored_rows(table, capture.stored_in) if capture.rows is None else capture.rows
-        rows = in_snapshot(rows, snapshot.snapshot_id)
-        schema = tables[table].schema
-        tables[table] = rows.select(schema.names).cast(schema)
+
+def _assemble(snapshot: TableSnapshot, stored_rows: Callable[[str, str], pa.Table]) -> _NewSnapshot:
+    """Collect a snapshot's tables from the parts that hold."""
+    pieces = {table: [as_table(table, ())] for table in CONTENT}
+    for capture, qmgrs in snapshot.state.holding.items():
+        schema = pieces[capture.table][0].schema
+        for rows in _rows_of(capture, qmgrs, stored_rows):
+            named = in_snapshot(rows, snapshot.snapshot_id)
+            pieces[capture.table].append(named.select(schema.names).cast(schema))
+    tables = {table: pa.concat_tables(rows) for table, rows in pieces.items()}
     return _NewSnapshot(snapshot, complete_snapshot(tables))
 
 
-def _expired_starts(starts: Collection[datetime], expired_until: datetime | None) -> set[datetime]:
-    """Return the start times for which no snapshot need be written any more.
+def _records(state: State, origins: Mapping[TableCapture, str]) -> list[Row]:
+    """Return a state's rows of `table_captures`. `origins` has the earlier snapshots' captures."""
+    return [
+        {
+            c.TABLE: capture.table,
+            "captured_at": capture.time,
+            "is_carried": capture in origins,
+            "fingerprint": capture.fingerprint,
+            "digest": capture.digest,
+            "parts": parts_text({qmgr: capture.parts[qmgr] for qmgr in qmgrs}),
+            "absence": capture.absence.value,
+        }
+        for capture, qmgrs in state.holding.items()
+    ]
 
-    These are the ones before `expired_until`, because the messages of that time were deleted.
-    """
-    # The last snapshot is needed even if it is old, because new puts will use it.
-    all_but_last = sorted(starts)[:-1]
-    return {start for start in all_but_last if expired_until and start < expired_until}
+
+def _log(state: State, origins: Mapping[TableCapture, str]) -> list[QmgrCapture]:
+    """Return a state's log, which names the snapshot that each kept queue manager comes from."""
+    names = {capture.time: origins.get(capture) for capture in state.holding}
+    return [
+        replace(capture, kept_from=names.get(capture.captured_at) or capture.kept_from)
+        if capture.kept_from and capture.captured_at
+        else capture
+        for capture in state.log
+    ]
 
 
 def _new_name(snapshot: TableSnapshot, given_name: str | None, taken: set[str]) -> str:
@@ -179,30 +212,58 @@ class StoredTables:
             for head in heads
             if head.snapshot_id in self._rows_by_snapshot and not head.being_written
         }
-        self.histories: Histories = defaultdict(dict)
-        self._snapshots: dict[datetime, TableSnapshot] = {}
-        for start, name in latest.items():
-            self._add_stored(name, start)
+        incomplete: dict[str, dict[str, QmgrCapture]] = defaultdict(dict)
+        states = [state.value for state in CaptureState if state != _COMPLETE]
+        for row in lake.in_memory(CAPTURE_LOG.name, "state", states).to_pylist() if latest else ():
+            incomplete[row[c.SNAPSHOT_ID]][row[c.QMGR]] = QmgrCapture.of(row)
 
-    def _add_stored(self, snapshot_id: str, start: datetime) -> None:
-        """Remember a stored snapshot, and add its new captures to the histories."""
-        captures = {}
+        self.histories: Histories = defaultdict(dict)
+        self._snapshots: dict[datetime, _Stored] = {}
+        for start, name in latest.items():
+            self._snapshots[start] = _Stored(name, self._rows_by_snapshot[name], incomplete[name])
+            self._add_captures(name)
+        self._stored_rows = lru_cache(maxsize=4 * len(CONTENT))(self._read_rows)
+
+    def _add_captures(self, snapshot_id: str) -> None:
+        """Add a stored snapshot's own captures to the histories."""
         for row in self._rows_by_snapshot[snapshot_id]:
-            time = row["captured_at"]
-            capture = TableCapture(time, row["fingerprint"], row["digest"], stored_in=snapshot_id)
-            captures[row[c.TABLE]] = capture
             # A capture that was carried over belongs to an earlier snapshot, and only that one adds
             # it to the history. So dropping that snapshot removes a wrong capture from the later
             # ones too.
-            if not row["is_carried"]:
-                self.histories[row[c.TABLE]][time] = capture
-        self._snapshots[start] = TableSnapshot(snapshot_id, start, captures)
+            if row["is_carried"]:
+                continue
+            table = row[c.TABLE]
+            time = row["captured_at"]
+            digests = json.loads(row["parts"])
+            parts = {qmgr: Part(digest, stored_in=snapshot_id) for qmgr, digest in digests.items()}
+            absence = Absence(row["absence"])
+            self.histories[table][time] = TableCapture(
+                table, time, row["fingerprint"], row["digest"], parts, absence, snapshot_id
+            )
+
+    def _read_rows(self, table: str, snapshot_id: str) -> pa.Table:
+        return self._lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]).drop_columns(c.SNAPSHOT_ID)
+
+    def _states(self, histories: Histories, policy: GapPolicy) -> list[State]:
+        logs = {start: stored.incomplete for start, stored in self._snapshots.items()}
+        export_ends = {
+            start
+            for start, stored in self._snapshots.items()
+            for record in stored.records
+            if record["captured_at"] == start and record[c.TABLE] not in MOMENTARY_TABLES
+        }
+
+        def read(capture: TableCapture, qmgr: str) -> pa.Table:
+            return _rows_of(capture, [qmgr], self._stored_rows)[0]
+
+        return list(Replay(histories, policy, logs, export_ends, read).states())
 
     def plan(
         self,
         histories: Histories,
+        policy: GapPolicy,
         names: Mapping[datetime, str],
-        times: Mapping[datetime, FactTimes],
+        dating: Callable[[State], FactTimes],
         expired_until: datetime | None,
     ) -> SnapshotPlan:
         """Work out which snapshots the histories give, and which of those the lake still lacks.
@@ -210,23 +271,32 @@ class StoredTables:
         Args:
             names: by start time, the names of the snapshots that are not to be named after that
                 time.
-            times: by start time, the time zones of the snapshots whose changes were made at some
-                time before their start (SEMANTICS S6).
+            dating: returns the time zones of a snapshot whose changes were made at some time before
+                its start (SEMANTICS S6).
             expired_until: the puts before it cannot be routed again, so they need no new snapshot.
         """
         plan = SnapshotPlan(snapshots=[], new=[], respelled=[])
         taken = set(self._names)
-        captures_by_start = dict(_latest_captures_by_time(histories))
-        expired = _expired_starts(captures_by_start.keys(), expired_until)
-        for start, captures in captures_by_start.items():
-            stored = self._snapshots.get(start)
-            snapshot = TableSnapshot(stored.snapshot_id if stored else "", start, captures)
-            if stored and stored.content == snapshot.content:
-                plan.add_stored(snapshot, stored)
-            elif start not in expired:
-                name = _new_name(snapshot, names.get(start), taken)
+        origins: dict[TableCapture, str] = {}
+        states = self._states(histories, policy)
+        for state, following in zip_longest(states, states[1:]):
+            stored = self._snapshots.get(state.start)
+            name = stored.snapshot_id if stored else ""
+            snapshot = TableSnapshot(name, state, _records(state, origins), _log(state, origins))
+            if stored and stored.has_content_of(snapshot):
+                if stored.is_respelled_by(snapshot):
+                    plan.respelled.append(snapshot)
+            elif expired_until and following and following.start <= expired_until:
+                continue
+            else:
+                name = _new_name(snapshot, names.get(state.start), taken)
                 taken.add(name)
-                plan.add_new(TableSnapshot(name, start, captures, times.get(start, FactTimes())))
+                times = replace(dating(state), statuses=_status_times(state))
+                snapshot = snapshot._replace(snapshot_id=name, times=times)
+                plan.new.append(snapshot)
+            plan.snapshots.append(snapshot)
+            for capture in state.holding:
+                origins.setdefault(capture, name)
         return plan
 
     def name_without_time(self, digests: Sequence[str]) -> str:
@@ -241,47 +311,29 @@ class StoredTables:
 
     def write(self, plan: SnapshotPlan, source: str, on_progress: OnProgress) -> None:
         """Store the new snapshots. One with the start of an earlier one replaces it (S1)."""
-        starts = {snapshot.start for snapshot in plan.snapshots}
         # A respelled snapshot keeps its rows, and only gets its new fingerprints.
-        self._record(plan.respelled, starts)
-
-        @lru_cache(maxsize=2 * len(CONTENT))
-        def stored_rows(table: str, snapshot_id: str) -> pa.Table:
-            rows = self._lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])
-            return rows.drop_columns(c.SNAPSHOT_ID)
+        self._record(plan.respelled)
 
         # The snapshots are committed in batches, each of about _ROWS_AT_ONCE rows.
         batch = []
         batch_rows = 0
         for done, snapshot in enumerate(plan.new, 1):
-            assembled = _assemble(snapshot, stored_rows)
+            assembled = _assemble(snapshot, self._stored_rows)
             batch.append(assembled)
             batch_rows += sum(rows.num_rows for rows in assembled.tables.values())
             if batch_rows >= _ROWS_AT_ONCE or snapshot is plan.new[-1]:
-                self._record([new.snapshot for new in batch], starts)
+                self._record([new.snapshot for new in batch])
                 self._commit(batch, source)
                 on_progress("writing", done, len(plan.new))
                 batch = []
                 batch_rows = 0
 
-    def _record(self, snapshots: Sequence[TableSnapshot], all_starts: set[datetime]) -> None:
-        """Store in `table_captures` which capture of each table some snapshots have.
-
-        Args:
-            all_starts: the starts of all snapshots. A capture that has started one of them is only
-                carried over into the later ones.
-        """
+    def _record(self, snapshots: Sequence[TableSnapshot]) -> None:
+        """Store in `table_captures` which captures some snapshots have."""
         rows = [
-            {
-                c.SNAPSHOT_ID: snapshot.snapshot_id,
-                c.TABLE: table,
-                "captured_at": capture.time,
-                "is_carried": capture.time != snapshot.start and capture.time in all_starts,
-                "fingerprint": capture.fingerprint,
-                "digest": capture.digest,
-            }
+            record | {c.SNAPSHOT_ID: snapshot.snapshot_id}
             for snapshot in snapshots
-            for table, capture in snapshot.captures.items()
+            for record in snapshot.records
         ]
         if not rows:
             return
@@ -311,15 +363,23 @@ class StoredTables:
         commit_snapshots(self._lake, inspection, head_frame)
 
     def _write_times_and_log(self, batch: Sequence[_NewSnapshot], names: frozenset[str]) -> None:
-        """Date the snapshots' statuses, and log each of their queue managers as complete."""
+        """Store the times of the snapshots' facts, and what became of each queue manager."""
+        snapshots = [new.snapshot for new in batch]
+        times = [
+            snapshot.times.as_row(snapshot.snapshot_id)
+            for snapshot in snapshots
+            if snapshot.times.zones is not None or snapshot.times.statuses
+        ]
+        if times:
+            self._lake.create([CAPTURE_TIMES])
+            rows = self._lake.arrow_rows(CAPTURE_TIMES.name, times)
+            self._lake.replace(CAPTURE_TIMES.name, rows, c.SNAPSHOT_ID, names)
         # Only a snapshot with a log counts as a capture, which can serve the puts before it (S9).
-        log = []
-        for snapshot, tables in batch:
-            qmgrs = sorted(defined_qmgrs(tables.__getitem__))
-            _status_times(snapshot, qmgrs).write(self._lake, snapshot.snapshot_id)
-            for qmgr in qmgrs:
-                capture = QmgrCapture(qmgr, CaptureState.COMPLETE, snapshot.start)
-                log.append(asdict(capture) | {c.SNAPSHOT_ID: snapshot.snapshot_id})
+        log = [
+            asdict(capture) | {c.SNAPSHOT_ID: snapshot.snapshot_id}
+            for snapshot in snapshots
+            for capture in snapshot.log
+        ]
         self._lake.create([CAPTURE_LOG])
         self._lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, log), c.SNAPSHOT_ID, names)
 
@@ -347,27 +407,6 @@ class StoredTables:
         return Inspection(frames, counts, replaced={}, changed=changed, few=frozenset())
 
 
-def _latest_captures_by_time(
-    histories: Histories,
-) -> Iterator[tuple[datetime, dict[str, TableCapture]]]:
-    """Yield each time at which any table was captured, with every table's latest capture then.
-
-    It begins once each of the supplied DEFINING tables has had its first capture.
-    """
-    first_times = [min(histories[table]) for table in DEFINING if histories.get(table)]
-    if not first_times:
-        return
-    latest: dict[str, TableCapture] = {}
-    for time in sorted({time for history in histories.values() for time in history}):
-        latest |= {table: history[time] for table, history in histories.items() if time in history}
-        if time >= max(first_times):
-            yield time, dict(latest)
-
-
-def _fingerprints(snapshot: TableSnapshot) -> dict[str, str]:
-    return {table: capture.fingerprint for table, capture in snapshot.captures.items()}
-
-
 def _name_of(start: datetime) -> str:
     """Name a snapshot after its start, as in 2024-05-01T020000Z, with any fraction of a second."""
     return f"{start:%Y-%m-%dT%H%M%S.%f}".removesuffix(".000000") + "Z"
@@ -383,15 +422,22 @@ def _unused_name(name: str, taken: set[str]) -> str:
     return name
 
 
-def _status_times(snapshot: TableSnapshot, qmgrs: Sequence[str]) -> FactTimes:
-    """Return a snapshot's `times`, with the real time of a status that is older than the snapshot.
+def _status_times(state: State) -> dict[str, dict[str, int]]:
+    """Return the times of the statuses that are older than a state, as `FactTimes.statuses`.
 
-    Such a status was carried over from an earlier capture. If it counted as taken at the snapshot's
-    start, it would undo the channel events in between.
+    If such a status counted as taken at the state's start, it would undo the channel events in
+    between.
     """
-    times = [snapshot.captures[name].time for name in STATUS_TABLES if name in snapshot.captures]
-    if not times or max(times) == snapshot.start:
-        return snapshot.times
+    polls = [poll for poll in state.holding if poll.table in STATUS_TABLES]
+    polls.sort(key=lambda poll: poll.time)
+    if not polls:
+        return {}
+    # The newest poll also shows that a queue manager without rows had no status.
+    times = {capture.qmgr: polls[-1].time for capture in state.log}
+    times |= {qmgr: poll.time for poll in polls for qmgr in state.holding[poll]}
     # OTHER_CHANNELS stands for all channels of a queue manager.
-    taken_at = {OTHER_CHANNELS: to_epoch_micros(max(times))}
-    return replace(snapshot.times, statuses=dict.fromkeys(qmgrs, taken_at))
+    return {
+        qmgr: {OTHER_CHANNELS: to_epoch_micros(time)}
+        for qmgr, time in times.items()
+        if time < state.start
+    }

@@ -5,12 +5,13 @@ definitions (see `gaps`). A capture that is stored again becomes a new *revision
 (see `revisions`).
 """
 
+import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -48,6 +49,9 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CAPTURES, DEFINITIONS, INGEST_REJECTS, MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.time_options import TimeSpan
+
+_STATEMENT: Final = re.compile(r"[A-Z]\(|^(?i:DEF|DEFINE|ALT|ALTER|DELETE|SUSPEND|RESUME)\s")
+"""Tells the text of a rejected command or attribute from that of a stray line."""
 
 
 class StoredCapture(NamedTuple):
@@ -111,7 +115,7 @@ def ingest_capture(
         *parsed.notes,
         parsed.start.note,
         *ingest.replacement_notes(lake, stored.snapshot_id),
-        *_gap_notes(stored, parsed.captures, parsed.start.time, policy),
+        *gap_notes(parsed.captures, parsed.start.time, policy),
     )
     return replace(summary, snapshot_id=stored.snapshot_id, notes=notes, captures=stored.captures)
 
@@ -141,6 +145,7 @@ def _read_capture(
 
     # Find the queue managers that are missing, and read again with their last known definitions.
     search = _gap_search(revisions, content.tables, files, start.time, policy)
+    search = replace(search, rejected=_qmgrs_with_rejects(readings, content.rejects))
     captures = search.captures()
     # Fail only for the newest capture, which can be taken again. A past one keeps its gaps.
     if not options.has_later_capture:
@@ -154,6 +159,24 @@ def _read_capture(
     to_check = replace(content, rejects=rejects_of_files)
     ingest.require_usable(to_check, sources, earlier_id=None, strict=options.strict)
     return _ParsedCapture(content, start, captures, notes)
+
+
+def _qmgrs_with_rejects(readings: Sequence[FileReading], rejects: Sequence[Reject]) -> set[str]:
+    """Return the queue managers about which a statement was rejected.
+
+    A reject has only its file. If that describes several queue managers, and parsing it did not
+    show which is concerned, all of them are.
+    """
+    statements = {
+        reject
+        for reject in rejects
+        if _STATEMENT.search(reject.text) and reject.text not in DISPUTES
+    }
+    states = [state for reading in readings for state in reading.states if state.qmgr]
+    qmgrs = {state.qmgr for state in states if not statements.isdisjoint(state.rejects)}
+    unattributed = statements.difference(*(state.rejects for state in states))
+    files = {reject.file for reject in unattributed}
+    return qmgrs | {state.qmgr for state in states if state.source in files}
 
 
 def _start_of_repeat(
@@ -215,15 +238,13 @@ def _summarize(name: str, sources: Sources, content: SnapshotContent) -> ingest.
     )
 
 
-def _gap_notes(
-    stored: StoredCapture, captures: Sequence[QmgrCapture], start: datetime, policy: GapPolicy
-) -> list[str]:
+def gap_notes(captures: Sequence[QmgrCapture], start: datetime, policy: GapPolicy) -> list[str]:
     """Describe each incomplete capture, and each option that had no effect."""
     # A decision is reported only by the job whose options state it.
     decided_now = {*policy.accepted, *policy.retired}
     notes = [
         capture.describe(start)
-        for capture in stored.captures
+        for capture in incomplete_captures(captures)
         if capture.state != CaptureState.ACCEPTED or capture.qmgr in decided_now
     ]
     return [*notes, *_notes_on_idle_options(captures, policy)]

@@ -1,17 +1,18 @@
 """Read and write `capture_log`, which says where each queue manager's definitions came from."""
 
+import json
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import Final, Self
+from typing import Final, Self, cast
 
 from clwl_spark.pipeline.snapshots.capture_files import DefiningFile
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CAPTURE_LOG
+from clwl_spark.tables import CAPTURE_LOG, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp
 
@@ -29,6 +30,7 @@ class CaptureState(StrEnum):
     CUT = "CUT"
     OLD = "OLD"
     UNANSWERED = "UNANSWERED"
+    REJECTED = "REJECTED"
     RETIRED = "RETIRED"
     ACCEPTED = "ACCEPTED"
 
@@ -39,8 +41,13 @@ GAPS: Final = {
     CaptureState.CUT: "the dump of {qmgr} is cut short",
     CaptureState.OLD: "the dump of {qmgr} is older than the others",
     CaptureState.UNANSWERED: "{qmgr} did not answer",
+    CaptureState.REJECTED: "a statement about {qmgr} was rejected",
 }
 """The states that leave the definitions in doubt, with their descriptions."""
+_GAPS_OF_TABLES: Final = {
+    CaptureState.MISSING: "the export has no rows of {qmgr}",
+    CaptureState.CUT: "a table of the export has no rows of {qmgr}",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +90,11 @@ class QmgrCapture:
         return self.is_gap and self.captured_at is None
 
     @property
+    def is_from_tables(self) -> bool:
+        """Whether the definitions that fill a gap are from tables, and not from MQ's output."""
+        return bool(self.kept_from) and not self.file
+
+    @property
     def is_retired_by_user(self) -> bool:
         """Whether the user has decided that the snapshot should not define this queue manager."""
         return self.state == CaptureState.ACCEPTED and self.captured_at is None
@@ -100,7 +112,11 @@ class QmgrCapture:
         # A state that is not a gap is ACCEPTED here: the user has kept the queue manager, either
         # with its own files or with earlier definitions (`kept_from`).
         problem = GAPS.get(self.state, "{qmgr} has no new dump, and --retire does not name it")
+        if self.is_from_tables:
+            problem = _GAPS_OF_TABLES.get(self.state, problem)
         problem = problem.format(qmgr=self.qmgr)
+        if self.state == CaptureState.REJECTED and not self.kept_from:
+            return problem
         if not (self.is_gap or self.kept_from):
             return f"the files of {self.qmgr} are accepted as they are"
         if self.captured_at is None:
@@ -126,6 +142,20 @@ def read_log(source: TableSource, snapshot_id: str) -> dict[str, QmgrCapture]:
     """Return a snapshot's captures by queue manager. A plain ingest records none."""
     rows = source.in_memory(CAPTURE_LOG.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
     return {row[c.QMGR]: QmgrCapture.of(row) for row in rows}
+
+
+def capture_time(source: TableSource, snapshot_id: str, table: str, qmgr: str) -> datetime | None:
+    """Return when a snapshot's rows of a table and queue manager were captured, if it is known."""
+    rows = source.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    times = [
+        row["captured_at"]
+        for row in rows
+        if row[c.TABLE] == table and qmgr in json.loads(row["parts"])
+    ]
+    if times:
+        return cast("datetime", times[0])
+    capture = read_log(source, snapshot_id).get(qmgr)
+    return capture.captured_at if capture else None
 
 
 def write_log(lake: Lake, snapshot_id: str, captures: Iterable[QmgrCapture]) -> None:
