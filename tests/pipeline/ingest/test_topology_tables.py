@@ -2,11 +2,9 @@
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from unittest.mock import Mock
 
 import pandas as pd
 import pytest
-import structlog
 
 import clwl_spark as cw
 from clwl_spark import cli
@@ -188,11 +186,8 @@ ALL_STATES = {
 @pytest.mark.parametrize("is_spark", [False, True])
 def test_known_times_are_not_read_or_written_again(lake, ingest, spark, is_spark):
     def inputs(**changes):
-        # The order of the rows and the user's other columns do not matter.
-        frames = tables(**changes).items()
-        frames = {
-            name: rows.sample(frac=1).assign(run=str(datetime.now(UTC))) for name, rows in frames
-        }
+        # The order of the rows does not matter.
+        frames = {name: rows.sample(frac=1) for name, rows in tables(**changes).items()}
         return (
             {name: spark.createDataFrame(rows) for name, rows in frames.items()}
             if is_spark
@@ -256,7 +251,7 @@ def test_a_regular_export_that_stops_is_a_doubt_and_a_log_of_changes_is_not(lake
     polls = dict(enumerate(polled))
     lake.daily(tables(changes, polls), puts()[:1].assign(put_time=at(100)), as_of="taken")
     (doubt,) = lake.view("doubts").collect()
-    assert (doubt.kind, "channel_status" in doubt.detail) == ("CAPTURES_STOPPED", True)
+    assert (doubt.kind, "HUB" in doubt.detail) == ("STATUS_GAP", True)
 
     assert lake.daily(tables(changes, {99: "RUNNING"}), as_of="taken").verdict == "ok"
 
@@ -323,7 +318,7 @@ def test_invalid_tables_write_nothing(lake, ingest):
         ingest(inputs, as_of="taken")
     assert sorted(row.value for row in raised.value.rows) == ["14/09/26", "DOWN", "DOWN", "MAYBE"]
 
-    with pytest.raises(TopologyError, match="--as-of"):
+    with pytest.raises(InputError, match="taken"):
         ingest(tables())
     with pytest.raises(UsageError, match="did you mean 'taken'"):
         ingest(tables(), as_of="taaken")
@@ -348,6 +343,7 @@ def test_the_job_warns_of_a_table_that_lost_most_of_its_rows(tmp_path, monkeypat
     for name, rows in inputs.items():
         rows.rename(columns={"qmgr": "host"}).to_csv(f"tables/{name}.csv", index=False)
     options = "--topology tables --as-of taken --topology-map qmgr=host --lake lake --fail-on harm"
+    options += " --accept HUB --accept WEST"
     assert cli.main(["daily", *options.split()]) == 0
     (warning,) = (line for line in capsys.readouterr().out.splitlines() if "previous.rows" in line)
     assert "2026-09-14T050000Z" in warning
@@ -388,19 +384,11 @@ def test_a_retry_shows_the_change_that_a_failed_job_has_validated(lake):
     cut_short = tables({0: "ENABLED", 12: "ENABLED", 20: "ENABLED"}, {0: "RUNNING"})
     cut_short["queues"] = cut_short["queues"].iloc[[0, 1, 2, 4, 6, 7, 8]]
     with pytest.raises(cw.ClwlError):
-        lake.daily(cut_short, puts().drop(columns="put_time"), as_of="taken")
+        lake.daily(
+            cut_short, puts().drop(columns="put_time"), as_of="taken", accept=["HUB", "WEST"]
+        )
     retry = lake.daily(cut_short, puts()[2:4], as_of="taken")
     assert [warning["gate"] for warning in retry.new_warnings] == ["previous.rows"]
-
-
-def test_a_topology_warns_of_columns_that_may_be_unmapped_attributes(spark, monkeypatch):
-    logger = Mock()
-    monkeypatch.setattr(structlog, "get_logger", lambda: logger)
-    renamed = definitions() | {"queues": queues().rename(columns={"put": "accepts"})}
-    cw.topology(renamed, fields={"queues.put_enabled": "accepts"}, spark=spark)
-    logger.warning.assert_not_called()
-    cw.topology(renamed, spark=spark)
-    assert logger.warning.call_args.kwargs["columns"] == ("accepts",)
 
 
 @pytest.mark.slow

@@ -1,0 +1,248 @@
+"""Each queue manager's definitions and status cover from their own capture until their next."""
+
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from zoneinfo import ZoneInfo
+
+import pandas as pd
+import pytest
+
+import clwl_spark as cw
+from clwl_spark.commands.daily import DailyOptions
+from clwl_spark.job.topology import ingest_topology
+from clwl_spark.pipeline.coverage.reading import read_coverage
+from clwl_spark.snapshots.catalog import snapshot_catalog
+
+pytestmark = pytest.mark.full
+
+START = datetime(2026, 10, 12, tzinfo=UTC)
+NAMES = ("APP", "WEB", "H1", "H2")
+
+
+def at(hour):
+    return START + timedelta(hours=hour)
+
+
+def estate(names=NAMES, put=True):
+    hosts = [name for name in names if name.startswith("H")]
+    members = pd.DataFrame({"qmgr": names})
+    queues = pd.DataFrame({"qmgr": hosts, "queue": "ORDERS", "cluster": "SALES", "qtype": "QLOCAL"})
+    return {
+        "queue_managers": members,
+        "cluster_channels": members.assign(channel="TO." + members.qmgr, cluster="SALES"),
+        "queues": queues.assign(defbind="NOTFIXED", put_enabled=put),
+    }
+
+
+def exports(by_hour, seconds_apart=0):
+    """Join estates into histories. Each table is stamped some seconds before the previous one."""
+    return {
+        table: pd.concat(
+            tables[table].assign(at=at(hour - number * seconds_apart / 3600))
+            for hour, tables in by_hour.items()
+        )
+        for number, table in enumerate(estate())
+    }
+
+
+def polls(*rows):
+    """Return a history of status. A row is (hour, sender, status of its channels)."""
+    status = pd.DataFrame(rows, columns=["at", "qmgr", "status"])
+    status = status.assign(at=status["at"].map(at), chltype="CLUSSDR")
+    hosts = [status.assign(channel=f"TO.{host}", remote_qmgr=host) for host in ("H1", "H2")]
+    return {"channel_status": pd.concat(hosts)}
+
+
+def puts(hour, qmgr="APP"):
+    times = pd.date_range(at(hour), periods=10, freq="1min")
+    return pd.DataFrame({"qmgr": qmgr, "object_name": "ORDERS", "put_time": times})
+
+
+@pytest.fixture
+def lake(spark, tmp_path):
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as opened:
+        yield opened
+
+
+def ingest(lake, tables, **options):
+    def step(context, options):
+        settings = options.job_settings(context)
+        return ingest_topology(context, settings.captures, settings.tables).summary
+
+    return lake._run(step, DailyOptions(topology_table=tables, as_of="at", **options))
+
+
+def holes(lake):
+    """Return each hole as (kind, source, first hour, last hour)."""
+
+    def hour(time):
+        return time and round((time - START) / timedelta(hours=1))
+
+    periods = lake._run(lambda context, _: read_coverage(context), DailyOptions())
+    return [(x.kind, x.source, hour(x.since), hour(x.until)) for x in periods if x.hole]
+
+
+def last_rows(lake, table, column="qmgr"):
+    name = snapshot_catalog(lake.tables).refs[-1].snapshot_id
+    return set(lake.tables.in_memory(table, "snapshot_id", [name])[column].to_pylist())
+
+
+@pytest.mark.core
+def test_a_host_that_an_export_lacks_keeps_its_messages_waiting_until_it_is_retired(lake):
+    down = polls((0, "APP", "RETRYING"))
+    lake.daily(exports({0: estate(NAMES[:3])}) | down, puts(8), as_of="at")
+    tuesday = exports({24: estate(("APP", "WEB", "H2"))})
+    job = lake.daily(tuesday, puts(32), as_of="at")
+    assert job.verdict != "ok"
+    assert not lake.view("puts").where("has_arrived").count()
+    rows = lake.sql("SELECT kind, source, doubt FROM coverage WHERE NOT is_covered").collect()
+    assert [tuple(row) for row in rows] == [("definitions", "H1", "CAPTURE_GAP")]
+
+    ingest(lake, tuesday, retire=["H1"])
+    ingest(lake, exports({48: estate(("APP", "WEB", "H2"))}))
+    assert (holes(lake), last_rows(lake, "queues")) == ([], {"H2"})
+
+
+@pytest.mark.parametrize("entrance", ["history", "frames"])
+@pytest.mark.parametrize(
+    ("lost", "status", "is_hole"),
+    [
+        (["queues"], "RUNNING", False),
+        (["queues"], "RETRYING", True),
+        (["queue_managers"], "RUNNING", True),
+        (["queues", "cluster_channels"], "RUNNING", True),
+    ],
+)
+def test_a_host_that_only_some_tables_lack(lake, entrance, lost, status, is_hole):
+    later = estate() | {table: estate(NAMES[:3])[table] for table in lost}
+    if entrance == "history":
+        ingest(lake, exports({0: estate(), 24: later}) | polls((0, "APP", status)))
+    else:
+        rows = {"channel_status": polls((0, "APP", status))["channel_status"].drop(columns="at")}
+        lake.ingest_frames(estate() | rows, "monday", valid_from=at(0))
+        lake.ingest_frames(later | rows, "tuesday", valid_from=at(24))
+    assert holes(lake) == [("definitions", "H2", 24, None)] * is_hole
+    assert ("H2" in last_rows(lake, "queues")) == is_hole
+
+
+def test_queue_managers_can_be_exported_in_turn(lake):
+    def in_turn(day, names):
+        return {24 * day + turn / 2: estate([name]) for turn, name in enumerate(names)}
+
+    turns = in_turn(0, NAMES) | in_turn(1, NAMES[::-1]) | in_turn(2, NAMES)
+    ingest(lake, exports(turns))
+    assert holes(lake) == []
+    ingest(lake, exports(in_turn(3, NAMES[:3]) | in_turn(4, NAMES[:3])))
+    assert [hole[1] for hole in holes(lake)] == ["H2"]
+
+
+@pytest.mark.core
+def test_thirty_healthy_days_have_no_hole_and_a_repeat_writes_nothing(lake):
+    """They have weekends without polls, a clock change, staggered stamps and a new host."""
+    paris = ZoneInfo("Europe/Paris")
+    days = [datetime(2026, 10, 12, 6, tzinfo=paris) + timedelta(days=day) for day in range(30)]
+    hours = [(day - START) / timedelta(hours=1) for day in days if day.weekday() < 5]
+    by_hour = {hour: estate((*NAMES, "H3") if hour > 200 else NAMES) for hour in hours}
+    turns = [(hour + 0.1, "APP", "RUNNING") for hour in hours]
+    turns += [(hour + 0.1 + (-1) ** day / 60, "WEB", "RUNNING") for day, hour in enumerate(hours)]
+    tables = exports(by_hour, seconds_apart=5) | polls(*turns)
+    ingest(lake, tables)
+    assert holes(lake) == []
+    snapshots = (
+        lake.tables.in_memory("queues").group_by("snapshot_id").aggregate([("qmgr", "list")])
+    )
+    members = lake.tables.in_memory("queue_managers").to_pandas().groupby("snapshot_id").qmgr
+    for row in snapshots.to_pylist():
+        assert set(row["qmgr_list"]) <= set(members.get_group(row["snapshot_id"]))
+    ingest(lake, tables)
+    assert lake.tables.count("snapshots") == snapshots.num_rows
+
+
+def test_equal_polls_share_a_snapshot_and_a_change_has_its_own(lake):
+    rows = [
+        (minute / 60 + second / 3600, sender, "RUNNING")
+        for minute in range(180)
+        for second, sender in ((0, "APP"), (20, "WEB"))
+    ]
+    rows[140] = (rows[140][0], "APP", "RETRYING")
+    for _ in range(2):
+        ingest(lake, exports({0: estate()}) | polls(*rows))
+        starts = [
+            head.valid_from for head in snapshot_catalog(lake.tables).ordered if not head.base
+        ]
+        # Each sender's first poll, the outage and its end, and the end of each hour.
+        assert len(starts) == 2 + 2 + 3
+    assert holes(lake) == []
+
+
+@pytest.mark.core
+def test_a_sender_whose_rows_stop_is_a_doubt_only_where_it_sends(lake):
+    rows = [(hour, "WEB", "RUNNING") for hour in (0, 6, 12, 18, 24, 30)]
+    rows += [(hour, "APP", "RUNNING") for hour in (0, 6, 24, 30)]
+    tables = exports({0: estate()}) | polls(*rows)
+    assert lake.daily(tables, pd.concat([puts(8), puts(13, "WEB")]), as_of="at").verdict == "ok"
+    assert holes(lake) == [("status", "APP", 12, 24)]
+    assert lake.daily(records=puts(19)).verdict == "unknown"
+    assert [(row.kind, row.qmgr, row.size) for row in lake.view("doubts").collect()] == [
+        ("STATUS_GAP", "APP", 10)
+    ]
+
+
+def test_a_table_can_list_only_the_channels_in_trouble(spark, tmp_path):
+    settings = {"status_lists_only_trouble": True}
+    with cw.lake(tmp_path, spark=spark, create=True, settings=settings) as lake:
+        in_turn = polls((1, "APP", "RETRYING"), (1.02, "WEB", "RETRYING"))
+        ingest(lake, exports({0: estate()}) | in_turn)
+        assert last_rows(lake, "channel_status") == {"APP", "WEB"}
+        ingest(lake, polls((2, "WEB", "RETRYING"), (3, "WEB", "RETRYING")))
+        assert (last_rows(lake, "channel_status"), holes(lake)) == ({"WEB"}, [])
+
+
+@pytest.mark.core
+def test_a_queue_disabled_between_two_exports_is_a_doubt_despite_polls_in_between(lake):
+    status = polls(*((hour, "APP", "RUNNING") for hour in range(6, 36, 6)))
+    assert lake.daily(exports({6: estate()}) | status, puts(8), as_of="at").verdict == "ok"
+    job = lake.daily(exports({30: estate(put=False)}), as_of="at")
+    assert job.verdict == "unknown"
+    assert {row.kind for row in lake.view("doubts").collect()} == {"INCOMPLETE_CHANGE"}
+
+
+def test_the_export_in_force_at_the_horizon_can_be_corrected(lake):
+    lake.daily(exports({0: estate(), 72: estate()}), pd.concat([puts(8), puts(50)]), as_of="at")
+    lake.maintain(expire_before=at(48))
+    lake.daily(exports({0: estate(put=False), 72: estate()}), as_of="at")
+    assert lake.view("puts").where("is_harm").count() == len(puts(50))
+
+
+def write_dumps(folder, day, queue="MAXDEPTH(5000)", has_status=True):
+    folder = Path(folder, str(day))
+    folder.mkdir()
+    for name in ("APP", "H1"):
+        lines = [
+            f"* Script generated on {at(24 * day):%F}   at 06.00.00",
+            f"* Queue manager name: {name}",
+            f"DEFINE CHANNEL(TO.{name}) CHLTYPE(CLUSRCVR) CLUSTER(SALES)",
+            f"DEFINE QLOCAL(ORDERS) CLUSTER(SALES) {queue}" * (name == "H1"),
+        ]
+        (folder / f"{name}.mqsc").write_text("\n".join([*lines, "* Script ended", ""]))
+    if has_status:
+        (folder / "APP.txt").write_text(
+            "Starting MQSC for queue manager APP.\nAMQ8417I: Display Channel Status details.\n"
+            "   CHANNEL(TO.H1) CHLTYPE(CLUSSDR) RQMNAME(H1) STATUS(RUNNING)\n"
+        )
+    return folder
+
+
+def test_a_rejected_statement_and_a_lost_status_are_holes_of_dumps(lake, tmp_path):
+    lake.ingest(write_dumps(tmp_path, 0), time_zone="UTC")
+    lake.ingest(write_dumps(tmp_path, 1, "PUT(MAYBE)", has_status=False), time_zone="UTC")
+    assert last_rows(lake, "queues", "queue") == {"ORDERS"}
+    lake.ingest(write_dumps(tmp_path, 2), time_zone="UTC")
+    assert holes(lake) == [("definitions", "H1", 30, 54), ("status", "APP", 30, 54)]
+
+
+def test_dumps_that_come_only_after_a_change_are_never_overdue(lake, tmp_path):
+    for day in range(3):
+        dumps = write_dumps(tmp_path, day, f"MAXDEPTH({5000 + day})", has_status=False)
+        lake.ingest(dumps, time_zone="UTC")
+    assert lake.daily(records=puts(24 * 20)).verdict == "ok"
