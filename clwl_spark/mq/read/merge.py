@@ -173,7 +173,8 @@ def _settle_conflict(
         rejects.append(_status_reject(old, row, disputed))
     elif not is_receiver:
         rejects.append(_conflict_reject(old, row, column))
-    return min(old, row, key=_status_tier) if is_receiver else old
+    # An outage that only one of two undated files shows is a doubt, and must not count as harm.
+    return min(old, row, key=_status_tier) if is_receiver or disputed == "status" else old
 
 
 def _disputed_status(old: SourcedRow, new: SourcedRow) -> str:

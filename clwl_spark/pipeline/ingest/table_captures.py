@@ -46,6 +46,7 @@ from clwl_spark.snapshots.from_frames import in_snapshot
 from clwl_spark.snapshots.inspection import Inspection
 from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.reading import ON_DEMAND, as_table
+from clwl_spark.snapshots.table_values import complete_snapshot
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
