@@ -22,6 +22,7 @@ from clwl_spark.pipeline.account.missing_puts import check_volumes
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, find_doubts, read_account
 from clwl_spark.pipeline.account.tolerance import store_first_causes
+from clwl_spark.pipeline.account.unplaced import open_changes
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, DoubtCheck, Inputs, refresh
 from clwl_spark.pipeline.events.periods import snapshot_periods
@@ -219,4 +220,8 @@ def _unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:
     )
     since = from_epoch_micros(period.start)
     until = min(from_epoch_micros(period.end), inquiry.span.since)
+    # With a status in between, the previous definitions are older than the previous snapshot.
+    open_since = min((gap.since for gap in open_changes(inquiry)), default=since)
+    if open_since < min(since, inquiry.span.since):
+        return TimeSpan(open_since, inquiry.span.since)
     return TimeSpan(since, until) if since < until else None

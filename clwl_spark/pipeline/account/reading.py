@@ -13,7 +13,6 @@ from pyspark.errors import PySparkException
 
 from clwl_spark.errors import MissingLakeError
 from clwl_spark.pipeline.account import (
-    captures,
     first_capture,
     handles,
     holes,
@@ -23,6 +22,7 @@ from clwl_spark.pipeline.account import (
     records,
     rejections,
     stale,
+    status_gaps,
     timing,
     unfinished,
 )
@@ -66,8 +66,8 @@ LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.FEED_STOPPED: missing_puts.stopped_feed,
     DoubtKind.MISSING_PUTS: missing_puts.missing_puts,
     DoubtKind.QUARANTINED: unfinished.quarantined_snapshots,
-    DoubtKind.CAPTURE_GAP: captures.capture_gaps,
-    DoubtKind.CAPTURES_STOPPED: captures.stopped_captures,
+    DoubtKind.CAPTURE_GAP: partial(holes.needed_holes, kind=DoubtKind.CAPTURE_GAP),
+    DoubtKind.CAPTURES_STOPPED: partial(holes.needed_holes, kind=DoubtKind.CAPTURES_STOPPED),
     DoubtKind.INHERITED_FAULT: inherited.inherited_faults,
     DoubtKind.STALE: stale.stale_results,
     DoubtKind.NOT_ROUTED: unfinished.unrouted_messages,
@@ -75,6 +75,7 @@ LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
 """In a healthy lake these read only small tables, so each job runs them for all time."""
 
 PERIOD_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
+    DoubtKind.STATUS_GAP: status_gaps.needed_status_holes,
     DoubtKind.RECORDED_FAILURES: records.recorded_failures,
     DoubtKind.UNPROVEN_OUTAGE: timing.unproven_outages,
     DoubtKind.INCOMPLETE_CHANGE: timing.incomplete_changes,

@@ -9,6 +9,7 @@ datetime.
 """
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Any
 
 from clwl_spark.mq.vocabulary import STATUS_TIERS
@@ -24,6 +25,7 @@ from clwl_spark.pipeline.events.differences import CapturePair
 from clwl_spark.pipeline.events.gaps import Gap, GapKind, joined
 from clwl_spark.pipeline.events.outages import CAPTURE, OutageReader, is_down
 from clwl_spark.pipeline.events.periods import Events, Period
+from clwl_spark.pipeline.snapshots.capture_log import capture_time
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -77,7 +79,9 @@ class Evidence:
                 if not is_status_event(event) and not lacks_clusters(event)
             ]
             both_times = (FactTimes.read(lake, capture.snapshot_id), times)
-            alterations = Alterations(CapturePair(capture, following), start, end, both_times)
+            pair = CapturePair(capture, following)
+            last_seen = partial(capture_time, lake, capture.snapshot_id)
+            alterations = Alterations(pair, start, end, both_times, last_seen)
             changes, self._gaps = alterations.find(recorded)
             self._facts += changes
         # Some statuses of the next capture were taken before it starts.

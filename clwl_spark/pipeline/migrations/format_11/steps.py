@@ -16,6 +16,7 @@ from clwl_spark.pipeline.migrations.format_11 import (
     rejects,
     runs,
     snapshots,
+    table_parts,
     timelines,
     validations,
 )
@@ -31,6 +32,7 @@ def refresh_derived(upgrade: Upgrade) -> None:
 
 STEPS: Final = (
     old_tables.add_columns,
+    table_parts.add_parts,
     # Routing must be able to continue, so that a killed batch can be finished before rows change.
     checkpoint_state.copy_into_tables,
     runs.record_first_batch,
