@@ -119,7 +119,9 @@ def _show_traffic(
 
     yield from verdict_lines(load.dispositions.assessment)
     yield from (f"warning: {x}" for x in load.warnings)
-    yield from render_traffic(load.snapshot_id, load.messages, load.queue_managers, load.channels)
+    yield from render_traffic(
+        load.snapshot_id, load.messages, load.queue_managers, load.channels, load.routed
+    )
     yield from disposition_lines(load.dispositions)
 
 

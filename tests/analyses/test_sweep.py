@@ -12,9 +12,9 @@ from support.estates.small_worlds import sender as status_of
 from support.estates.small_worlds import tables as tables_of
 from support.random_cases.seed import CASES, SEED
 from support.random_cases.worlds import frame, merged_tables, random_cases
+from support.reference.route_shares import route_shares
 from support.reference.router import Reference
 
-from clwl_spark.analyses.shares.expected import route_shares
 from clwl_spark.analyses.sweep import FirstHopCosts
 from clwl_spark.errors import InputError
 from clwl_spark.mq.algorithm.resolution import REQUEST, REQUEST_TYPES, Request
