@@ -48,6 +48,7 @@ MAIN_VIEWS: Final = (
     "host_load",
     "channel_load",
     "doubts",
+    "coverage",
 )
 """The views that most analyses start from."""
 GUIDE_VIEWS: Final = (
@@ -63,6 +64,7 @@ GUIDE_VIEWS: Final = (
 """The further views that the guides query. The rest serve the built-in questions."""
 INTERNAL_TABLES: Final = frozenset(
     {
+        "_clwl_coverage",
         "_clwl_properties",
         "archive_files",
         "capture_times",

@@ -160,7 +160,7 @@ class DailyOptions(Options):
             )
         if not self.has_topology and (self.snapshot or self.observer or self.member):
             raise UsageError("--member, --snapshot and --observer need --topology")
-        if self.retire and not self.topology:
+        if self.retire and not self.has_topology:
             raise UsageError("--retire needs --topology")
         if not self.has_puts and (self.map or self.keep_columns or self.time_format):
             raise UsageError("--keep-columns, --map and --time-format need --records or --table")
