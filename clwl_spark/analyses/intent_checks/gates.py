@@ -43,7 +43,7 @@ from clwl_spark.time_options import TimeSpan
 _HOUR: Final = timedelta(hours=1)
 _LOOK_BACK: Final = timedelta(days=7)
 """How long before the period a change is looked for, if none in the period explains a failure."""
-_REMEDY: Final = "Undo the change, or correct the assertion if the intent has changed."
+_REMEDY: Final = "Undo the change that caused it, or correct the assertion."
 
 
 class AssertionGates:
@@ -183,27 +183,27 @@ class _Causes:
     def _row(self, run: Sequence[BadHour], cause: ChoiceChange | None) -> Row:
         zone = self._context.zone
         worst = max(run, key=lambda bad: bad.violation)
-        found = worst.found
-        if len(run) > 1:
-            found += f" in the worst of these hours, from {hour_text(worst.hour, zone)}"
+        when = f"In the worst hour, from {worst.hour.astimezone(zone):%H:%M}, " if run[1:] else ""
         why = f"Cause: {cause.sentence}" if cause else "No recent change of choice explains it."
         return {
             "since": hour_text(run[0].hour, zone),
             "until": hour_text(run[-1].hour + _HOUR, zone),
-            "detail": f"{worst.name} had {found}. {why}",
+            "detail": f"{when}{worst.name} had {worst.found}. {why}",
         }
 
 
 def _cause_among(changes: Sequence[ChoiceChange], bad: BadHour) -> ChoiceChange | None:
     """Return the change that explains a bad hour. `changes` has the largest first."""
+    end = bad.hour + _HOUR
     earlier = [
         change
         for change in changes
-        if change.at < bad.hour + _HOUR and any(matches(bad.queue, name) for name in change.queues)
+        if change.at < end and any(matches(bad.queue, name) for name in change.queues)
     ]
     if not bad.is_by_design:
-        # A host that has missed its turns catches up after the latest change, or after its end.
-        return max(earlier, key=lambda change: _last_time(change, bad.hour + _HOUR), default=None)
+        # A host that has missed its turns catches up once it is back in use.
+        ended = [each for each in earlier if each.is_recovery or _last_time(each, end) > each.at]
+        return max(ended, key=lambda change: _last_time(change, end), default=None)
     in_force = [
         change
         for change in earlier
