@@ -59,7 +59,7 @@ class Alterations:
         start: datetime,
         end: datetime,
         times: tuple[FactTimes, FactTimes],
-        last_seen: Callable[[str, str], datetime | None] = lambda _table, _qmgr: None,
+        last_seen: Callable[[str, str], datetime | None],
     ) -> None:
         self._last_seen = last_seen
         self._pair = pair
