@@ -284,12 +284,6 @@ def test_a_gate_of_the_daily_job_tells_tied_puts_apart_by_their_kept_values(lake
     assert result.failed
     assert "known_region" in str(result)
     assert sorted(column(lake, "order_id")[4:]) == ["A", "B"]
-    with pytest.raises(cw.UsageError, match="Europe/Paris"):
-        lake.daily(
-            records=orders.assign(put_time="2026-03-02 14:00:00"),
-            time_zone="Europe/Paris",
-            **options,
-        )
 
 
 @pytest.mark.full

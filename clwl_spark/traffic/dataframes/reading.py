@@ -71,11 +71,6 @@ class Batch:
         """Its fingerprint, for `loads`."""
         return self.file.part.content
 
-    @property
-    def times(self) -> RecordTimes | None:
-        """The first and last put time; None if it has no puts."""
-        return self.file.times
-
 
 def read_frame(lake: Lake, messages: Frame, options: FileOptions) -> Batch:
     """Convert and evaluate a DataFrame of messages. Nothing is written.
