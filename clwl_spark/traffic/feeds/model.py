@@ -18,7 +18,6 @@ class Delivery:
     Attributes:
         puts: with the columns of `messages`, and `line` if they have an order. They must be the
             same each time that they are read.
-        fills_put_seq: number the puts without a put_seq. Otherwise routing rejects them.
         closes: its rows for `closed_handles`, without load_id.
         kept_types: the kept columns that it adds to the lake, or widens.
         rejects: its invalid rows.
@@ -28,7 +27,6 @@ class Delivery:
 
     period: FeedPeriod
     puts: DataFrame
-    fills_put_seq: bool = True
     closes: Sequence[pa.Table | DataFrame] = ()
     kept: Sequence[KeptColumn] = ()
     kept_types: Mapping[str, str] = field(default_factory=dict)

@@ -28,11 +28,9 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.pipeline.account.loads import repeat_doubt
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.staleness import changing_messages, recorded_changes
-from clwl_spark.routing.intake.messages import with_requests
 from clwl_spark.rows import Row
 from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
 from clwl_spark.spark.frames import count_rows
@@ -179,7 +177,6 @@ def _find_change(
         _require_unexpired(stored.lake, period.label, survey.times.first)
     if difference and difference.removed:
         stored.require_same_days(difference)
-        _require_valid_replacements(delivery, difference)
     if difference and not delivery.may_have_fewer:
         loss = describe_loss(stored, delivery.puts, difference)
         if loss:
@@ -301,32 +298,6 @@ def _require_unexpired(lake: Lake, feed_label: str, first_put: datetime) -> None
             f"{feed_label} has puts from before {format_timestamp(horizon)}, where the lake's "
             "puts have expired, so nothing was loaded. Start the period at that time or later"
         )
-
-
-def _require_valid_replacements(delivery: Delivery, difference: Difference) -> None:
-    """Raise if a row that replaces stored puts is one that routing would reject.
-
-    A file's invalid rows have been rejected already, but a DataFrame's have not.
-    """
-    changed = difference.select(delivery.puts)
-    if delivery.fills_put_seq:
-        # The rows are not numbered yet, and must not be invalid for that reason.
-        changed = changed.withColumn(c.PUT_SEQ, F.lit(0).cast("bigint"))
-    # Without snapshots, each valid row gets the error NO_SNAPSHOT.
-    checked = with_requests(changed, refs=())
-    invalid = checked.where(F.col(c.ERROR) != RejectError.NO_SNAPSHOT.value)
-    errors = invalid.groupBy(c.ERROR).agg(F.count("*"), F.min(F.unix_micros(c.PUT_TIME))).collect()
-    if not errors:
-        return
-    period = delivery.period
-    error, _, time = min(errors)
-    count = sum(rows for _, rows, _ in errors)
-    raise NothingLoadedError(
-        f"{period.label} lacks {difference.removed:,} of the lake's puts for {period.text}, and "
-        f"has {count:,} invalid row(s) that may be those puts ({error} at "
-        f"{format_timestamp(from_epoch_micros(time))}), so nothing was changed. Correct or remove "
-        "the invalid rows"
-    )
 
 
 def _store_load(stored: StoredPeriod, survey: _Survey) -> Row | None:
@@ -488,7 +459,6 @@ def _add_puts(
         senders,
         delivery.period.load_id,
         keep_repeated=keep_repeated,
-        fills_put_seq=delivery.fills_put_seq,
         earlier_loads=stored.load_ids,
     )
     if REPEATED_PUTS.name in new.tables:

@@ -142,14 +142,13 @@ def shared_numbers(puts: DataFrame) -> list[tuple[str, int, int]]:
     return [(qmgr, lowest, count) for qmgr, lowest, count in rows]
 
 
-def prepare_new_puts(  # noqa: PLR0913
+def prepare_new_puts(
     lake: Lake,
     puts: DataFrame,
     senders: Sequence[SenderSurvey],
     load_id: str,
     *,
     keep_repeated: bool,
-    fills_put_seq: bool = True,
     earlier_loads: Sequence[str] = (),
 ) -> NewPuts:
     """Prepare a DataFrame's puts for writing: separate the repeats, and assign put_seq.
@@ -161,7 +160,6 @@ def prepare_new_puts(  # noqa: PLR0913
         senders: the result of `survey_senders` for them.
         load_id: '' if each row has its own already.
         keep_repeated: do not look for repeats.
-        fills_put_seq: number the puts without a put_seq. Otherwise routing rejects them.
         earlier_loads: the loads that supplied the earlier rows of the same table.
     """
     if load_id:
@@ -180,7 +178,7 @@ def prepare_new_puts(  # noqa: PLR0913
             puts = marked.where(~F.col(IS_REPEAT)).drop(IS_REPEAT, COPIES)
             senders = survey_senders(puts)
 
-    puts, new = _number_puts(lake, puts, senders, fills_put_seq=fills_put_seq)
+    puts, new = _number_puts(lake, puts, senders)
     count = sum(sender.rows for sender in senders)
     tables[MESSAGES.name] = CountedFrame(puts.select(*MESSAGES.names), count)
     return replace(new, tables=tables)
@@ -198,16 +196,14 @@ def _period_with_ids(senders: Sequence[SenderSurvey]) -> tuple[int, int] | None:
 
 
 def _number_puts(
-    lake: Lake, puts: DataFrame, senders: Sequence[SenderSurvey], *, fills_put_seq: bool
+    lake: Lake, puts: DataFrame, senders: Sequence[SenderSurvey]
 ) -> tuple[DataFrame, NewPuts]:
     """Give the puts their final put_seq, and return them with the counts to report.
 
-    Numbers that restart get a prefix (see `loaded.numbering`). Missing numbers are generated if
-    `fills_put_seq` is set.
+    Numbers that restart get a prefix (see `loaded.numbering`). Missing numbers are generated.
     """
-    needs_numbers = fills_put_seq and any(sender.numbered < sender.rows for sender in senders)
-    has_all_numbers = fills_put_seq and not needs_numbers
-    last_puts = _read_last_puts_of(lake, senders, has_all_numbers=has_all_numbers)
+    needs_numbers = any(sender.numbered < sender.rows for sender in senders)
+    last_puts = _read_last_puts_of(lake, senders, has_all_numbers=not needs_numbers)
     reusing = _reusing_senders(senders, last_puts)
 
     new = NewPuts(senders=senders)
