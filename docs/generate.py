@@ -266,7 +266,7 @@ Each command is a method of `OpenLake` with the same name, such as `lake.what_if
 | `snapshots --drop` | `lake.drop_snapshot` |
 | `state verify`, `repair`, `export`, `import` | `lake.verify_state`, `repair_state`, \
 `export_state`, `import_state` |
-| `what-if --sweep` | `lake.sweep` |
+| `what-if --sweep` | `lake.sweep`, and `lake.load_grid` to draw the loads |
 
 The signatures use these type aliases:
 

@@ -1,6 +1,7 @@
 """The peak hour of each host under each single failure, with the declared limits.
 
 A *gauge* is a column of the grid: a whole host, or the queues or the channel that a limit names.
+A whole host's load includes the messages that it forwards as a gateway.
 """
 
 from collections import defaultdict
@@ -20,7 +21,9 @@ from clwl_spark.analyses.assertions.model import (
 )
 from clwl_spark.analyses.intent import LoadLimit
 from clwl_spark.analyses.load.scenarios import (
+    ChannelFrom,
     Estimate,
+    Intake,
     Loaded,
     Loads,
     Peak,
@@ -107,6 +110,7 @@ class LoadGrid:
         usual: every gauge's peak without a failure.
         peaks: for each failure, the peaks that differ from `usual`.
         limits: the declared ones, by gauge.
+        idle_limits: the texts of those for which no message counts, in any failure.
     """
 
     snapshot_id: str
@@ -114,6 +118,7 @@ class LoadGrid:
     usual: Mapping[Gauge, Peak]
     peaks: Mapping[Outage, Mapping[Gauge, Peak]]
     limits: Mapping[Gauge, Sequence[LoadLimit]]
+    idle_limits: Sequence[str] = ()
 
     def cell(self, failure: Outage | None, gauge: Gauge) -> Cell:
         usual = self.usual[gauge]
@@ -208,7 +213,9 @@ def compute_grid(
         }
     # A standby has a gauge only since a failure has sent it messages.
     usual = {gauge: usual.get(gauge, _IDLE) for gauge in sorted(gauges.keys)}
-    return LoadGrid(paths.network.snapshot_id, factor, usual, peaks, gauges.limits)
+    used = {limit.text for of_gauge in gauges.limits.values() for limit in of_gauge}
+    idle = [limit.text for limit in limits if limit.text not in used]
+    return LoadGrid(paths.network.snapshot_id, factor, usual, peaks, gauges.limits, idle)
 
 
 class _Gauges:
@@ -222,19 +229,13 @@ class _Gauges:
 
     def peaks(self, loads: Loads, keys: Iterable[Loaded]) -> dict[Gauge, Peak]:
         """Return the peaks of the gauges that count some queues and channels."""
-        peaks = {}
-        for gauge in set().union(*map(self._of, keys)):
-            peak = loads.peak(self.keys[gauge])
-            if gauge == Gauge(gauge.host):
-                # The order of the puts moves messages between a host's queues, but not its total.
-                peak = peak._replace(estimates=peak.estimates - {Estimate.ORDER})
-            peaks[gauge] = peak
-        return peaks
+        gauges = set().union(*map(self._of, keys))
+        return {gauge: loads.peak(self.keys[gauge]) for gauge in gauges}
 
     def _of(self, key: Loaded) -> set[Gauge]:
         if key in self._gauges_of:
             return self._gauges_of[key]
-        gauges = {Gauge(key.host)} if isinstance(key, QueueOn) else set()
+        gauges = set() if isinstance(key, ChannelFrom) else {Gauge(key.host)}
         for limit in self._declared:
             if gauge := _limited_gauge(limit.fact, key):
                 gauges.add(gauge)
@@ -248,6 +249,8 @@ class _Gauges:
 
 def _limited_gauge(fact: LoadFact, key: Loaded) -> Gauge | None:
     """Return the gauge in which a limit counts a queue or channel; None if it does not."""
+    if isinstance(key, Intake):
+        return Gauge(key.host) if not fact.queue and fact.covers_queue("", key.host) else None
     if isinstance(key, QueueOn):
         return Gauge(key.host, fact.queue or "") if fact.covers_queue(key.queue, key.host) else None
     if fact.covers_channel(key.channel, key.sender, key.dest):

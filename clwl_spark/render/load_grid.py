@@ -22,6 +22,7 @@ from clwl_spark.pipeline.counts.dispositions import format_amount
 from clwl_spark.render.svg import Element, bold, document, element, measure, text_at, wrapped
 from clwl_spark.render.wording import counted
 from clwl_spark.rows import Row
+from clwl_spark.text.lists import join_names
 
 _USUAL_COLUMNS: Final = 12
 _MAX_COLUMNS: Final = 18
@@ -311,6 +312,8 @@ class _Drawing:
             text += f" The other {len(hidden):,} raise the load less, and overload no host."
         elif hidden:
             text += f" The other {len(hidden):,} raise no host's peak."
+        if grid.idle_limits:
+            text += f" No message counts for {join_names(grid.idle_limits)}."
         if len(grid.usual) > len(self.gauges):
             text += (
                 f" Showing {len(self.gauges)} of {len(grid.usual):,} columns, for the worst rows."

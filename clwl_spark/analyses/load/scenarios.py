@@ -61,7 +61,23 @@ class ChannelFrom:
     dest: str
 
 
-Loaded = QueueOn | ChannelFrom
+@dataclass(frozen=True, slots=True, order=True)
+class Intake:
+    """All that a queue manager gets over channels, and from its own applications for its queues."""
+
+    host: str
+
+
+Loaded = QueueOn | ChannelFrom | Intake
+
+
+class _OwnPuts(NamedTuple):
+    """The messages that applications make at a place, to which a channel can also bring some."""
+
+    put: Put
+
+
+_Node = Put | _OwnPuts | Loaded
 
 
 class Estimate(StrEnum):
@@ -87,10 +103,10 @@ class _Nodes:
     """Numbers the places, queues and channels. All cases share it, so a number never changes."""
 
     def __init__(self) -> None:
-        self.keys: list[Put | Loaded] = []
-        self.numbers: dict[Put | Loaded, int] = {}
+        self.keys: list[_Node] = []
+        self.numbers: dict[_Node, int] = {}
 
-    def number(self, key: Put | Loaded) -> int:
+    def number(self, key: _Node) -> int:
         number = self.numbers.setdefault(key, len(self.keys))
         if number == len(self.keys):
             self.keys.append(key)
@@ -126,20 +142,35 @@ class Loads:
         return self._loaded(self._circuit.is_altered)
 
     def peak(self, keys: Iterable[Loaded]) -> Peak:
-        """Return the first hour in which some queues or channels together get the most."""
+        """Return the first hour in which some queues, or some channels, together get the most.
+
+        For a whole queue manager, pass its queues and its `Intake`. The intake has what it forwards
+        as a gateway, and the queues have each subscriber's copy, so the greater counts.
+        """
         size = len(self._estimates)  # A later case can number more nodes.
-        numbers = [number for key in keys if (number := self._nodes.numbers.get(key, size)) < size]
-        total = self._circuit.messages[numbers].sum(axis=0).round(_DIGITS)
+        queues: list[int] = []
+        others: list[int] = []
+        for key in keys:
+            number = self._nodes.numbers.get(key, size)
+            if number < size:
+                (queues if isinstance(key, QueueOn) else others).append(number)
+        messages = self._circuit.messages
+        total = np.maximum(messages[queues].sum(axis=0), messages[others].sum(axis=0))
+        total = total.round(_DIGITS)
         busiest = int(total.argmax())
         if total[busiest] <= 0:
             return Peak(0.0, None)
-        bits = int(np.bitwise_or.reduce(self._estimates[numbers]))
+
+        bits = int(np.bitwise_or.reduce(self._estimates[queues + others]))
+        if others:
+            # The order of the puts moves messages between queues, but leaves a channel's total.
+            bits &= ~_BITS[Estimate.ORDER]
         estimates = frozenset(reason for reason, bit in _BITS.items() if bits & bit)
         return Peak(float(total[busiest]), self.hours[busiest], estimates)
 
     def _loaded(self, is_selected: NDArray[np.bool_]) -> list[Loaded]:
         keys = (self._nodes.keys[number] for number in np.flatnonzero(is_selected).tolist())
-        return [key for key in keys if not isinstance(key, Put)]
+        return [key for key in keys if isinstance(key, Loaded)]
 
 
 def loads_during(
@@ -192,7 +223,7 @@ def _place_of(step: Step, *, is_reached_by_channel: bool) -> _Place:
             carried.add(id(transfer.branch))
             link = crossing.link
             channel = ChannelFrom(link.channel or link.xmitq, link.qmgr, link.dest)
-            moves.append((key, channel, transfer.share))
+            moves += [(key, channel, transfer.share), (key, Intake(link.dest), transfer.share)]
         if transfer.to:
             moves.append((key, transfer.to, transfer.share))
         elif transfer.ending and transfer.ending.has_arrived:
@@ -253,7 +284,7 @@ class _Flows:
         return Loads(self._hours, self._nodes, self._circuit, self._circuit.spread(self._estimates))
 
     def _add(self, puts: Collection[Put], sign: int) -> None:
-        nodes = np.array([self._nodes.numbers[put] for put in puts], np.int64)
+        nodes = np.array([self._nodes.numbers[_OwnPuts(put)] for put in puts], np.int64)
         self._circuit.add(nodes, sign * np.array([self._puts[put] for put in puts]))
 
     def _follow(self, steps: Mapping[Put, Step]) -> None:
@@ -263,7 +294,12 @@ class _Flows:
         self._note((put for put in steps if self._places[put].is_bound), Estimate.BINDING)
 
     def _connect(self, puts: Iterable[Put]) -> None:
-        edges = {self._nodes.number(put): self._edges_of(put) for put in puts}
+        edges = {}
+        for put in puts:
+            onward = self._edges_of(put)
+            edges[self._nodes.number(put)] = onward
+            if put in self._puts:
+                edges[self._nodes.number(_OwnPuts(put))] = self._edges_of_own(put, onward)
         size = len(self._nodes.keys)
         self._estimates = np.pad(self._estimates, (0, size - len(self._estimates)))
         self._circuit.grow(size)
@@ -281,6 +317,14 @@ class _Flows:
                     shares[row] = sampled.get(key, 0.0) + rest * share
         targets = np.array([self._nodes.number(target) for _, target, _ in place.moves], np.int64)
         return Edges(np.full(len(targets), self._nodes.number(put)), targets, shares)
+
+    def _edges_of_own(self, put: Put, onward: Edges) -> Edges:
+        """Pass an application's puts to their place, and count those that stay as intake."""
+        targets = [target for _, target, _ in self._places[put].moves]
+        stays = [isinstance(target, QueueOn) and target.host == put.qmgr for target in targets]
+        shares = np.array([np.ones(len(self._hours)), onward.shares[stays].sum(axis=0)])
+        nodes = np.array([self._nodes.number(put), self._nodes.number(Intake(put.qmgr))])
+        return Edges(np.full(2, self._nodes.number(_OwnPuts(put))), nodes, shares)
 
     def _balance(self) -> list[Rotation]:
         """Give competing puts the shares that they have together. Return their rotations."""

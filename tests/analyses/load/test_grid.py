@@ -88,6 +88,13 @@ def test_the_drawing_names_the_overloads_of_queues_hosts_and_channels(lake, decl
     assert "L3 (133%), PAY on L2 (105%)" in text
 
 
+def test_a_gateways_load_is_what_it_gets_over_channels(lake, declare):
+    file = declare("load(queue manager GW) <= 150 per hour")
+    usual = lake.load_grid(assertions=file).cells.query("failure == '' and host == 'GW'")
+    assert usual[["peak", "headroom"]].to_numpy().tolist() == [[200, -50]]
+    assert lake.assert_(file).to_json()["failed"] == 1  # noqa: PT009
+
+
 def test_routed_messages_are_read_from_the_stored_counts(lake, monkeypatch):
     monkeypatch.setattr(traffic, "weighted_from_messages", None)
     assert lake.load_grid().cells.query("host == 'L2'")["peak"].max() == 200
