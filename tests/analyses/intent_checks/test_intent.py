@@ -15,6 +15,7 @@ from datetime import UTC, datetime, timedelta
 
 import pandas as pd
 import pytest
+from cli.readme_commands import ROOT, steps_of
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -260,6 +261,21 @@ def test_a_review_fails_if_a_change_overloads_a_host_or_does_so_more(
     assert lake.review(script=script, assertions=file).verdict == verdict
 
 
+def test_what_if_fails_on_a_broken_assertion_and_leaves_a_new_standby_alone(lake, tmp_path):
+    file = write_file(tmp_path, ["load(FEW.IN on FEW.LIVE1) <= 100 per hour"])
+    puts = {("FEW.APP", "FEW.IN"): 200}
+    assert lake.what_if("ENDMQM FEW.DR", assertions=file, puts=puts).verdict == "ok"
+    assert lake.what_if("ENDMQM FEW.LIVE2", assertions=file, puts=puts).verdict == "harm"
+    arguments = ["--lake", str(tmp_path / "lake"), "--assertions", str(file)]
+    arguments += ["--put", "FEW.APP:FEW.IN=300", "--sweep", "clusters"]
+    assert main(["what-if", *arguments]) == 1
+
+    file = write_file(tmp_path, ["standby(FEW.IN on FEW.APP)"])
+    new_host = "DEFINE QLOCAL(FEW.IN) CLUSTER(FEW) CLWLUSEQ(ANY) ON FEW.APP"
+    assert lake.what_if(new_host, puts=puts).to_json()["new_hosts"]
+    assert not lake.what_if(new_host, assertions=file, puts=puts).to_json()["new_hosts"]
+
+
 def test_a_load_without_any_traffic_cannot_be_evaluated_but_a_share_can(tmp_path):
     facts = ["load(FEW.DR) <= 9 per hour", "share(FEW.IN to FEW.LIVE1) = 50%"]
     file = write_file(tmp_path, [*facts, "standby(GATE.IN on GATE.DR)"])
@@ -271,6 +287,29 @@ def test_a_load_without_any_traffic_cannot_be_evaluated_but_a_share_can(tmp_path
             lake.validate(observed=True, gates=file)
     assert [result["verdict"] for result in now] == ["ERROR", "PASSED", "PASSED"]
     assert faulty[2]["verdict"] == "FAILED"
+
+
+@pytest.mark.spark
+def test_the_guides_job_runs_in_a_spark_catalog(spark, tmp_path, monkeypatch):
+    file, job, *others = steps_of((ROOT / "docs/how-to/balance.md").read_text(encoding="utf-8"))
+    peaks = next(step for step in others if step.kind == "python")
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / file.path).write_text(file.what)
+    spark.sql(f"CREATE SCHEMA balance LOCATION '{tmp_path}/schema'")
+    opening = 'cw.lake(catalog="spark_catalog.balance", spark=spark'
+    names = {"spark": spark}
+    exec(job.what.replace('cw.lake("build/pay-lake"', opening), names)  # noqa: S102
+    with names["lake"] as lake:
+        gates = names["night"].to_json()["validate_outcomes"]["results"]
+        failed = {gate["gate"]: gate["rows"] for gate in gates if gate["verdict"] != "PASSED"}
+        assert [name.partition("(")[0] for name in failed] == ["share", "standby"]
+        for (row,) in failed.values():
+            assert (row["since"], row["until"]) == ("2026-03-27 09:00 UTC", "2026-03-27 12:00 UTC")
+            assert "CLWLRANK(1)" in row["detail"]
+        exec(peaks.what, names)  # noqa: S102
+        assert dict(lake.sql(names["peaks"]).collect()) == {"DR1": 240, "LDN1": 120, "LDN2": 120}
+        assert not lake.assert_(file.path).failed
+        assert lake.sweep("queue-managers", traffic_times=2).attrs["verdict"] == "harm"
 
 
 @pytest.mark.slow
