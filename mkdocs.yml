@@ -56,6 +56,7 @@ nav:
       - Act on the nightly verdict: how-to/verdicts.md
       - Query from Python and SQL: how-to/python-and-sql.md
       - Add quality gates: how-to/validate.md
+      - Check the balance and the load: how-to/balance.md
       - Deploy: how-to/deploy.md
       - How MQ chooses: concepts/how-mq-chooses.md
       - Gateways: concepts/gateways.md
