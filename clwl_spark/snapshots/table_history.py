@@ -91,7 +91,7 @@ class TableHistory:
             try:
                 times[column] = self._time(column, spelling, times.get(AS_OF))
             except ValueError as error:
-                value = spelling and str(spelling)
+                value = str(spelling or "")
                 place = f"{AS_OF}={group.spellings[0] or ''}; {group.rows:,} such row(s)"
                 fault = InvalidRow(self._table.table.name, column, value, place, str(error))
                 self.invalid.append(fault)
@@ -264,8 +264,8 @@ def _group_by_time(table: UserTable) -> Iterator[_Group]:
     else:
         hashes = pa.array(_row_hashes(texts.select(content)))
         hashed = texts.select(times).append_column("hash", hashes)
-        totals = [("hash", "count"), ("hash", "sum")]
-        groups = hashed.group_by(times, use_threads=False).aggregate(totals)
+        sums = [("hash", "count"), ("hash", "sum")]
+        groups = hashed.group_by(times, use_threads=False).aggregate(sums)
         groups = groups.rename_columns({"hash_count": "rows", "hash_sum": "hashes"})
     for row in groups.to_pylist():
         yield _Group(tuple(map(row.get, times)), row["rows"], int(row["hashes"]))
