@@ -7,6 +7,7 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.coverage.definitions import definition_periods
 from clwl_spark.pipeline.coverage.feeds import feed_periods
 from clwl_spark.pipeline.coverage.periods import SourcePeriod, join_periods
+from clwl_spark.pipeline.coverage.repeated_hours import repeated_hour_holes
 from clwl_spark.pipeline.coverage.status import status_periods
 
 Deriver = Callable[[Context], Iterable[SourcePeriod]]
@@ -16,6 +17,7 @@ DERIVERS: Final[tuple[Deriver, ...]] = (
     feed_periods,
     definition_periods,
     status_periods,
+    repeated_hour_holes,
 )
 
 
