@@ -207,9 +207,13 @@ def loads_during(loads: Iterable[Row], times: RecordTimes | None) -> Iterator[Ro
     """Yield the rows of `loads` that may have supplied messages within some times."""
     for load in loads:
         covered = RecordTimes.of(load)
-        is_apart = covered and times and not covered.overlaps(times)
+        is_apart = covered and times and not _share_a_second(covered, times)
         if load[c.TABLE] == MESSAGES.name and load[ROWS] and not is_apart:
             yield load
+
+
+def _share_a_second(times: RecordTimes, other: RecordTimes) -> bool:
+    return max(times.first, other.first).replace(microsecond=0) <= min(times.last, other.last)
 
 
 def read_puts(lake: Lake, load_ids: Iterable[str], times: RecordTimes) -> DataFrame:
@@ -228,6 +232,12 @@ class _Stretch(NamedTuple):
     puts: int
     has_ids: bool
 
+    @property
+    def latest(self) -> int:
+        """The latest time that its last put can have had. Many logs have only whole seconds."""
+        has_fractions = self.first % SECOND or self.last % SECOND
+        return self.last if has_fractions else self.last + SECOND - 1
+
 
 def puts_in_covered_time(puts: DataFrame, stored: DataFrame) -> Iterator[SharedPuts]:
     """Yield the new puts in a time that a stored load covers, unless both sides have IDs."""
@@ -240,8 +250,8 @@ def puts_in_covered_time(puts: DataFrame, stored: DataFrame) -> Iterator[SharedP
                 other.has_ids for other in earlier if other.load_id == old.load_id
             )
             first = max(new.first, old.first)
-            last = min(new.last, old.last)
-            if first <= last and not are_ids_enough:
+            if first <= min(new.latest, old.latest) and not are_ids_enough:
+                last = max(first, min(new.last, old.last))
                 count = min(new.puts, old.puts)
                 yield SharedPuts(new.load_id, old.load_id, qmgr, count, first, last)
 

@@ -164,6 +164,7 @@ def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOp
         may_have_fewer=options.replace,
         kept_types=check_kept_columns(lake, usable, options),
         rejects=[reject for file in usable for reject in file.rejects],
+        doubts=[doubt for file in usable for doubt in file.doubts],
     )
 
 

@@ -39,6 +39,7 @@ def load_feed_frame(
         period,
         puts,
         rejects=file.rejects,
+        doubts=file.doubts,
         closes=[] if batch.closes is None else [batch.closes],
         kept=kept,
         may_have_fewer=options.replace,

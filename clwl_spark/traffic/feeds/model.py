@@ -8,6 +8,7 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.traffic.kept.columns import KeptColumn
 from clwl_spark.traffic.loaded.feed_period import FeedPeriod
+from clwl_spark.traffic.model import Overlap
 from clwl_spark.traffic.tabular.file_table import LoadReject
 
 
@@ -21,6 +22,7 @@ class Delivery:
         closes: its rows for `closed_handles`, without load_id.
         kept_types: the kept columns that it adds to the lake, or widens.
         rejects: its invalid rows.
+        doubts: its puts whose local time occurs twice.
         empty_folders: folders without files, which may be misspelled.
         may_have_fewer: the user states that it is right even if it lacks puts that the lake has.
     """
@@ -31,5 +33,6 @@ class Delivery:
     kept: Sequence[KeptColumn] = ()
     kept_types: Mapping[str, str] = field(default_factory=dict)
     rejects: Sequence[LoadReject] = ()
+    doubts: Sequence[Overlap] = ()
     empty_folders: Sequence[str] = ()
     may_have_fewer: bool = False
