@@ -268,7 +268,7 @@ def _conversion(sample: pa.Table, mapping: FieldMapping, options: ReadOptions) -
 
 def _require_zone(sample: pa.Table, mapping: FieldMapping, options: ReadOptions) -> None:
     """Raise if the times can be read only with a zone, and none is known."""
-    times = {column: mapping[column] for column in (c.PUT_TIME, PUT_DATE) if column in mapping}
+    times = {column: field for column, field in mapping.items() if column in (c.PUT_TIME, PUT_DATE)}
     kind = sample.schema.field(times[c.PUT_TIME]).type
     rows = sample[:_SAMPLE_ROWS]
     if pa.types.is_timestamp(kind) or pa.types.is_date(kind):
