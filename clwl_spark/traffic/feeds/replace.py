@@ -47,6 +47,7 @@ from clwl_spark.traffic.compare.unclear_puts import describe_doubled_ids
 from clwl_spark.traffic.feeds.losses import describe_loss
 from clwl_spark.traffic.feeds.model import Delivery
 from clwl_spark.traffic.feeds.problems import (
+    ambiguous_times,
     empty_times,
     interruption,
     overlap_problems,
@@ -357,9 +358,13 @@ def _store_problems(
     With `keep_repeated`, the user confirms that all puts are real, so the doubts about repeats are
     only removed.
     """
-    problems = [*store_rejects(stored.lake, delivery), *empty_times(delivery, survey.times)]
+    problems = [
+        *store_rejects(stored.lake, delivery),
+        *empty_times(delivery, survey.times),
+        *ambiguous_times(delivery),
+    ]
     # The period's stored problems of these kinds are replaced by `problems`.
-    kinds = [LoadProblem.INVALID, LoadProblem.EMPTY]
+    kinds = [LoadProblem.INVALID, LoadProblem.EMPTY, LoadProblem.AMBIGUOUS]
     overlaps: list[Row] = []
     has_changed = change.added or change.removed
     # Doubts about repeats are renewed only if the puts have changed. Delivering the same rows again

@@ -53,6 +53,7 @@ def holes(lake, quiet_days=()):
     return sorted((period.since.day, period.until.day) for period in periods if period.hole)
 
 
+@pytest.mark.slow
 def test_a_missed_night_fails_the_later_ones_but_not_a_backfill(lake):
     days = [1, 5, 6, 3, 1, 4, 7, 2, 8]
     verdicts = [night(lake, day).verdict for day in days]

@@ -393,3 +393,11 @@ def test_two_exports_with_the_same_ids_but_other_times_are_refused(opened, tmp_p
     files = [write_csv(tmp_path / "wrong.csv", wrong), write_csv(tmp_path / "right.csv", right)]
     with pytest.raises(InputError, match="two different times"):
         opened.load(*files, **options)
+
+
+def test_a_repeated_local_hour_is_a_problem_until_its_offset_is_delivered(opened, deliver):
+    options = {"period": "2026-10-25", "time_zone": "Europe/Paris"}
+    deliver([put("O1", 0) | {"put_time": "2026-10-25 02:30:00"}], **options)
+    assert problems(opened) == [("AMBIGUOUS", 1)]
+    deliver([put("O1", 0) | {"put_time": "2026-10-25T02:30:00+02:00"}], **options)
+    assert problems(opened) == []
