@@ -7,6 +7,7 @@ changes, each verdict stores how many messages had each `Problem`. A later job c
 the lake, so it also finds what a killed job or another command has changed.
 """
 
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime
@@ -187,14 +188,20 @@ def _count(lake: Lake, changes: Changes, is_own: Column) -> dict[Problem, _Count
 def _solved(
     lake: Lake, changes: Changes, problems: Mapping[Problem, int], feed: FeedPeriod | None
 ) -> list[Problem]:
-    """Return the problems that fewer messages have now, other than those of the job's delivery."""
-    first_day = _first_day(lake, changes)
+    """Return the days and deliveries of which more messages simply arrive than were reported.
+
+    Each is a `Problem` with a blank result. The job's own delivery is left out.
+    """
+    decrease: Counter[Problem] = Counter()
+    for problem, messages in changes.known_problems.items():
+        decrease[problem._replace(result="")] += messages
+    for problem, messages in problems.items():
+        decrease[problem._replace(result="")] -= messages
+    counted = TimeRanges.during(TimeSpan(_first_day(lake, changes)))
     return [
-        problem
-        for problem, reported in changes.known_problems.items()
-        if problems.get(problem, 0) < reported
-        and not (feed and problem.delivery == feed.load_id)
-        and _times_of(lake, problem) & TimeRanges.during(TimeSpan(first_day))
+        day
+        for day in +decrease
+        if _times_of(lake, day) & counted and not (feed and day.delivery == feed.load_id)
     ]
 
 
@@ -237,7 +244,7 @@ def _other_puts(
     others = _puts(lake, is_own).where(~F.col(_IS_OWN))
     if not (worse or better):
         return others.select(*PERIOD_COLUMNS)
-    wanted = [*worse, *{problem._replace(result="") for problem in better}]
+    wanted = [*worse, *better]
     schema = ", ".join(f"{name} string" for name in _PROBLEM)
     changed = frame_from_rows(lake.spark, [tuple(problem) for problem in wanted], schema)
     results = others.join(_results(lake), list(PERIOD_COLUMNS), "left").fillna("", [_RESULT])

@@ -98,15 +98,18 @@ def test_a_failed_job_alerts_once_with_the_same_keys_whatever_failed(job):
     hook = f"--on-failure={sys.executable} notify.py"
     write_day(2, "GOOD")
     assert job(*BOTH, hook)[0] == 0
-    write_day(3, "TYPO", is_broken=True)
+    write_day(3, "TYPO")
+    assert job(*BOTH, hook)[0] == 1
+    write_day(4, "TYPO", is_broken=True)
     assert job(*BOTH, hook)[0] == 1
     assert job(hook, write_gate("SELECT missing FROM queues"), "--topology=nowhere")[0] == 2
 
     lines = Path("notified").read_text().splitlines()
-    quarantined, stopped = map(json.loads, lines)
-    assert quarantined.keys() == stopped.keys()
+    harmed, quarantined, stopped = map(json.loads, lines)
+    assert harmed.keys() == quarantined.keys() == stopped.keys()
     assert [gate["gate"] for gate in quarantined["failed_gates"]] == ["channel-of-two"]
-    assert (quarantined["verdict"], quarantined["failures"][0]["names"]) == ("harm", ["TYPO"])
+    assert (quarantined["verdict"], quarantined["failures"]) == ("unknown", [])
+    assert (harmed["verdict"], harmed["failures"][0]["names"]) == ("harm", ["TYPO"])
     assert (stopped["verdict"], "nowhere" in stopped["error"]) == ("unknown", True)
     assert max(map(len, lines)) < 5_000
 

@@ -83,19 +83,26 @@ def test_a_late_file_is_still_put_in_order_after_missing_hops_were_added(spark, 
         assert [x.put_seq for x in lake.table("hops").orderBy("put_time").collect()] == [1, 2]
 
 
-def start_of_bucket(time):
-    return time.replace(minute=time.minute // 10 * 10, second=0, microsecond=0)
-
-
 def reported_puts(week, day, loaded, new):
-    """Return the puts of a job's verdict. It goes back to late puts and to waits that ended."""
+    """Return the puts of a job's verdict: all from its first new one on, and the changed ones.
+
+    A change is found by counting the puts of a day that are late or end alike.
+    """
+
+    def kind(put):
+        return put.time.date(), put.end.disposition, put.end.reason, bool(put.released)
+
     today = week.days[day].date
     yesterday = today - timedelta(days=1)
-    starts = [put.time for put in new]
-    released = [put for put in loaded if put.known_at(yesterday) != put.known_at(today)]
-    starts += [start_of_bucket(put.time) for put in released]
-    since = min(starts)
-    return [put.known_at(today) for put in loaded if put.time >= since]
+    since = min(put.time for put in new)
+    earlier = [put for put in loaded if put.time < since]
+    changed = {
+        kind(put.known_at(today))
+        for put in earlier
+        if put.known_at(yesterday) != put.known_at(today)
+    }
+    puts = [put.known_at(today) for put in loaded]
+    return [put for put in puts if put.time >= since or kind(put) in changed]
 
 
 def run_week(folder, capsys):

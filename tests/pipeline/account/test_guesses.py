@@ -32,7 +32,8 @@ def test_a_failure_in_the_repeated_hour_is_unknown_unless_it_fails_in_both(lake)
         queue = {"qmgr": "A", "queue": "Q", "qtype": "QLOCAL", "cluster": "", "put": put}
         queues = pd.DataFrame([queue, queue | {"queue": "OFF", "put": "DISABLED"}])
         start = datetime(2026, 10, 25, hour, tzinfo=UTC)
-        lake.ingest_frames({"queues": queues}, f"at{hour}", valid_from=start)
+        tables = {"queue_managers": pd.DataFrame({"qmgr": ["A"]}), "queues": queues}
+        lake.ingest_frames(tables, f"at{hour}", valid_from=start)
 
     def verdict(*names):
         rows = "".join(f"A,2026-10-25 02:30:00,{name}\n" for name in names)

@@ -106,7 +106,7 @@ def test_the_next_job_reports_the_failures_of_a_job_that_gave_no_verdict(lake, m
 
 def test_messages_that_arrive_late_do_not_bring_back_their_days_failures(lake):
     stop = write_channel_event(at(0, 18), is_running=False)
-    waiting = write_puts(0, 19, count=4)
-    assert deliver(lake, 0, waiting, write_puts(0, queue="TYPO"), stop).verdict == "harm"
+    monday = write_puts(0), write_puts(0, 10, queue="TYPO"), write_puts(0, 19, count=4)
+    assert deliver(lake, 0, *monday, stop).verdict == "harm"
     job = deliver(lake, 1, write_puts(1), write_channel_event(at(1, 2), is_running=True))
     assert (result(job), job.progress["arrived_late"]) == (("ok", 24, 0), 4)
