@@ -4,8 +4,9 @@ import shutil
 from xml.etree import ElementTree as ET
 
 import pytest
-from analyses.load.estates import puts_of, tables_of
+from analyses.load.estates import puts_of, route, tables_of
 from support.output.reports import saved_documents
+from support.platforms.spark_jobs import temporary_schema
 
 import clwl_spark as cw
 from clwl_spark.analyses import weighted_puts
@@ -141,3 +142,21 @@ def test_a_jobs_report_has_the_grid_only_if_a_limit_assumes_a_failure(spark, tmp
         gates = declare("load(Q on A) <= 50 per hour when any queue manager down")
         fresh.daily(tables, puts_of({("APP", "Q", 1): 10}), gates=gates, **job)
         assert has_grid()
+
+
+@pytest.mark.slow
+@pytest.mark.spark
+def test_a_catalog_has_the_load_and_its_sweep(spark, tmp_path, declare):
+    channels = [(name, "K", {}) for name in ("APP", "A", "B")] + [("DR", "K", {"clwlprty": 0})]
+    tables = tables_of(channels, [(host, "Q", "K", {}) for host in ("A", "B", "DR")])
+    with (
+        temporary_schema(spark, "load_grid", tmp_path / "schema") as schema,
+        cw.lake(catalog=schema, spark=spark, create=True) as stored,
+    ):
+        puts = puts_of({("APP", "Q", 0): 10, ("APP", "Q", 1): 40})
+        route(stored, tables, puts, "Europe/Berlin")
+        stored.create_views()
+        next_day = spark.table(f"{schema}.host_load").where("put_date = '2026-12-09'")
+        assert dict(next_day.select("host", "messages").collect()) == {"A": 20, "B": 20, "DR": 0}
+        cases = stored.sweep(assertions=declare("load(Q on B) <= 30 per hour"))
+    assert cases.query("verdict == 'harm'")["name"].tolist() == ["K.A"]
