@@ -614,7 +614,7 @@ def run_sweep(
         sweep.add(puts[start : start + _PUTS_AT_ONCE])
     sweep.finish()
     progress("flows", len(puts), len(puts))
-    grid = traffic and compute_grid(paths, traffic, kinds, limits, factor)
+    grid = compute_grid(paths, traffic, kinds, limits, factor) if traffic else None
     return sweep.result(grid, has_limits=bool(limits))
 
 

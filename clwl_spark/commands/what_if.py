@@ -268,7 +268,7 @@ def chart_loads(context: Context, options: WhatIfOptions) -> GridChart:
     from clwl_spark.render.load_grid import GridChart
 
     paths, traffic, kinds, limits = _sweep_inputs(context, options)
-    grid = traffic and compute_grid(paths, traffic, kinds, limits, options.traffic_times)
+    grid = compute_grid(paths, traffic, kinds, limits, options.traffic_times) if traffic else None
     return GridChart(grid, context.zone)
 
 

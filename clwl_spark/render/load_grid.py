@@ -72,7 +72,7 @@ def report_grid(context: Context, *, is_asked_for: bool) -> GridChart:
         return GridChart(None, context.zone)
     paths = Paths(open_network(context.lake, context.snapshot()), context.rule_set())
     traffic = hourly_puts(context.lake, paths)
-    grid = traffic and compute_grid(paths, traffic, [OutageKind.QMGR], limits)
+    grid = compute_grid(paths, traffic, [OutageKind.QMGR], limits) if traffic else None
     return GridChart(grid, context.zone)
 
 

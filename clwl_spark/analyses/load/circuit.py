@@ -31,7 +31,7 @@ class Edges(NamedTuple):
     def leaving(self, is_selected: NDArray[np.bool_]) -> "Edges":
         """Return the edges from the selected nodes."""
         kept = np.flatnonzero(is_selected[self.sources])
-        return Edges(*(column[kept] for column in self))
+        return Edges(self.sources[kept], self.targets[kept], self.shares[kept])
 
 
 class Circuit:

@@ -125,7 +125,7 @@ class Loads:
     @cached_property
     def messages(self) -> dict[Loaded, ByHour]:
         by_node = self._circuit.messages.round(_DIGITS)
-        used = self._loaded(by_node.any(axis=1))
+        used = self._loaded(np.count_nonzero(by_node, axis=1) > 0)
         return {key: by_node[self._nodes.numbers[key]] for key in used}
 
     @cached_property
