@@ -31,9 +31,11 @@ def test_questions_are_listed(capsys):
     (one,) = [x for x in listed if x["name"] == "deciding-rules"]
     assert {"ladder", "plan_traffic", "rule_funnel"} <= {*one["views"]}
     assert one["tables"] == [
+        "held_paths",
         "hop_endings",
         "hops",
         "outcomes",
+        "paths",
         "route_candidates",
         "route_plans",
         "runs",
@@ -65,8 +67,8 @@ def test_the_script_for_a_bucket_needs_no_access_to_it(capsys, monkeypatch):
     assert clwl_ask("--sql", "--lake", "s3://b/lake") == 0
     shown = capsys.readouterr().out
     assert "--keep-columns" in shown.partition("CREATE")[0]
-    assert shown.count("delta_scan('s3://b/lake/") == 22
-    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 22 + len(all_views())
+    assert shown.count("delta_scan('s3://b/lake/") == 24
+    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 24 + len(all_views())
 
 
 @pytest.mark.parametrize(
