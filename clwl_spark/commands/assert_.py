@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.exit_codes import BAD_INPUT
-from clwl_spark.commands.base.options import REQUIRED, Options, TextParts, flag
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import LakeOrFiles, execute
 from clwl_spark.commands.base.stated_puts import put_volumes, stated_puts
 from clwl_spark.errors import UsageError
@@ -50,6 +50,13 @@ class AssertOptions(Options):
             )
         put_volumes(self.puts)
         object.__setattr__(self, "assertions", load_assertions(self.paths))
+
+    def table_access(self) -> TableAccess:
+        """Return the MQ configuration, and `messages` if an assertion needs the lake's traffic."""
+        from clwl_spark.analyses.assertions.model import is_about_traffic
+
+        needs_traffic = any(is_about_traffic(each.statement.fact) for each in self.assertions)
+        return replace(super().table_access(), scans_messages=needs_traffic and not self.puts)
 
 
 @dataclass(frozen=True, slots=True)

@@ -48,6 +48,7 @@ from clwl_spark.analyses.assertions.model import (
     SeparateFact,
     ShareFact,
     SnapshotNames,
+    StandbyFact,
     Statement,
     WholePath,
     XmitqLine,
@@ -249,8 +250,8 @@ def violation_size(measured: Measurement, required: Requirement) -> float:
 
 def _difference_from_target(value: float, required: Requirement) -> float:
     """Return a value minus an assertion's target, or 0 if that is only rounding error."""
-    nearest = min(max(value, required.target), required.up_to or required.target)
-    excess = value - float(nearest)
+    nearest = min(max(value, float(required.target)), float(required.up_to or required.target))
+    excess = value - nearest
     return 0.0 if abs(excess) <= SHARE_TOLERANCE else excess
 
 
@@ -282,7 +283,7 @@ def measure_fact(fact: Fact, answer: Answer, other: Answer | None = None) -> Mea
             else _measure_destinations(answer)
         )
     if answer.way is None:
-        raise UnansweredError(f"the full path of {fact.request}")
+        raise UnansweredError(f"the full path of {put_clauses(fact)[0]}")
     return _measure_path(fact, answer.way)
 
 
@@ -504,7 +505,7 @@ def _expand_condition(
 
 def _sender_of(fact: Fact) -> str:
     """Return the queue manager that a fact names with `from`; blank if it covers all senders."""
-    return "" if fact.kind in ("standby", "load") else fact.request.sender
+    return "" if isinstance(fact, StandbyFact | LoadFact) else fact.request.sender
 
 
 def _single_outages(condition: AnyDown, sender: str, network: SnapshotNames) -> list[OutageClause]:
@@ -689,9 +690,8 @@ def _mentioned_qmgrs(statement: Statement, network: SnapshotNames) -> Iterator[s
     fact = statement.fact
     yield from dict.fromkeys(put.sender for put in put_clauses(fact))
     # `beyond` has the queue managers that remote queues send to, which may be outside the snapshot.
-    is_one_share = isinstance(fact, ShareFact) and not is_about_traffic(fact)
-    if is_one_share and fact.to and fact.to not in network.beyond:
-        yield fact.to
+    if isinstance(fact, ShareFact) and not is_about_traffic(fact):
+        yield from {fact.to} - network.beyond if fact.to else ()
     if isinstance(fact, GoesToFact):
         yield fact.qmgr
     for condition in statement.conditions:

@@ -45,13 +45,14 @@ from clwl_spark.analyses.load.traffic import ByHour, HourlyPuts, hourly_puts
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import first_names
-from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.mq.vocabulary import Disposition, reason_text
 from clwl_spark.paths.changes.outages import down_qmgrs, paths_during
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.snapshots.views import UnknownQueueManagerError
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.zone import lake_zone
+from clwl_spark.tables import columns as c
 
 _Mix = Mapping[Put, float]
 """Puts whose messages are added up, with the number of messages of each."""
@@ -119,7 +120,13 @@ class _TrafficCheck:
     @cached_property
     def _traffic(self) -> HourlyPuts | None:
         traffic = self._read_traffic()
-        self._paths.explore(traffic.messages if traffic else ())
+        flows = self._paths.flows(traffic.messages if traffic else ())
+        # A misspelled --put would give every host the load 0, which is within every limit.
+        for put, flow in flows.items() if traffic and traffic.hours == [None] else ():
+            reason = flow.steps[0].hop.plan[c.REASON]
+            if reason and put.qmgr not in self._paths.network.down:
+                failure = f"the stated put to {put.target} on {put.qmgr} fails"
+                raise NotEvaluatedError(f"{failure} with {reason_text(reason)}")
         return traffic
 
     def result_of(self, assertion: Assertion) -> AssertionResult:

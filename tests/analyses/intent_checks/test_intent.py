@@ -261,6 +261,11 @@ def test_a_review_fails_if_a_change_overloads_a_host_or_does_so_more(
     assert lake.review(script=script, assertions=file).verdict == verdict
 
 
+def test_a_stated_put_that_fails_passes_no_limit(lake, tmp_path):
+    file = write_file(tmp_path, ["load(FEW.IN on FEW.LIVE1) <= 100 per hour"])
+    assert lake.assert_(file, puts={("FEW.APP", "FEW.INN"): 900}).to_json()["errors"] == 1
+
+
 def test_what_if_fails_on_a_broken_assertion_and_leaves_a_new_standby_alone(lake, tmp_path):
     file = write_file(tmp_path, ["load(FEW.IN on FEW.LIVE1) <= 100 per hour"])
     puts = {("FEW.APP", "FEW.IN"): 200}
