@@ -188,7 +188,7 @@ def test_invalid_rows_are_rejected_with_their_line_numbers(lake, load, tmp_path)
     assert "other.csv:2: persistent 'perhaps'" in load("--strict", other, code=2)
     other.write_text("\n".join([lines[0], lines[1].replace("ORDERS", "B"), lines[3]]) + "\n")
     assert "1 record(s) were rejected" in load("--strict", other, code=2)
-    assert load("--time-zone", "Europe/Paris", other)["rows"] == {"messages": 2}
+    assert load("--time-zone=Europe/Paris", "--keep-repeated", other)["rows"] == {"messages": 2}
     assert [x[2] for x in messages(lake)] == [*["08:00:00"] * 4, "06:00:00", "08:00:00"]
 
 
