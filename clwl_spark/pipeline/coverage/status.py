@@ -26,13 +26,15 @@ from clwl_spark.pipeline.coverage.captures import (
 )
 from clwl_spark.pipeline.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
 from clwl_spark.pipeline.ingest.table_states import Absence
+from clwl_spark.pipeline.snapshots.capture_log import CaptureState
 from clwl_spark.rows import Row
 from clwl_spark.settings import Settings
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CAPTURES, STATUS_TABLES
+from clwl_spark.tables import CAPTURE_LOG, CAPTURES, STATUS_TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp
 
+_INCOMPLETE: Final = [state.value for state in CaptureState if state != CaptureState.COMPLETE]
 _RECENT_POLLS: Final = 8
 """How many polls show how often a sender is polled."""
 _POLLS_OF_A_ROUTINE: Final = 3
@@ -78,6 +80,10 @@ def _periods_of_whole_captures(
 ) -> Iterator[SourcePeriod]:
     """Yield the periods from the captures that have all their status, such as those of dumps."""
     polled = _polled_qmgrs(context.lake, [capture.snapshot_id for capture in captures])
+    if not polled:
+        return
+    log = context.lake.in_memory(CAPTURE_LOG.name, "state", _INCOMPLETE).to_pylist()
+    incomplete = {(row[c.SNAPSHOT_ID], row[c.QMGR]): row["captured_at"] for row in log}
     last_polls: dict[str, datetime] = {}
     for capture in captures:
         last_polls |= dict.fromkeys(polled[capture.snapshot_id], capture.since)
@@ -85,11 +91,14 @@ def _periods_of_whole_captures(
         is_absence_stated = context.settings.status_lists_only_trouble or any(
             row["absence"] != Absence.UNKNOWN for row in rows
         )
-        for qmgr, last_poll in last_polls.items():
+        for qmgr, last_poll in list(last_polls.items()):
             if last_poll == capture.since or is_absence_stated:
                 yield SourcePeriod(SourceKind.STATUS, qmgr, capture.since, capture.until)
-            else:
+            # One that was not captured has a hole in its definitions, or the user's decision.
+            elif (capture.snapshot_id, qmgr) not in incomplete:
                 yield _hole(qmgr, last_poll, capture.since, capture.until)
+            elif incomplete[capture.snapshot_id, qmgr] is None:  # It is retired.
+                del last_polls[qmgr]
 
 
 def _polled_qmgrs(lake: Lake, snapshot_ids: Sequence[str]) -> defaultdict[str, set[str]]:
@@ -119,6 +128,7 @@ class _History:
         self._polls: dict[str, list[datetime]] = defaultdict(list)
         # After these polls, a lack of rows means that there is no trouble.
         self._needs_no_next: set[tuple[str, datetime]] = set()
+        self._digests: dict[str, list[str | None]] = defaultdict(list)
         self._end: datetime | None = None
         for capture in captures:
             rows = [row for row in histories.get(capture.snapshot_id, ()) if row[c.TABLE] == table]
@@ -129,12 +139,13 @@ class _History:
 
     def _add(self, row: Row) -> None:
         time = row["captured_at"]
-        qmgrs = list(json.loads(row["parts"]))
+        qmgrs = json.loads(row["parts"])
         is_whole = row["absence"] != Absence.UNKNOWN or not qmgrs
         for qmgr in {*qmgrs, *self._polls} if is_whole else qmgrs:
             polls = self._polls[qmgr]
             if not polls or polls[-1] < time:
                 polls.append(time)
+                self._digests[qmgr].append(qmgrs.get(qmgr))
             if is_whole:
                 self._needs_no_next.add((qmgr, time))
 
@@ -153,7 +164,9 @@ class _History:
                     continue
                 until = polls[position + 1] if position + 1 < len(polls) else self._end
                 passed_over = self._passed_over(polls, position, until)
-                overdue = _overdue(polls, position, until or last_put, settings)
+                overdue = _overdue(
+                    polls, self._digests[qmgr], position, until or last_put, settings
+                )
                 start = min(filter(None, (passed_over, overdue)), default=None)
                 if start:
                     yield SourcePeriod(SourceKind.STATUS, qmgr, since, start)
@@ -199,7 +212,11 @@ def _usual_pause(polls: Sequence[datetime], position: int) -> timedelta | None:
 
 
 def _overdue(
-    polls: Sequence[datetime], position: int, until: datetime | None, settings: Settings
+    polls: Sequence[datetime],
+    digests: Sequence[str | None],
+    position: int,
+    until: datetime | None,
+    settings: Settings,
 ) -> datetime | None:
     """Return when the poll after one at `position` was due, if that is before `until`.
 
@@ -213,6 +230,13 @@ def _overdue(
         return None
     first = min(bisect_left(polls, poll - _SCHEDULE), max(position - _RECENT_POLLS, 0))
     pauses = [later - earlier for earlier, later in pairwise(polls[first : position + 1])]
+    # A table that gets rows only when a status changes has no schedule. Counts can change with
+    # every poll, so an even rhythm shows one too.
+    has_repeat = any(old == new for old, new in pairwise(digests[first : position + 1]))
+    recent = pauses[1 - _RECENT_POLLS :]
+    is_even = len(recent) == _RECENT_POLLS - 1 and max(recent) <= 2 * median_low(recent)
+    if not (has_repeat or is_even):
+        return None
     allowed = 2 * max(pauses)
     # A few polls show no schedule yet, and a daily one may pause for the weekend.
     if len(pauses) < _RECENT_POLLS - 1 or min(pauses) >= settings.max_dump_lag:
