@@ -57,10 +57,12 @@ class UserTable:
     Attributes:
         texts: its columns as text, under clwl's names. In a Spark DataFrame, `as_of` and `valid_to`
             can also be timestamps.
+        unclear_flags: the columns in which 0 and 1 can be flags or MQ's constants.
     """
 
     table: Table
     texts: pa.Table | DataFrame
+    unclear_flags: Collection[str] = ()
 
     @property
     def columns(self) -> list[str]:
@@ -102,7 +104,9 @@ def name_columns(
     if faulty := {name: match for name, match in matches.items() if match.missing or match.unused}:
         raise UnmatchedColumnsError(faulty)
     return [
-        UserTable(TABLES[name], _as_texts(name, rows, matches[name].labels))
+        UserTable(
+            TABLES[name], _as_texts(name, rows, matches[name].labels), matches[name].unclear_flags
+        )
         for name, rows in opened.items()
     ]
 
@@ -178,7 +182,7 @@ def read_whole(table: UserTable) -> CleanRows:
         raise InputError(
             f"table '{table.table.name}' has rows of several snapshots; filter it by snapshot_id"
         )
-    return clean_rows(table.table, texts)
+    return clean_rows(table.table, texts, table.unclear_flags)
 
 
 def checked_frames(

@@ -55,11 +55,14 @@ class Match(NamedTuple):
         labels: the field of each column that the table has, in the declared order.
         missing: the required columns without a field.
         unused: the other fields, except those that the user has asked to ignore.
+        unclear_flags: the columns that were found only by a keyword such as PUT. There, 1 can be
+            a flag for ENABLED, or MQ's constant MQQA_PUT_INHIBITED.
     """
 
     labels: dict[str, str]
     missing: list[str]
     unused: list[str]
+    unclear_flags: list[str]
 
 
 class UnmatchedColumnsError(MissingColumnsError):
@@ -163,7 +166,12 @@ def match_columns(
     required = _required(table, matched, has_others=bool(others))
     missing = [name for name in required if labels and name not in (*matched, *stated)]
     unused = [label for label in others if not _is_ignored(table, label, ignore)]
-    return Match(matched, missing, unused)
+    unclear_flags = [
+        column
+        for column, label in matched.items()
+        if column in INHIBITED and column not in stated and "enabled" not in label.lower()
+    ]
+    return Match(matched, missing, unused, unclear_flags)
 
 
 def labels_by_name(subject: str, labels: Iterable[str]) -> dict[str, str]:

@@ -73,7 +73,7 @@ class TableHistory:
         """Each time that an ambiguous local time can mean -> the earlier of the two."""
 
         parsed = [self._interval(group) for group in _group_by_time(table)]
-        self._intervals = [interval for interval in parsed if interval]
+        self._intervals = _with_exclusive_ends([interval for interval in parsed if interval])
         times = {time for _, start, end in self._intervals for time in (start, end)}
         self._times = sorted(times - {_NEVER})
         # The times of an invalid group have no rows.
@@ -180,7 +180,8 @@ class TableHistory:
         names = pa.array(map(format_timestamp, times))
         cells = names.take(np.repeat(np.arange(len(times)), [len(rows) for rows in chosen]))
         texts = texts.take(pa.array([row for rows in chosen for row in rows], pa.int64()))
-        rows, invalid = clean_rows(self._table.table, texts.append_column(AS_OF, cells))
+        texts = texts.append_column(AS_OF, cells)
+        rows, invalid = clean_rows(self._table.table, texts, self._table.unclear_flags)
 
         counts = Counter(rows[AS_OF].to_pylist())
         lengths = [counts[name] for name in names.to_pylist()]
@@ -235,6 +236,17 @@ class TableHistory:
         if isinstance(texts, DataFrame):
             return to_arrow(texts.where(F.col(AS_OF).isin(list(spellings))))
         return texts.filter(pc.is_in(texts[AS_OF], pa.array(spellings, pa.string())))
+
+
+def _with_exclusive_ends(intervals: Sequence[_Interval]) -> list[_Interval]:
+    """Move an inclusive end, such as 23:59:59, to the start that follows it within a second."""
+    starts = [*sorted({interval.start for interval in intervals}), _NEVER]
+    adjusted = []
+    for group, start, end in intervals:
+        following = starts[bisect_left(starts, end)]
+        is_inclusive = following - end <= timedelta(seconds=1)
+        adjusted.append(_Interval(group, start, following if is_inclusive else end))
+    return adjusted
 
 
 def uncertain_period(fingerprint: str) -> tuple[datetime, datetime | None] | None:

@@ -1,7 +1,7 @@
 """Clean and complete the rows of a user's topology table, and find all that are invalid."""
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from decimal import Decimal
 from functools import partial, reduce
 from itertools import groupby
@@ -125,7 +125,7 @@ class CleanRows(NamedTuple):
     invalid: list[InvalidRow]
 
 
-def clean_rows(table: Table, texts: pa.Table) -> CleanRows:
+def clean_rows(table: Table, texts: pa.Table, unclear_flags: Collection[str] = ()) -> CleanRows:
     """Convert columns of text, which have clwl's names, to the rows that a lake stores."""
     texts = without_blank_rows(texts)
     rows, invalid = convert_values(table, texts, are_names_checked=True)
@@ -134,6 +134,13 @@ def clean_rows(table: Table, texts: pa.Table) -> CleanRows:
     for column, is_invalid, reason in _row_faults(table, texts, rows):
         reasons = pc.if_else(is_invalid, reason, None)
         invalid += _invalid_rows(table, texts, column, reasons)
+    for column in unclear_flags:
+        is_number = pc.match_substring_regex(texts[column], r"^\s*[01](\.0)?\s*$")
+        reason = (
+            "can be a flag or MQ's constant, which mean the opposite; map the field to "
+            f"{column} if 1 is ENABLED, or else to {INHIBITED[column]}"
+        )
+        invalid += _invalid_rows(table, texts, column, pc.if_else(is_number, reason, None))
     rows = _distinct(rows)
     return CleanRows(rows, [*invalid, *repeated_keys(table, rows)])
 
@@ -164,10 +171,10 @@ def complete_snapshot(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
         return dict(tables)
     rows = [SourcedRow(CHANNEL_STATUS.name, row, "", 0) for row in status.to_pylist()]
     rows += [SourcedRow(CLUSTER_CHANNELS.name, row, "", 0) for row in channels.to_pylist()]
-    filled = [row.values for row in fill_remote_qmgrs(rows)][: status.num_rows]
+    filled = [row.values for row in fill_remote_qmgrs(rows) if row.table == CHANNEL_STATUS.name]
     # If another row names the same partner, that one is about the instance that has connected.
-    pairs = sorted(zip(rows, filled, strict=False), key=lambda pair: pair[0].values == pair[1])
-    by_key = {tuple(map(row.get, CHANNEL_STATUS.keys)): row for _, row in pairs}
+    connected = [row for row in status.to_pylist() if row[c.REMOTE_QMGR]]
+    by_key = {tuple(map(row.get, CHANNEL_STATUS.keys)): row for row in (*filled, *connected)}
     return {**tables, CHANNEL_STATUS.name: pa.Table.from_pylist([*by_key.values()], status.schema)}
 
 

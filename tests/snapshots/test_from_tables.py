@@ -198,13 +198,14 @@ def test_a_quoted_blank_is_not_null_and_a_mapped_header_is_found_below_a_title(t
     assert [row["deadq"] for row in rows] == ["", None]
 
 
-def test_a_status_without_a_partner_gets_the_only_owner_of_its_channel():
+def test_a_status_without_a_partner_gets_the_owners_of_its_channel():
     channels = {"qmgr": ["QM2", "QM3", "QM4"], "channel": ["TO.QM2", "ALL", "ALL"], "cluster": "C"}
     status = {"qmgr": "QM1", "channel": ["TO.QM2", "ALL"], "chltype": "MQCHT_CLUSSDR"}
     status |= {"RQMNAME": " ", "status": "RETRYING"}
     tables = {"cluster_channels": pd.DataFrame(channels), "channel_status": pd.DataFrame(status)}
     rows = snapshot_rows(name_columns(tables, {}, ()), "S")["channel_status"].to_pylist()
-    assert {row["channel"]: row["remote_qmgr"] for row in rows} == {"TO.QM2": "QM2", "ALL": ""}
+    partners = {(row["channel"], row["remote_qmgr"]) for row in rows}
+    assert partners == {("TO.QM2", "QM2"), ("ALL", "QM3"), ("ALL", "QM4")}
 
 
 @pytest.mark.parametrize("sample", ["topology", "tutorial/tuesday/dumps"])

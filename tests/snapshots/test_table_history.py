@@ -7,7 +7,7 @@ import pandas as pd
 import pytest
 
 import clwl_spark as cw
-from clwl_spark.snapshots.from_frames import name_columns
+from clwl_spark.snapshots.from_frames import name_columns, snapshot_rows
 from clwl_spark.snapshots.table_history import TableHistory, uncertain_period
 
 PARIS = ZoneInfo("Europe/Paris")
@@ -143,3 +143,31 @@ def test_intervals_give_the_same_snapshots_as_whole_exports(spark, tmp_path, is_
     expected = stored("exports", queues(*exports))
     assert len(expected) == len(exports)
     assert stored("intervals", intervals) == expected
+
+
+@pytest.mark.parametrize("end", ["2026-10-25 07:59:59", "2026-10-25 07:59:59.999"])
+def test_an_inclusive_end_deletes_nothing(end):
+    rows = queues(("A", "ENABLED", at(5), end), ("A", "DISABLED", "2026-10-25 08:00", None))
+    assert states(history(rows)) == {5: {"A": True}, 7: {"A": False}}
+
+
+@pytest.mark.parametrize(
+    ("column", "is_enabled"), [(None, None), ("put_enabled", True), ("put_inhibited", False)]
+)
+def test_a_number_in_a_field_called_put_needs_a_mapping(column, is_enabled):
+    fields = {"as_of": "dbt_valid_from"} | ({column: "put"} if column else {})
+    (table,) = name_columns({"queues": queues(("A", 1, at(5)))}, fields, ())
+    numbers = TableHistory(table, PARIS)
+    rows = numbers.read([at(5)])[at(5)]
+    assert [row.column for row in numbers.invalid] == ([] if column else ["put_enabled"])
+    assert column is None or rows["put_enabled"].to_pylist() == [is_enabled]
+
+
+def test_a_status_without_a_partner_applies_to_each_owner_that_has_none():
+    channels = pd.DataFrame({"qmgr": ["H1", "H2", "H3"], "channel": "TO.H", "cluster": "C"})
+    status = pd.DataFrame({"remote_qmgr": ["H1", ""], "status": ["RUNNING", "RETRYING"]})
+    status = status.assign(qmgr="APP", channel="TO.H", chltype="CLUSSDR")
+    tables = name_columns({"cluster_channels": channels, "channel_status": status}, {}, ())
+    rows = snapshot_rows(tables, "now")["channel_status"].to_pylist()
+    statuses = {row["remote_qmgr"]: row["status"] for row in rows}
+    assert statuses == {"H1": "RUNNING", "H2": "RETRYING", "H3": "RETRYING"}

@@ -553,8 +553,9 @@ def _refused_views(states: Sequence[FileState], rows: Sequence[SourcedRow]) -> l
 def fill_remote_qmgrs(rows: Sequence[SourcedRow]) -> Iterator[SourcedRow]:
     """Yield the rows, filling in the remote queue manager where a CLUSSDR's status lacks it.
 
-    MQ shows RQMNAME only after the channel's first contact. It can be inferred if exactly one other
-    queue manager has a CLUSRCVR with the channel's name.
+    MQ shows RQMNAME only after the channel's first contact. It is the other queue manager that has
+    a CLUSRCVR with the channel's name. If several have, the status applies to each of them that
+    has no status of its own, because any of them may be the one that is down.
     """
     # (observer, channel name) -> the queue managers that have a CLUSRCVR of that name.
     owners: dict[tuple[object, object], set[object]] = {}
@@ -562,6 +563,11 @@ def fill_remote_qmgrs(rows: Sequence[SourcedRow]) -> Iterator[SourcedRow]:
         if row.table == "cluster_channels":
             key = (row.values["observer"], row.values["channel"])
             owners.setdefault(key, set()).add(row.values["qmgr"])
+    connected = {
+        (row.values["qmgr"], row.values["channel"], row.values["remote_qmgr"])
+        for row in rows
+        if row.values.get("chltype") == "CLUSSDR"
+    }
     for row in rows:
         if row.values.get("chltype") != "CLUSSDR" or row.values["remote_qmgr"]:
             yield row
@@ -570,5 +576,7 @@ def fill_remote_qmgrs(rows: Sequence[SourcedRow]) -> Iterator[SourcedRow]:
         observer = row.values["qmgr"]
         candidates = owners.get((observer, channel), set()) | owners.get((EVERYONE, channel), set())
         candidates -= {observer}
-        name = next(iter(candidates)) if len(candidates) == 1 else ""
-        yield replace(row, values={**row.values, "remote_qmgr": name})
+        if len(candidates) > 1:
+            candidates = {name for name in candidates if (observer, channel, name) not in connected}
+        for name in sorted(map(str, candidates)) or [""]:
+            yield replace(row, values={**row.values, "remote_qmgr": name})
