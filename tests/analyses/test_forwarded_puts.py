@@ -78,6 +78,13 @@ def shares(lake):
     return on_gateway(rows, "object_name", "dest_qmgr", "expected")
 
 
+def test_the_routed_shares_of_the_gateways_hosts_equal_the_simulated_ones(lakes):
+    for lake in lakes:
+        found = lake.traffic_shares().to_json()
+        routed = {row["dest_qmgr"]: row["messages"] for row in found["routed"]}
+        assert routed == {row["dest_qmgr"]: row["expected"] for row in found["queue_managers"]}
+
+
 def what_if(lake):
     changes = ["STOP CHANNEL(INNER.BIG) ON GATE", "STOP CONSUMERS(JOBS) ON SMALL"]
     found = lake.what_if(*changes, method="replay").to_json()
