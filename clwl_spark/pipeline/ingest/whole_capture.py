@@ -50,7 +50,7 @@ from clwl_spark.tables import CAPTURES, DEFINITIONS, INGEST_REJECTS, MESSAGES, S
 from clwl_spark.tables import columns as c
 from clwl_spark.time_options import TimeSpan
 
-_STATEMENT: Final = re.compile(r"[A-Z]\(|^(?i:DEF|DEFINE|ALT|ALTER|DELETE|SUSPEND|RESUME)\s")
+STATEMENT: Final = re.compile(r"[A-Z]\(|^(?i:DEF|DEFINE|ALT|ALTER|DELETE|SUSPEND|RESUME)\s")
 """Tells the text of a rejected command or attribute from that of a stray line."""
 
 
@@ -170,7 +170,7 @@ def _qmgrs_with_rejects(readings: Sequence[FileReading], rejects: Sequence[Rejec
     statements = {
         reject
         for reject in rejects
-        if _STATEMENT.search(reject.text) and reject.text not in DISPUTES
+        if STATEMENT.search(reject.text) and reject.text not in DISPUTES
     }
     states = [state for reading in readings for state in reading.states if state.qmgr]
     qmgrs = {state.qmgr for state in states if not statements.isdisjoint(state.rejects)}
