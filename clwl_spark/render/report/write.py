@@ -3,6 +3,7 @@
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from html import escape
 from pathlib import Path
 from typing import Final
 
@@ -15,7 +16,7 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.dispositions import format_amount
 from clwl_spark.render.estate import Inventory, map_estate
 from clwl_spark.render.load_grid import report_grid
-from clwl_spark.render.output_files import write_page
+from clwl_spark.render.output_files import html_page, write_page
 from clwl_spark.render.report.causes import ListedCause
 from clwl_spark.render.report.charts import main_queues, read_charts
 from clwl_spark.render.report.data import ReportData
@@ -121,6 +122,14 @@ def write_report(
     html = report_page(title, documents, lead, conformity_section(data))
     write_page(file, html, "report")
     return ReportResult(file, data, traffic, findings, round(time.monotonic() - started, 3))
+
+
+def write_text_report(folder: Location, paragraphs: Sequence[str]) -> Location:
+    """Write a report.html that has only some text, for a period without routed messages."""
+    body = "".join(f"<p>{escape(paragraph)}</p>" for paragraph in paragraphs)
+    file = folder / "report.html"
+    write_page(file, html_page("Routing report", "", f"<h1>Routing report</h1>{body}"), "report")
+    return file
 
 
 def _skipped_snapshots_warning(context: Context) -> str:
