@@ -23,10 +23,11 @@ def with_failed_steps(result: DailyResult) -> DailyResult:
     return replace(result, puts=replace(account, failed_gates=failed_gates))
 
 
-def _describe(gates: ValidationReport, *, is_of_outcomes: bool) -> str:
+def _describe(gates: ValidationReport, *, is_of_outcomes: bool) -> Doubt:
     """Name the gates that failed, and those that could not be evaluated."""
     results = (*gates.having(GateVerdict.FAILED, Severity.ERROR), *gates.broken)
     names = list(dict.fromkeys(result.gate for result in results))
     subject = "the outcomes" if is_of_outcomes else f"snapshot {gates.subject}"
     noun = "gate" if len(names) == 1 else "gates"
-    return f"{subject} did not pass the {noun} {first_names(names)}"
+    detail = f"{subject} did not pass the {noun} {first_names(names)}"
+    return Doubt(DoubtKind.FAILED_GATES, detail, "See the failing rows", subject=gates.subject)

@@ -61,7 +61,7 @@ class Account:
         tolerated: the doubts that it leaves out.
         new_causes: the keys of the root causes that the previous job did not report.
         guessed_harm: the failures that `count_guessed_harm` finds.
-        failed_gates: a clause for each of a job's validations that did not pass.
+        failed_gates: a job's validations that did not pass. They cast no doubt on the counts.
     """
 
     period: CoveredPeriod = field(default_factory=CoveredPeriod)
@@ -74,7 +74,7 @@ class Account:
     tolerated: Sequence[Doubt] = ()
     new_causes: Collection[str] = ()
     guessed_harm: float = 0.0
-    failed_gates: Sequence[str] = ()
+    failed_gates: Sequence[Doubt] = ()
 
     @property
     def assessment(self) -> Assessment:
@@ -82,7 +82,7 @@ class Account:
         assessment = self._of_messages
         if not self.failed_gates:
             return assessment
-        gates = "; ".join(self.failed_gates)
+        gates = "; ".join(gate.detail for gate in self.failed_gates)
         if assessment.verdict != Verdict.OK:
             return replace(assessment, summary=f"{assessment.summary} In addition, {gates}.")
         summary = f"{gates}. Apart from that, {assessment.summary}"
@@ -214,7 +214,7 @@ class Account:
         return {
             **(self.dispositions or DispositionCounts()).to_json(),
             **self.assessment.to_json(),
-            "doubts": [doubt.to_json() for doubt in self.doubts],
+            "doubts": [doubt.to_json() for doubt in (*self.doubts, *self.failed_gates)],
             "tolerated": [doubt.to_json() for doubt in self.tolerated],
             "rejections": dict(self.rejections.by_error),
             "period": self.period.to_json(),

@@ -53,7 +53,7 @@ def write_gate(sql):
 
 
 def kinds(doubts):
-    return {doubt["kind"] for doubt in doubts}
+    return {doubt["kind"] for doubt in doubts} - {"FAILED_GATES"}
 
 
 def every_doubt(lake):
