@@ -133,8 +133,9 @@ class Feeds:
         assert found == results(fresh)
         assert sum(found.values()) == sum(map(len, self.delivered.values()))
         assert not stale_causes(self.lake.tables)
-        for table in ("load_problems", "rejected_messages"):
-            assert not self.lake.tables.in_memory(table).num_rows, table
+        assert not self.lake.tables.in_memory("rejected_messages").num_rows
+        # A period can reach beyond the last day that has puts.
+        assert set(self.lake.tables.in_memory("load_problems")["kind"].to_pylist()) <= {"EMPTY"}
 
 
 def results(lake):
