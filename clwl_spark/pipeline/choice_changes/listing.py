@@ -165,7 +165,7 @@ class _Chooser:
             # The edits are in order of time, so an attribute's latest one is kept.
             latest = {edit.subject: edit for edit in self.edits if edit.separates(before, now)}
             between = list(latest.values())
-            received = self.received.get(now, {})
+            received = self.received[now]
             for effect in effects_of(between, self.plans[before], self.plans[now], received):
                 edit = effect.edit
                 # The other edits are compared with their own earlier choice.
