@@ -11,16 +11,15 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final
 
-from clwl_spark.mq.read.records import DISPUTES, UNDATED_DUMP
+from clwl_spark.mq.read.records import UNDATED_DUMP
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.paths.model import Ending, Put
+from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.counts.dispositions import EndingCount
 from clwl_spark.pipeline.coverage.periods import SourceKind
 from clwl_spark.pipeline.events.differences import harmed_shares
 from clwl_spark.routing.links.hops import paths_by_snapshot
-from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import INGEST_REJECTS
 from clwl_spark.tables import columns as c
@@ -38,7 +37,7 @@ def count_guessed_harm(inquiry: Inquiry, doubts: Sequence[Doubt]) -> float:
     guessed: dict[EndingCount, float] = defaultdict(float)
     for count in (
         *_in_repeated_hours(inquiry, doubts),
-        *_under_disputes(inquiry),
+        *_under_undated_dumps(inquiry),
         *_in_holes(inquiry),
     ):
         guessed[count._replace(messages=0)] += count.messages
@@ -89,20 +88,20 @@ def _depending_on_time(inquiry: Inquiry, since: datetime, until: datetime) -> li
     return [count for count in failures if count.put in timed]
 
 
-def _under_disputes(inquiry: Inquiry) -> Iterator[EndingCount]:
-    """Yield the failures that follow from files of one capture which cannot be put in order."""
-    disputes = inquiry.whole_lake.in_memory(INGEST_REJECTS.name, "text", DISPUTES).to_pylist()
-    if not disputes:
+def _under_undated_dumps(inquiry: Inquiry) -> Iterator[EndingCount]:
+    """Yield the failures under a capture that has merged dumps which cannot be put in order."""
+    rejects = inquiry.whole_lake.in_memory(INGEST_REJECTS.name, "text", [UNDATED_DUMP])
+    disputed = set(rejects[c.SNAPSHOT_ID].to_pylist())
+    if not disputed:
         return
     heads = {head.snapshot_id: head for head in snapshot_catalog(inquiry.lake).ordered}
     for count in _open_failures(inquiry):
         capture = heads.get(count.snapshot_id)
         while capture and capture.base in heads:
             capture = heads[capture.base]
-        of_capture = [
-            row for row in disputes if capture and row[c.SNAPSHOT_ID] == capture.snapshot_id
-        ]
-        if any(_follows_from(dispute, count.ending) for dispute in of_capture):
+        # A name that is unknown is missing from all of the dumps.
+        is_certain = count.ending.reason in _UNKNOWN_NAMES
+        if capture and capture.snapshot_id in disputed and not is_certain:
             yield count
 
 
@@ -127,15 +126,3 @@ def _in_holes(inquiry: Inquiry) -> Iterator[EndingCount]:
             waits = ending.disposition == Disposition.WAITING or ending.reason == _QUEUE_FULL
             if (SourceKind.STATUS if waits else SourceKind.DEFINITIONS, ending.qmgr) in sources:
                 yield count
-
-
-def _follows_from(dispute: Row, ending: Ending) -> bool:
-    """Return whether a failure can depend on which of two files is the newer one."""
-    if dispute["text"] == UNDATED_DUMP:
-        # The dumps were merged, so a name that is unknown is missing from both.
-        return ending.reason not in _UNKNOWN_NAMES
-    # Only the reject's reason names the channel and its sender.
-    reason = dispute[c.REASON]
-    if ending.reason == _QUEUE_FULL:
-        return f" on {ending.qmgr}:" in reason
-    return f"channel {ending.channel} on {ending.qmgr}:" in reason

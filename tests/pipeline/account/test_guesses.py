@@ -49,7 +49,7 @@ def test_an_outage_that_one_of_two_undated_statuses_shows_is_unknown(lake):
     running = (dumps / "SHOP.txt").read_text()
     (dumps / "SHOP-other.txt").write_text(running.replace("RUNNING", "RETRYING"))
     job = lake.daily(dumps, write_puts(0), time_zone="UTC")
-    assert (job.verdict, job.progress["waiting"] > 0) == ("unknown", True)
+    assert (job.verdict, job.progress["waiting"]) == ("unknown", 0)
     assert lake.daily(dumps, write_puts(0, 10, queue="TYPO")).verdict == "harm"
 
 
