@@ -15,9 +15,12 @@ from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.snapshots.archive.selection import newest_sources
+from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
 from clwl_spark.snapshots.from_files import Files, parse_files
+from clwl_spark.snapshots.from_tables import find_table_files
 from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
 from clwl_spark.snapshots.table_columns import Fields
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
@@ -86,6 +89,15 @@ def read_into_memory(  # noqa: PLR0913, PLR0917
         return replace(empty, tables=tables)
     _check_follows(earlier, name, valid_from)
     return replace(empty, tables=_append_to_earlier(earlier, tables))
+
+
+def describe_dumps(files: Files) -> CaptureFiles:
+    """Record when a topology's dumps were taken and how they end, for the check of a batch."""
+    sources = files.sources()
+    if find_table_files(files.paths, sources):
+        return CaptureFiles()
+    # Without parsed files, only the dumps are described. Only they can show that they are cut.
+    return CaptureFiles.of(newest_sources(sources), readings=(), zone=None)
 
 
 def _read_files(files: Files) -> Tables:

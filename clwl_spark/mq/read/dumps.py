@@ -6,6 +6,8 @@ from typing import Final, NamedTuple
 
 COLLECTED: Final = re.compile(r'"command":\s*+"[^"]*+",\s*+"time":\s*+"([^"]{20,35})"')
 """The time of a reply that `clwl collect` has saved."""
+LAST_KNOWN: Final = "* Last known definitions, from snapshot"
+"""The start of the file that `clwl collect` writes for a queue manager that did not answer."""
 
 _HEADER: Final = re.compile(
     r"Script generated on\s++(\d{4}-\d\d-\d\d)\s++at\s++(\d\d)[.:](\d\d)[.:](\d\d)"

@@ -24,9 +24,9 @@ from clwl_spark.errors import UsageError
 from clwl_spark.mq.read.captures import SCRIPT
 from clwl_spark.mq.read.rows import TEMPORARY_NAMES
 from clwl_spark.pipeline.ingest.partial_exports import DEFINING, PartialExport, channels_down_to
-from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles, DefiningFile
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log
 from clwl_spark.settings import Settings
+from clwl_spark.snapshots.capture_files import CaptureFiles, DefiningFile
 from clwl_spark.snapshots.catalog import SnapshotHead
 from clwl_spark.snapshots.default_view import full_repositories
 from clwl_spark.snapshots.losses import ReadTable, defined_qmgrs, distinct

@@ -13,10 +13,11 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.mq.read.dumps import LAST_KNOWN
 from clwl_spark.pipeline.ingest.gaps import Previous
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.collect.run import LAST_KNOWN, Replies
+from clwl_spark.snapshots.collect.run import Replies
 from clwl_spark.snapshots.default_view import full_repositories, is_from_repository
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.losses import distinct

@@ -11,12 +11,12 @@ from typing import Final, NamedTuple
 from clwl_spark.pipeline.ingest.drop import drop_snapshot
 from clwl_spark.pipeline.ingest.gaps import Decisions
 from clwl_spark.pipeline.ingest.revisions import Revisions, start_of
-from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
 from clwl_spark.pipeline.snapshots.capture_log import read_log
 from clwl_spark.pipeline.snapshots.capture_time import files_time
 from clwl_spark.pipeline.snapshots.clocks import parse_zone
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.pipeline.snapshots.listing import automatic_steps
+from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.store.lake import Lake

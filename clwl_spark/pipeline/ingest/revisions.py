@@ -17,8 +17,8 @@ from typing import NamedTuple
 from clwl_spark.mq.read.records import DISPUTES
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.ingest.gaps import Decisions, Previous
-from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log
+from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import INGEST_REJECTS, SNAPSHOTS

@@ -27,11 +27,11 @@ from clwl_spark.pipeline.ingest import ingest
 from clwl_spark.pipeline.ingest.gaps import GapPolicy, GapSearch
 from clwl_spark.pipeline.ingest.last_known import last_known_rows, last_known_scripts
 from clwl_spark.pipeline.ingest.revisions import Revisions, disputed_snapshots, start_of
-from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log, write_log
 from clwl_spark.pipeline.snapshots.capture_time import Start, files_time, usable_start
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
+from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.input_files import Sources, read_with_notes

@@ -169,7 +169,7 @@ def exclusively(lake: Lake, patience: float = 0.0) -> Iterator[None]:
 @contextmanager
 def one_job(lake: Lake, patience: float) -> Iterator[None]:
     """Let daily jobs take turns. Raise `LakeBusyError` after waiting for `patience` seconds."""
-    if lake.uses_delta_rs and not is_uri(lake.root):
+    if lake.backend.shows_files and not is_uri(lake.root):
         with suppress(OSError):  # The job's first write explains why the folder is unusable.
             Path(lake.root).mkdir(parents=True, exist_ok=True)
     busy = LakeBusyError(

@@ -7,8 +7,8 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Final, Self, cast
 
-from clwl_spark.pipeline.snapshots.capture_files import DefiningFile
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.capture_files import DefiningFile
 from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.store.lake import Lake

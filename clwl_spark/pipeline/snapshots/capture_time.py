@@ -3,7 +3,6 @@
 import hashlib
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final, NamedTuple
@@ -14,6 +13,7 @@ from clwl_spark.mq.read.dumps import COLLECTED, find_dumps
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.pipeline.snapshots.clocks import OTHER_QMGRS, Zones, find_clocks, zones_of
+from clwl_spark.snapshots.capture_files import parse_stamp
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
 from clwl_spark.tables.timestamps import format_timestamp
 
@@ -83,14 +83,6 @@ def _dated_by_path(sources: Sources, zone: tzinfo | None) -> Start | None:
     if is_only_a_date and modified and time <= modified.time < time + timedelta(days=1):
         return modified._replace(is_stated=True)
     return Start(time, "which is the date in the files' paths", is_stated=True)
-
-
-def parse_stamp(stamp: str, zone: tzinfo | None) -> datetime | None:
-    """Convert an ISO 8601 time, by default in `zone`, to UTC; None if it is invalid."""
-    with suppress(ValueError, OverflowError):
-        time = datetime.fromisoformat(stamp)
-        return time.replace(tzinfo=time.tzinfo or zone or UTC).astimezone(UTC)
-    return None
 
 
 def usable_start(

@@ -14,7 +14,7 @@ from clwl_spark.snapshots.archive.documents import LIST_OF_QUEUES, Document, Kin
 from clwl_spark.snapshots.archive.grouping import Capture, Entry, as_entries, group_captures
 from clwl_spark.snapshots.input_files import Sources, file_environments
 
-_MAX_LAG: Final = timedelta(hours=20)
+MAX_LAG: Final = timedelta(hours=20)
 """The default of the setting max_dump_lag. For one snapshot, it only limits a status's age."""
 
 
@@ -88,7 +88,7 @@ def newest_among(sources: Sources, entries: Sequence[Entry], *, skips_cut_dumps:
     """Do what `newest_sources` does, for files that are already described."""
     cut = list(_cut_dumps(entries)) if skips_cut_dumps else []
     whole = [entry for entry in entries if entry not in cut]
-    captures = group_captures(whole, _MAX_LAG)
+    captures = group_captures(whole, MAX_LAG)
     if captures:
         sources = capture_sources(sources, captures[-1])
     elif cut:

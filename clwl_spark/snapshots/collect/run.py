@@ -31,6 +31,7 @@ from clwl_spark.errors import UsageError, first_names
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.attributes import Role, columns_with_role
 from clwl_spark.mq.read.assemble import assemble_rows
+from clwl_spark.mq.read.dumps import LAST_KNOWN
 from clwl_spark.mq.read.records import SourcedRow
 from clwl_spark.mq.read.rest import FAILED, GAP
 from clwl_spark.mq.read.texts import parse_file
@@ -79,9 +80,6 @@ def _lasting_facts(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> Ite
         elif values["ipprocs"] == 0 and not name.startswith("SYSTEM."):
             yield "no reader", name, bool(values["curdepth"])
 
-
-LAST_KNOWN: Final = "* Last known definitions, from snapshot"
-"""The start of a file with the definitions of a queue manager that did not answer."""
 
 _PUBLISHED: Final = re.compile(r"(\d{8}T\d{6}Z)-(?:[0-9a-f]{12}|incomplete)")
 _OWN_FILE: Final = re.compile(r"(?P<qmgr>[^~]+)(?:~\d+)?(?:(?P<json>\.json)|~last-known\d*\.mqsc)")

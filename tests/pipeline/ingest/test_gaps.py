@@ -12,7 +12,7 @@ from support.random_cases.seed import SEED
 
 from clwl_spark.logs import ignore_progress
 from clwl_spark.pipeline.ingest.gaps import GapPolicy, GapSearch, Previous
-from clwl_spark.pipeline.snapshots.capture_files import CaptureFiles
+from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.input_files import find_definition_sources
 from clwl_spark.snapshots.reading import read_snapshot
 

@@ -23,11 +23,11 @@ from support.mq_output.mqweb import (
 )
 
 from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.read.dumps import LAST_KNOWN
 from clwl_spark.snapshots.collect import client
 from clwl_spark.snapshots.collect.client import REJECTED_FILE, CollectLimits
 from clwl_spark.snapshots.collect.inventory import read_inventory
 from clwl_spark.snapshots.collect.run import (
-    LAST_KNOWN,
     collect_replies,
     delete_expired,
     read_saved_rows,

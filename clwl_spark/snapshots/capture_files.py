@@ -8,8 +8,9 @@ manager, and its *main file* is the one that best shows whether it was captured 
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from datetime import datetime, tzinfo
+from datetime import UTC, datetime, tzinfo
 from pathlib import PurePath
 from typing import Final, NamedTuple, Self
 
@@ -18,10 +19,14 @@ import xxhash
 from clwl_spark.filesystem.locations import source_name
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.deployments import QMGR_NAME
-from clwl_spark.mq.read.dumps import Dump, ends_within_command, find_dumps, is_failed_dump
+from clwl_spark.mq.read.dumps import (
+    LAST_KNOWN,
+    Dump,
+    ends_within_command,
+    find_dumps,
+    is_failed_dump,
+)
 from clwl_spark.mq.read.texts import FileReading
-from clwl_spark.pipeline.snapshots.capture_time import parse_stamp
-from clwl_spark.snapshots.collect.run import LAST_KNOWN
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
 
 _NO_QMGR: Final = ""
@@ -206,6 +211,14 @@ def _scan(sources: Sources, zone: tzinfo | None) -> dict[tuple[str, str], Defini
     # `scan` stands in for the parser, so it gets the text of each file.
     parse_each_file(replace(sources, parse=scan), ignore_progress)
     return files
+
+
+def parse_stamp(stamp: str, zone: tzinfo | None) -> datetime | None:
+    """Convert an ISO 8601 time, by default in `zone`, to UTC; None if it is invalid."""
+    with suppress(ValueError, OverflowError):
+        time = datetime.fromisoformat(stamp)
+        return time.replace(tzinfo=time.tzinfo or zone or UTC).astimezone(UTC)
+    return None
 
 
 def _describe_file(name: str, text: str, modified: str) -> DefiningFile:
