@@ -301,8 +301,8 @@ def test_the_guides_job_runs_in_a_spark_catalog(spark, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / file.path).write_text(file.what)
     spark.sql(f"CREATE SCHEMA balance LOCATION '{tmp_path}/schema'")
-    opening = 'cw.lake(catalog="spark_catalog.balance", spark=spark'
-    names = {"spark": spark}
+    opening = 'cw.lake(catalog="spark_catalog.balance", spark=spark, settings=settings'
+    names = {"spark": spark, "settings": {"checkpoints": str(tmp_path / "checkpoints")}}
     exec(job.what.replace('cw.lake("build/pay-lake"', opening), names)  # noqa: S102
     with names["lake"] as lake:
         gates = names["night"].to_json()["validate_outcomes"]["results"]
