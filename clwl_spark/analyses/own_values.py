@@ -93,6 +93,18 @@ def puts_with_value(lake: Lake, text: str) -> DataFrame:
     return rows.where(has_id | has_value | F.col("is_repeated")).select(*messages.columns)
 
 
+def kept_spellings(lake: Lake, text: str, limit: int) -> list[str]:
+    """Return the period's kept values that equal `text` in any letter case, as they are stored."""
+    names = list(read_kept_types(lake))
+    if not names:
+        return []
+    messages = lake.read_or_empty(MESSAGES.name).select(KEPT_VALUES)
+    repeats = _sole_repeats(lake.read_or_empty(REPEATED_PUTS.name)).select(KEPT_VALUES)
+    value = F.explode(F.array(*map(_kept_value, names))).alias("value")
+    values = messages.union(repeats).select(value).where(F.lower("value") == F.lower(F.lit(text)))
+    return [row.value for row in values.distinct().orderBy("value").limit(limit).collect()]
+
+
 def _has_message_id(text: str) -> Column:
     """Return the condition that a row's message ID is the one that a text is stored as."""
     matches = F.lit(False)

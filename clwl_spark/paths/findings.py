@@ -315,7 +315,8 @@ class Finding:
     @property
     def name(self) -> str:
         """The faulty object as `NAME on QMGR`, or the kind of finding if neither is known."""
-        return " on ".join(filter(None, (self.object, self.qmgr))) or self.kind
+        names = dict.fromkeys((self.object, self.qmgr))  # The object can be the queue manager.
+        return " on ".join(filter(None, names)) or self.kind
 
     @property
     def counts(self) -> dict[str, int]:

@@ -223,17 +223,21 @@ def object_line(changes: Sequence[Change], where: str = "") -> Text:
 
     `where` is added after the object's name and attributes, as in " on QM1".
     """
+    kind = changes[0][diff.CHANGE]
+    return Text.assemble((f"{kind.lower() + ':':9}", _STYLES[kind]), change_text(changes, where))
+
+
+def change_text(changes: Sequence[Change], where: str = "") -> str:
+    """Return the text of `object_line` without the kind of change."""
     table = changes[0][diff.TABLE]
     key = changes[0][diff.KEY]
     kind = changes[0][diff.CHANGE]
     if kind == diff.CHANGED:
         transitions = ", ".join(_transition_text(table, change) for change in changes)
-        text = f"{_object_text(table, key, {})}{where}: {transitions}"
-    else:
-        side = diff.OLD if kind == diff.REMOVED else diff.NEW
-        values = {change[diff.ATTRIBUTE]: change[side] for change in changes}
-        text = _object_text(table, key, values) + where
-    return Text.assemble((f"{kind.lower() + ':':9}", _STYLES[kind]), text)
+        return f"{_object_text(table, key, {})}{where}: {transitions}"
+    side = diff.OLD if kind == diff.REMOVED else diff.NEW
+    values = {change[diff.ATTRIBUTE]: change[side] for change in changes}
+    return _object_text(table, key, values) + where
 
 
 def _object_text(table: str, key: Mapping[str, Any], values: Mapping[str, Any]) -> str:

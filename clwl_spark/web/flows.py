@@ -24,6 +24,7 @@ from clwl_spark.commands.trace import TraceOptions
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.paths.changes.apply import NO_EFFECT
+from clwl_spark.paths.changes.blocks import with_blocked_channels
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.operations import NothingHitError
 from clwl_spark.paths.changes.outages import Outage, OutageKind, list_components, paths_during
@@ -418,7 +419,7 @@ def _draw_change(context: Context, request: _MapRequest, change: Sequence[str]) 
     if request.kind:
         selection = _select_flows(context, paths, traffic, request.kind, request.name)
         weights = {flow.put: messages for flow, messages in selection.flows}
-        changes = effect.comparison(weights).changes
+        changes = _compare(effect, weights, traffic)
     else:
         changes, left_out = _altered_flows(effect, traffic)
         # The selection's flows are filled in below.
@@ -440,8 +441,17 @@ def _altered_flows(
     Without traffic, a sample of the possible puts that the change can affect is compared.
     """
     weights, left_out = (traffic, 0) if traffic else sample_puts(effect.possible_puts())
-    changes = effect.comparison(weights).changes
-    return [change for change in changes if change.is_changed], left_out
+    return [change for change in _compare(effect, weights, traffic) if change.is_changed], left_out
+
+
+def _compare(
+    effect: Effect, weights: Mapping[Put, float], traffic: Mapping[Put, float]
+) -> Sequence[FlowChange]:
+    """Compare the flows of some puts. Any of the recorded `traffic` can block their channels."""
+    if not weights.keys() & traffic.keys():
+        return effect.comparison(weights).changes
+    compared = with_blocked_channels(effect, effect.comparison(traffic))
+    return [change for change in compared.changes if change.put in weights]
 
 
 def _select_flows(

@@ -9,6 +9,7 @@ import hashlib
 import json
 import time
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -17,11 +18,14 @@ import pyarrow.compute as pc
 
 from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
 from clwl_spark.analyses.lake_paths import snapshot_paths
+from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal
 from clwl_spark.checks.gates.results import GateVerdict, Severity
 from clwl_spark.commands import lint
 from clwl_spark.mq.vocabulary import STATUS_TIERS
+from clwl_spark.paths.network import Network
 from clwl_spark.paths.readers import ReaderState, readers_at
 from clwl_spark.pipeline.context import SNAPSHOT_TABLES, Context
+from clwl_spark.pipeline.counts.covered_period import covered_period
 from clwl_spark.render.estate import (
     IS_SENDER,
     STATES,
@@ -34,8 +38,11 @@ from clwl_spark.render.estate import (
 )
 from clwl_spark.render.report.history import routed_endings
 from clwl_spark.render.report.traffic import first_hop_traffic
+from clwl_spark.render.snapshots import change_location, change_text, group_changes_by_object
 from clwl_spark.rows import Row
+from clwl_spark.snapshots import diff
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
+from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.store.history import table_states
 from clwl_spark.tables import (
@@ -55,19 +62,28 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_COUNTS
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 
 _MAX_ROWS: Final = 500
 _MAX_MATCHES: Final = 20
+_SECOND: Final = 1_000_000
 _OBJECTS: Final = (c.QMGR, c.CHANNEL, c.QUEUE, c.TOPIC, c.CLUSTER)
 _OTHER_NAMES: Final = (c.APPLNAME, "object", c.SUB_NAME, c.TOPICSTR, "file", "line")
 """Columns that identify something which the map does not show."""
 _GATE: Final = ("gate", "severity", "title", "why", "remedy", "failing", "error")
 
 
-def snapshot_inventory(context: Context, snapshot: str | None) -> Inventory:
-    """Return a cached index of a snapshot's MQ objects; by default, the latest valid snapshot's."""
+def snapshot_inventory(
+    context: Context, snapshot: str | None, changes: Sequence[str] = ()
+) -> Inventory:
+    """Return a cached index of a snapshot's MQ objects, after any given MQSC.
+
+    The default is the latest valid snapshot.
+    """
     name = _cached_snapshot_catalog(context).chosen(snapshot)
+    if changes:
+        changed = apply_proposal(context, Proposal(changes, snapshot=name))[0].changed
+        return changed.memo.get("inventory", lambda: Inventory(changed, changed.snapshot_id))
     return context.cached(
         ("inventory", name), SNAPSHOT_TABLES, lambda: Inventory(context.source, name)
     )
@@ -86,6 +102,7 @@ class LakeContents(Document):
         version: changes when a snapshot, validation or batch is added.
         snapshots: the complete snapshots, oldest first.
         latest: the latest valid snapshot, or else the latest one.
+        as_of: the second after the last put and the start of that snapshot. A link ends there.
         has_messages: there are messages to replay.
         has_outcomes: messages have been routed.
     """
@@ -93,6 +110,7 @@ class LakeContents(Document):
     version: str
     snapshots: list[Row]
     latest: str | None
+    as_of: str | None
     has_messages: bool
     has_outcomes: bool
     time_zone: str
@@ -114,15 +132,34 @@ def lake_contents(context: Context) -> LakeContents:
     usable = [head for head in heads if head.is_valid] or heads
     # The page polls the hash of `version` to notice new data. Where the tables' versions cannot be
     # read cheaply, `states` is None, and the hash changes every minute instead.
-    version = (states or time.time() // 60, heads)
+    version = hashlib.sha256(repr((states or time.time() // 60, heads)).encode()).hexdigest()[:16]
+    latest_start = usable[-1].valid_from if usable else None
     return LakeContents(
-        hashlib.sha256(repr(version).encode()).hexdigest()[:16],
+        version,
         [_snapshot_row(head.snapshot_id, head.valid_from, head.status) for head in heads],
         usable[-1].snapshot_id if usable else None,
+        context.cache(_Ends).get(version, lambda: _end_of_lake(context, latest_start)),
         lake.exists(MESSAGES.name),
         lake.exists(OUTCOMES.name),
         str(context.zone),
     )
+
+
+class _Ends(Memo):
+    """The end of the lake at its latest version. A poll must not read the messages each time."""
+
+    def __init__(self) -> None:
+        super().__init__(1)
+
+
+def _end_of_lake(context: Context, latest_start: int | None) -> str | None:
+    lake = context.lake
+    # Files are read only once, so they never grow.
+    if latest_start is None or lake.memory is not None:
+        return None
+    last_put = covered_period(lake, MESSAGES.name).last_put if lake.exists(MESSAGES.name) else None
+    last = max(latest_start, to_epoch_micros(last_put)) if last_put else latest_start
+    return format_timestamp(from_epoch_micros((last // _SECOND + 1) * _SECOND))
 
 
 def _snapshot_row(snapshot_id: str, valid_from: int | None, status: str | None) -> Row:
@@ -135,12 +172,9 @@ class Overview(Document):
     """A snapshot's clusters, and the objects that keep messages from flowing.
 
     Each list of objects has at most `_MAX_ROWS` rows; `totals` has the full counts. The verdict is
-    that of `clwl diagnose`.
+    that of `clwl diagnose`. After changes it is None, because /api/what-if judges those.
     """
 
-    verdict: str
-    verdict_text: str
-    assumption: str
     snapshot_id: str
     clusters: list[Row]
     totals: dict[str, int]
@@ -148,20 +182,25 @@ class Overview(Document):
     suspended: list[Row]
     put_disabled: list[Row]
     without_reader: list[Row]
+    ended: list[Row]
+    verdict: str | None = None
+    verdict_text: str | None = None
+    assumption: str | None = None
 
 
-def snapshot_overview(context: Context, snapshot: str | None = None) -> Overview:
+def snapshot_overview(
+    context: Context, snapshot: str | None = None, changes: Sequence[str] = ()
+) -> Overview:
     """List a snapshot's unhealthy channels, suspended qmgrs, and put-disabled or unread queues."""
-    objects = snapshot_inventory(context, snapshot)
+    objects = snapshot_inventory(context, snapshot, changes)
     problems = _problem_lists(context, objects)
     totals = {"queue_managers": len(objects.receivers)}
     totals |= {name: len(rows) for name, rows in problems.items()}
     first_rows = {name: rows[:_MAX_ROWS] for name, rows in problems.items()}
     clusters = [_cluster_row(name, members) for name, members in objects.members.items()]
-    verdict = diagnose_snapshot(context, objects.snapshot_id).assessment.to_json()
-    return Overview(
-        snapshot_id=objects.snapshot_id, clusters=clusters, totals=totals, **verdict | first_rows
-    )
+    name = objects.index.unedited.snapshot_id
+    verdict = {} if changes else diagnose_snapshot(context, name).assessment.to_json()
+    return Overview(snapshot_id=name, clusters=clusters, totals=totals, **verdict | first_rows)
 
 
 def _problem_lists(context: Context, objects: Inventory) -> dict[str, list[Row]]:
@@ -175,6 +214,7 @@ def _problem_lists(context: Context, objects: Inventory) -> dict[str, list[Row]]
         "suspended": _distinct_per_qmgr(suspended, c.CLUSTER),
         "put_disabled": _distinct_per_qmgr(disabled, c.QUEUE),
         "without_reader": without_reader,
+        "ended": [{c.QMGR: qmgr} for qmgr in sorted(objects.index.ended)],
     }
 
 
@@ -194,7 +234,38 @@ def _unhealthy_channels(context: Context, objects: Inventory) -> list[Row]:
     def worst_first(channel: Row) -> tuple[int, int]:
         return -waiting[channel[c.QMGR], channel[c.CHANNEL]], -STATUS_TIERS[channel[c.STATUS]]
 
-    return sorted(objects.unhealthy, key=worst_first)
+    return sorted(_still_sending(objects, objects.unhealthy), key=worst_first)
+
+
+def _still_sending(objects: Inventory, statuses: list[Row]) -> list[Row]:
+    """Drop the statuses of CLUSSDRs that do not exist after a simulated end of a queue manager.
+
+    The simulation leaves its own senders as they were. It also makes everyone retry each of its
+    receivers, even from outside that receiver's cluster.
+    """
+    ended = objects.index.ended
+
+    def exists(status: Row) -> bool:
+        if status[c.REMOTE_QMGR] not in ended:
+            return True
+        return any(
+            receiver[c.CHANNEL] == status[c.CHANNEL]
+            and status[c.QMGR] in objects.members.get(receiver[c.CLUSTER], ())
+            for receiver in objects.receivers.get(status[c.REMOTE_QMGR], ())
+        )
+
+    return [status for status in statuses if status[c.QMGR] not in ended and exists(status)]
+
+
+def _point_to_point(context: Context, objects: Inventory) -> list[Row]:
+    """Return the SDR and SVR channels. Those of an ended queue manager have no status."""
+    stored = snapshot_paths(context, objects.index.unedited.snapshot_id).network
+    is_changed = objects.index is not objects.index.unedited
+    network = Network(objects.index, stored.stated) if is_changed else stored
+    return [
+        channel | {c.STATUS: None, "state": "warn"} if channel[c.QMGR] in network.down else channel
+        for channel in sender_channels(network)
+    ]
 
 
 def _cluster_queues_without_reader(objects: Inventory) -> list[Row]:
@@ -229,27 +300,43 @@ def estate_map(context: Context, snapshot: str | None = None) -> EstateMap:
 
 @dataclass(frozen=True)
 class QueueManagerDetails(Document):
-    """A queue manager's CLUSRCVRs, the status of its CLUSSDRs (worst first), and its objects."""
+    """A queue manager's CLUSRCVRs, the status of its CLUSSDRs (worst first), and its objects.
+
+    Attributes:
+        is_ended: a simulated change has ended it.
+        channels: the SDR and SVR channels from it and to it.
+    """
 
     qmgr: str
+    is_ended: bool
     receivers: list[Row]
     senders: list[Row]
+    channels: list[Row]
     queues: list[Row]
     topics: list[Row]
 
 
-def describe_qmgr(context: Context, name: str, snapshot: str | None = None) -> QueueManagerDetails:
+def describe_qmgr(
+    context: Context, name: str, snapshot: str | None = None, changes: Sequence[str] = ()
+) -> QueueManagerDetails:
     """List what a queue manager defines. The lists are empty if the snapshot does not have it."""
-    objects = snapshot_inventory(context, snapshot)
+    objects = snapshot_inventory(context, snapshot, changes)
+    channels = _point_to_point(context, objects)
     is_on_qmgr = pc.field(c.QMGR) == name
-    senders = objects.rows(CHANNEL_STATUS, is_on_qmgr & IS_SENDER)
+    senders = _still_sending(objects, objects.rows(CHANNEL_STATUS, is_on_qmgr & IS_SENDER))
     return QueueManagerDetails(
         name,
+        name in objects.index.ended,
         objects.receivers.get(name, []),
         sorted(senders, key=lambda sender: -STATUS_TIERS.get(sender[c.STATUS], 0)),
+        _worst_first([row for row in channels if name in (row[c.QMGR], row[c.DEST_QMGR])]),
         objects.with_status(objects.rows(QUEUES, is_on_qmgr)),
         objects.rows(TOPICS, is_on_qmgr),
     )
+
+
+def _worst_first(channels: list[Row]) -> list[Row]:
+    return sorted(channels, key=lambda channel: STATES.index(channel["state"]))
 
 
 @dataclass(frozen=True)
@@ -262,9 +349,11 @@ class ObjectDetails(Document):
     senders: list[Row]
 
 
-def describe_object(context: Context, name: str, snapshot: str | None = None) -> ObjectDetails:
+def describe_object(
+    context: Context, name: str, snapshot: str | None = None, changes: Sequence[str] = ()
+) -> ObjectDetails:
     """List a queue's or topic string's definitions, and its likely senders, the busiest first."""
-    objects = snapshot_inventory(context, snapshot)
+    objects = snapshot_inventory(context, snapshot, changes)
     queues = objects.with_status(objects.rows(QUEUES, pc.field(c.QUEUE) == name))
     topics = objects.rows(TOPICS, pc.field(c.TOPICSTR) == name)
     senders = _messages_by_sender(context, name)
@@ -301,24 +390,46 @@ class ChannelDetails(Document):
     instances: list[Row]
 
 
-def describe_channel(context: Context, name: str, snapshot: str | None = None) -> ChannelDetails:
+def describe_channel(
+    context: Context, name: str, snapshot: str | None = None, changes: Sequence[str] = ()
+) -> ChannelDetails:
     """List a channel's definitions, and its status on each sender; empty lists if it is unknown."""
-    objects = snapshot_inventory(context, snapshot)
+    objects = snapshot_inventory(context, snapshot, changes)
     has_name = pc.field(c.CHANNEL) == name
     tables = ((CLUSTER_CHANNELS, "CLUSRCVR"), (MESSAGE_CHANNELS, ""), (CLUSTER_SENDERS, "CLUSSDR"))
     # `kind` is only a default. The rows of MESSAGE_CHANNELS have their own CHLTYPE.
     definitions = [
         {c.CHLTYPE: kind} | row for table, kind in tables for row in objects.rows(table, has_name)
     ]
-    senders = [
-        sender
-        for sender in sender_channels(snapshot_paths(context, snapshot).network)
-        if sender[c.CHANNEL] == name
-    ]
-    senders += map(cluster_sender_row, objects.rows(CHANNEL_STATUS, has_name & IS_SENDER))
-    return ChannelDetails(
-        name, definitions, sorted(senders, key=lambda sender: STATES.index(sender["state"]))
-    )
+    senders = [sender for sender in _point_to_point(context, objects) if sender[c.CHANNEL] == name]
+    statuses = _still_sending(objects, objects.rows(CHANNEL_STATUS, has_name & IS_SENDER))
+    senders += map(cluster_sender_row, statuses)
+    return ChannelDetails(name, definitions, _worst_first(senders))
+
+
+@dataclass(frozen=True, slots=True)
+class ChangedObjects:
+    """The differences between two snapshots."""
+
+    difference: diff.SnapshotDiff
+
+    def to_json(self) -> Row:
+        """Return the JSON of `clwl diff`, with a row for each of the objects that it prints."""
+        objects = [
+            {
+                "change": changes[0][diff.CHANGE].lower(),
+                c.QMGR: changes[0][diff.KEY].get(c.QMGR),
+                "location": change_location(changes[0]),
+                "text": change_text(changes),
+            }
+            for changes in group_changes_by_object(self.difference.changes)
+        ]
+        return self.difference.to_json() | {"objects": objects}
+
+
+def changed_objects(context: Context, before: str, after: str) -> ChangedObjects:
+    """Compare two snapshots, and describe each difference in MQSC's words."""
+    return ChangedObjects(diff.compare_snapshots(context.source, before, after))
 
 
 @dataclass(frozen=True)

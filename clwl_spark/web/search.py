@@ -8,7 +8,7 @@ from typing import Final
 
 import pyarrow.compute as pc
 
-from clwl_spark.analyses.own_values import puts_with_value
+from clwl_spark.analyses.own_values import kept_spellings, puts_with_value
 from clwl_spark.analyses.where import parse_message_identifier
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.evidence import catalog
@@ -44,10 +44,11 @@ def search(context: Context, text: str, snapshot: str | None = None, kind: str =
     rows = (*_searchable_names(context, objects), *_searchable_codes(upper))
     matches = [row for row in rows if kind in ("", row["kind"]) and upper in row["name"].upper()]
     # Searching the stored messages for a value is slow, so it is skipped if the text matches a
-    # name.
+    # name. The page then asks for the kind `message` separately.
     has_name = any(row["kind"] != "code" for row in matches)
-    if kind in ("", "message") and _is_message(context, objects, text, reads_puts=not has_name):
-        matches.append({"kind": "message", "name": text})
+    if kind in ("", "message"):
+        messages = _message_names(context, objects, text, reads_puts=not has_name)
+        matches += [{"kind": "message", "name": name} for name in messages]
     matches.sort(key=lambda row: _rank_match(row, upper))
     return Matches(matches[:_MAX_MATCHES])
 
@@ -124,23 +125,27 @@ def _searchable_hosts(receivers: list[Row], other_channels: list[Row]) -> Iterat
         yield {"kind": "host", "name": address, column: owner}
 
 
-def _is_message(context: Context, objects: Inventory, text: str, *, reads_puts: bool) -> bool:
-    """Return whether a search text identifies a message.
+def _message_names(
+    context: Context, objects: Inventory, text: str, *, reads_puts: bool
+) -> list[str]:
+    """Return the spellings of a search text that identify a message.
 
-    It does if it has the form of a MsgId, or of QM:PUT_SEQ with a known queue manager. With
+    The text does if it has the form of a MsgId, or of QM:PUT_SEQ with a known queue manager. With
     `reads_puts`, it is also looked for among the stored messages' IDs and kept values.
     """
     try:
         # The 0 is the time at which to locate the message, which does not matter here.
         message = parse_message_identifier(text, 0)
     except UsageError:
-        return False
+        return []
     if message.is_exact and message.qmgr in (None, *objects.receivers):
-        return True
+        return [text]
     lake = context.for_all_time().lake
     if not (reads_puts and lake.exists(MESSAGES.name)):
-        return False
-    return not puts_with_value(lake, message.text).isEmpty()
+        return []
+    if not puts_with_value(lake, message.text).isEmpty():
+        return [text]
+    return kept_spellings(lake, message.text, _MAX_MATCHES)
 
 
 @dataclass(frozen=True)

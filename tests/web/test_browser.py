@@ -107,10 +107,13 @@ def test_an_instance_without_a_reader_has_fixes_to_try(page, client, action, exp
     expect(region(page, "Answer")).to_contain_text(expected)
 
 
-def test_an_invalid_change_shows_its_error_and_can_be_removed(page, client):
+def test_an_invalid_change_stays_in_its_field_and_can_be_removed_from_a_link(page, client):
     page.goto(client.url + ORDERS)
     page.get_by_label("What if").fill("STOP CHANNEL(NO.SUCH)")
     page.keyboard.press("Enter")
+    expect(page.get_by_role("alert")).to_contain_text("NO.SUCH")
+    expect(page.get_by_label("What if")).to_have_value("STOP CHANNEL(NO.SUCH)")
+    page.goto(f"{page.url}&change=STOP CHANNEL(NO.SUCH)")
     expect(page.get_by_role("alert")).to_contain_text("NO.SUCH")
     button(page, "Remove STOP CHANNEL").click()
     expect(destination(page, "QM2")).to_contain_text("100%")
@@ -168,7 +171,7 @@ def test_an_empty_lake_fills_without_a_reload(page, spark, tmp_path):
         expect(region(page, "Busiest puts")).to_contain_text("ORDERS")
         served_lakes.ingest(lake, "tuesday", "2026-01-06T00:00:00Z", weight=70)
         page.get_by_role("link", name="What changed", exact=True).click()
-        expect(region(page, "Changed objects")).to_contain_text("CLWLWGHT 50 → 70")
+        expect(region(page, "Changed objects")).to_contain_text("CLWLWGHT(50) -> CLWLWGHT(70)")
         run_shown_command(page)
 
 

@@ -261,7 +261,7 @@ def test_what_changed_since_yesterday(home):
     home.get_by_role("link", name="What changed").click()
     effects, objects = region(home, "Effects"), region(home, "Changed objects")
     expect(effects.locator("summary")).to_contain_text(["STOPPED", "TARGET(PYA)", HOSTILE])
-    expect(objects).to_contain_text("TARGET PAY → PYA")
+    expect(objects).to_contain_text("TARGET(PAY) -> TARGET(PYA)")
     assert effects.bounding_box()["y"] < objects.bounding_box()["y"]
     assert_readable(home)
 

@@ -89,7 +89,7 @@ def test_the_timeline_selects_periods_and_leads_to_changes(week, served, page):
     page.get_by_label("Series").get_by_role("button", name="Z1.INVOICE").click()
     expect(page.locator("#legend li:has(.dot)")).to_have_text(["10 dead-lettered"])
     page.get_by_role("link", name="Snapshot tuesday").click()
-    expect(region(page, "Changed objects")).to_contain_text("HUB.SERVICE1 → HUB.SERVCE1")
+    expect(region(page, "Changed objects")).to_contain_text("(HUB.SERVICE1) -> TARGET(HUB.SERVCE1)")
 
 
 def test_stopping_a_redundant_host_differs_from_stopping_the_only_one(served, page):

@@ -74,8 +74,9 @@ class ListedCause:
 
     @property
     def id(self) -> str:
-        """A name for URLs, which does not depend on the cause's rank."""
-        names = (self.finding.key, self.finding.impact.name, self.standing.status.value)
+        """A name for URLs, which outlasts a change of the cause's rank, and its repair."""
+        met = sorted(ascii(tuple(flow.cause)) for flow in self.flows)
+        names = met[:1] or [self.finding.key, self.finding.impact.name]
         return f"c{sha256(ascii(names).encode()).hexdigest()[:10]}"
 
     @property

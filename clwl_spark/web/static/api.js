@@ -1,7 +1,7 @@
 // Fetch documents. Views call `use` while they draw, and are drawn again when a document arrives.
 
 import { SAVED, period, query, redraw } from "./state.js";
-import { parseTime, useZone } from "./zone.js";
+import { parseTime, timeParameter, useZone } from "./zone.js";
 
 const MOST_KEPT = 60;
 const POLL_MS = 3000;
@@ -19,7 +19,9 @@ async function request(path, parameters, options) {
   });
   if (response.ok) return response;
   const body = await response.json().catch(() => ({}));
-  throw new Error(body.error ?? `the server answered with status ${response.status}`);
+  // The server names the command's options, for which the page has fields.
+  const withFields = body.error?.replace(/--(since|until|start|end)\b/g, (_, name) => name[0].toUpperCase() + name.slice(1));
+  throw new Error(withFields ?? `the server answered with status ${response.status}`);
 }
 
 export const get = async (path, parameters = {}) => (await request(path, parameters)).json();
@@ -49,12 +51,26 @@ export function use(path, parameters = {}) {
   return entry;
 }
 
-/** The selected snapshot, or else the last one of the selected period, or else the latest. */
-export function currentSnapshot(now) {
-  const until = parseTime(now.until);
-  const last = lake.snapshots.findLast((head) => head.status === "VALID" && Date.parse(head.valid_from) < until);
-  return now.snapshot || last?.snapshot_id || lake.latest;
+/** The valid snapshots that start before a time. Without one, there are none. */
+const startedBefore = (ms) => lake.snapshots.filter((head) => head.status === "VALID" && Date.parse(head.valid_from) < ms).map((head) => head.snapshot_id);
+
+/** The last snapshot of a period with this end, as the commands choose it. */
+export function lastSnapshot(until) {
+  const end = parseTime(until);
+  return (!Number.isNaN(end) && (startedBefore(end).at(-1) ?? startedBefore(Infinity)[0])) || lake.latest;
 }
+
+/** The snapshot of every page. A period overrules a chosen one that was not in force during it, except in a comparison of two. */
+export function currentSnapshot(now) {
+  const last = lastSnapshot(now.until || now.as_of);
+  if (!(now.since || now.until) || (now.view === "changes" && now.base)) return now.snapshot || last;
+  const replaced = startedBefore(parseTime(now.since) + 1).slice(0, -1);
+  const started = startedBefore(parseTime(now.until) || Infinity);
+  return started.includes(now.snapshot) && !replaced.includes(now.snapshot) ? now.snapshot : last;
+}
+
+/** An update after which the URL means the same when the lake has grown. */
+export const pinned = (now) => ({ since: timeParameter(now.since), until: timeParameter(now.until), as_of: now.until ? "" : now.as_of || lake.as_of });
 
 export function forgetErrors() {
   for (const [key, entry] of entries) if (entry.error) entries.delete(key);
@@ -76,8 +92,8 @@ export async function watchLake() {
 }
 
 /** Yield the documents of a JSON Lines response as they arrive. */
-export async function* stream(path, parameters) {
-  const response = await request(path, parameters, { method: "POST" });
+export async function* stream(path, parameters, signal) {
+  const response = await request(path, parameters, { method: "POST", signal });
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {

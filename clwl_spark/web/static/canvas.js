@@ -27,7 +27,7 @@ function flowsBody(flows, now, selection) {
 }
 
 const flowsLegend = (flows) => [
-  h("li", {}, flows.is_routed ? "Each under the snapshot of its time:" : flows.unit === "flow" ? "Possible flows, for lack of recorded messages:" : `Estimate, if all were put under snapshot ${flows.snapshot_id}:`),
+  h("li", {}, flows.is_routed ? "Each under the snapshot of its time:" : flows.unit === "flow" ? "Possible flows, for lack of recorded messages:" : `Estimate, if all were put under snapshot ${flows.snapshot_id}${flows.has_before ? " with your changes" : ""}:`),
   flows.totals.map((x) => h("li", {}, h(`i.dot.${x.state}`), `${count(x.amount)} ${result(x)}`)),
 ];
 
@@ -48,20 +48,22 @@ export function drawCanvas(now, snapshot, selection) {
   const useWhole = () => use("traffic/flows", { cause, estimate: isEstimate && "true", unfold: now.unfold && "true" });
   const flows = mode !== "estate" && (!isRouted ? useFlows(now, snapshot, selection) : isObject ? useRouted(now, selection) : useWhole());
   const estate = ["estate", "table"].includes(mode) && use("estate", { snapshot });
-  const inputs = [JSON.stringify([now, selection, mode]), flows.data, flows.error, estate.data, estate.error, hosts.data];
+  const inputs = [JSON.stringify([now, snapshot, selection, mode]), flows.data, flows.error, estate.data, estate.error, hosts.data];
   if (!["table", "hosts"].includes(mode) && !flows.error && inputs.every((x, at) => x === drawn[at])) return;
   drawn = inputs;
   const button = (label, update, isOn) => h("button.small", { onclick: () => show(update), "aria-pressed": isOn == null ? null : String(isOn) }, label);
   const subject = selection.title ?? (now.change.length ? "that move" : isEstimate ? "under the latest snapshot" : isRouted ? "in this period" : "");
-  const title = mode === "hosts" ? "Where its messages went, and why" : mode === "estate"
-    ? [estateTitle(estate.data), now.change.length > 0 && ", before your changes"]
-    : [flows.data?.unit === "message" && !flows.data.is_routed && "Estimate: ", flows.data ? `${counted(flows.data.flow_count, "flow")} ` : "Flows ", subject, now.change.length > 0 && " after your changes"];
+  const what = mode === "hosts" ? "Where its messages went, and why" : mode === "estate"
+    ? [estateTitle(estate.data), snapshot && `, in snapshot ${snapshot}`]
+    : [flows.data?.unit === "message" && !flows.data.is_routed && "Estimate: ", flows.data ? `${counted(flows.data.flow_count, "flow")} ` : "Flows ", subject];
+  const title = [what, selection.isUnchanged || (now.change.length && mode === "estate") ? ", before your changes" : now.change.length > 0 && " after your changes"];
+  const estatePart = () => [snapshot && h("p.as-of", {}, `In snapshot ${snapshot}`, now.change.length > 0 && ", before your changes"), loaded(estate, estateTables)];
   const isFolded = flows.data?.columns.flat().some((x) => !x.name);
   const body = {
     hosts: () => h("div.tables", { tabindex: "0", role: "group", "aria-label": "Chart" }, loaded(hosts, (x) => x.charts.map(hostChart), "Reading the shares…")),
     flows: () => loaded(flows, (x) => flowsBody(x, now, selection), "Following the flows…"),
     estate: () => loaded(estate, (x) => estateDrawing(x, now, selection.qmgrs ?? [])),
-    table: () => h("div.tables", {}, loaded(flows, flowTable), loaded(estate, estateTables)),
+    table: () => h("div.tables", {}, loaded(flows, flowTable), estatePart()),
   }[mode]();
   fill(byId("canvas"),
     h("div.heading", {}, h("h2", {}, title), h("div.modes", {},
@@ -69,7 +71,7 @@ export function drawCanvas(now, snapshot, selection) {
       !SAVED && ["flows", "table"].includes(mode) && (isFolded || now.unfold) && button("More names", { unfold: now.unfold ? "" : "1" }, Boolean(now.unfold)),
       (hasChart || (isEstimate && selection.kind === "queue")) && button("Hosts", { map: "", table: "", estimate: "" }, mode === "hosts"),
       button("Flows", { map: "flows", table: "", estimate: "" }, mode === "flows" && !isEstimate),
-      (isRouted || isEstimate) && !selection.isUnchanged && button(isObject ? "Estimate" : "Estimate for now", { map: "", estimate: "1", table: "", cause: "" }, mode === "flows" && isEstimate),
+      (isRouted || isEstimate) && button(isObject ? "Estimate" : "Estimate for now", { map: "", estimate: "1", table: "", cause: "" }, mode === "flows" && isEstimate),
       button("Estate", { map: "estate", table: "" }, mode === "estate"),
       button("Table", { table: now.table ? "" : "1" }, mode === "table"))),
     h("div", { id: "map" }, body),

@@ -1,32 +1,34 @@
 // The main view: the answer for the selection, next to the map. A put's path takes the whole width.
 
-import { lake, use } from "./api.js";
+import { use } from "./api.js";
 import { causeSelection, drawCanvas, routedSelection } from "./canvas.js";
 import { byId, fill, h } from "./dom.js";
 import { codePanel } from "./evidence.js";
-import { channelPanel, objectPanel, overviewTables, qmgrPanel } from "./objects.js";
-import { currentVerdict, periodCauses, problemsPanel } from "./problems.js";
+import { findingsPanel } from "./findings.js";
+import { channelPanel, objectPanel, overviewTables, qmgrPanel, useObjects } from "./objects.js";
+import { currentVerdict, periodCauses, problemsPanel, rankedCauses } from "./problems.js";
 import { causesOf, hasPeriod, hasRouted, isEstimated, routedOrEstimated } from "./routed.js";
 import { routesPanel } from "./routes.js";
 import { drawTimeline } from "./timeline.js";
-import { changeList, effectPanel, replayPanel, useCheck, useEffect, whatIfCommand } from "./what_if.js";
-import { command, loaded, periodOptions } from "./widgets.js";
+import { changeList, effectPanel, historyPanel, useCheck, whatIfCommand } from "./what_if.js";
+import { beforeChanges, command, loaded, periodOptions } from "./widgets.js";
+
+const hasSubject = (now) => Boolean(now.object || now.channel || now.qmgr || now.code || now.cluster);
 
 /** Whether the view is the first page of a routed lake. */
-export const showsPeriod = (now, snapshot) => hasRouted(now, snapshot)
-  && !(now.view || now.object || now.channel || now.qmgr || now.code || now.cluster || now.change.length);
+export const showsPeriod = (now, snapshot) => hasRouted(now, snapshot) && !(now.view || hasSubject(now) || now.change.length);
 
 /** Return the side panel, and the selection that the map shows. */
 function selected(now, snapshot) {
-  const inputs = { now, snapshot, effect: useEffect(now, snapshot)?.data, changes: effectPanel(now, snapshot) };
+  const inputs = { now, snapshot, changes: effectPanel(now, snapshot) };
   const selection = (kind, name, word, qmgrs) => ({ kind, name, title: `${word} ${name}`, qmgrs });
   if (now.object) {
-    const [entry, kind] = [use("instances", { name: now.object, snapshot }), now.type === "TOPIC" ? "topic" : "queue"];
+    const [entry, kind] = [useObjects("instances", now.object, now, snapshot), now.type === "TOPIC" ? "topic" : "queue"];
     const subject = selection(kind, now.object, "to", entry.data?.[`${kind}s`].slice(0, 24).map((x) => x.qmgr));
     return [objectPanel(entry, subject, inputs), subject];
   }
   if (now.channel) {
-    const entry = use("channel", { name: now.channel, snapshot });
+    const entry = useObjects("channel", now.channel, now, snapshot);
     const subject = selection("channel", now.channel, "over", entry.data?.definitions.filter((x) => x.chltype !== "CLUSSDR").map((x) => x.qmgr));
     return [channelPanel(entry, subject, inputs), subject];
   }
@@ -40,28 +42,38 @@ function selected(now, snapshot) {
     const causes = !traffic.error && loaded(traffic, (x) => [currentVerdict(x), periodCauses(x), overviewTables(inputs)]);
     return [[h("h1", {}, "Do messages arrive now?"), causes], routedSelection(now, traffic.data)];
   }
+  // A change has its own verdict. The diagnosis counts all traffic, so it would also contradict the effect on a period.
+  const withChanges = () => [inputs.changes, overviewTables(inputs),
+    !hasPeriod(now) && loaded(use("diagnose", { snapshot }), (x) => x.causes.length > 0 && beforeChanges(rankedCauses(x)))];
   if (now.cluster && !now.cause) {
     const subject = selection("cluster", now.cluster, "of cluster");
-    return [[
-      h("h1", {}, h("span.muted", {}, "Cluster "), now.cluster), inputs.changes,
+    return [[h("h1", {}, h("span.muted", {}, "Cluster "), now.cluster), now.change.length ? withChanges() : [
       routedOrEstimated(now, snapshot, subject, "Estimate for the whole estate", () => problemsPanel(snapshot)),
       !isEstimated(now, snapshot, subject) && causesOf(now, snapshot, subject, () => false),
       overviewTables(inputs),
-    ], subject];
+      findingsPanel(snapshot, (x) => x.cluster === now.cluster),
+    ]], subject];
   }
-  // The diagnosis counts all traffic, so it would contradict the effect on a period.
-  if (hasPeriod(now) && lake.has_outcomes) return [[h("h1", {}, "What if?"), inputs.changes, overviewTables(inputs)], {}];
-  const title = h("h1", {}, "Do messages arrive?");
-  return [[inputs.changes, title, problemsPanel(snapshot), overviewTables(inputs)], causeSelection(now, snapshot)];
+  const panel = now.change.length ? [h("h1", {}, "What if?"), withChanges()] : [h("h1", {}, "Do messages arrive?"), problemsPanel(snapshot), overviewTables(inputs)];
+  return [panel, causeSelection(now, snapshot)];
 }
 
 /** Return the side panel and the map's selection; none for a put, whose path takes the whole width. */
 function answer(now, snapshot) {
-  const check = now.change.length > 0 && useCheck(now, snapshot);
-  if (check && !check.data?.has_effect) {
-    const unchanged = hasRouted(now, snapshot) ? routedSelection(now) : {};
-    return [loaded(check, () => replayPanel(now, snapshot)), { ...unchanged, title: "without your changes", isUnchanged: true }];
-  }
+  if (!now.change.length) return underSnapshot(now, snapshot);
+  const check = useCheck(now, snapshot);
+  const hasEffect = check.data?.has_effect;
+  const isHistory = now.method === "history";
+  if (hasEffect && !isHistory && !now.code) return underSnapshot(now, snapshot);
+  // A replay of the period has no single changed estate to show, and a code's page shows no objects.
+  const effect = isHistory ? historyPanel(now, snapshot, hasEffect) : loaded(check, () => (hasEffect ? effectPanel(now, snapshot) : historyPanel(now, snapshot)));
+  const showsSubject = hasSubject(now) && (isHistory || check.data);
+  const [panel, selection] = showsSubject ? underSnapshot({ ...now, change: [] }, snapshot) : [null, hasRouted(now, snapshot) ? routedSelection(now) : {}];
+  return [[h("h1", {}, "What if?"), effect, beforeChanges(panel)], selection && { ...selection, isUnchanged: true }];
+}
+
+/** Return what `answer` does, for one snapshot with any changes applied to it. */
+function underSnapshot(now, snapshot) {
   if (now.from && now.object) return [routesPanel(now, snapshot)];
   const [panel, selection] = selected(now, snapshot);
   if (selection.isRouted || !selection.kind || selection.kind === "cause") return [panel, selection];
@@ -73,7 +85,12 @@ function equivalentCommand(now, snapshot) {
   const at = ["--snapshot", snapshot];
   if (showsPeriod(now, snapshot)) return command("report", ...periodOptions(), "--out", "report");
   if (now.change.length) return whatIfCommand(now, snapshot);
-  if (now.object && !now.type && (hasPeriod(now) || !now.from) && hasRouted(now, snapshot) && !now.estimate) return command("ask", "host-shares", "--object", now.object, ...periodOptions());
+  if (now.split) return command("diagnose", ...at, ...periodOptions(), "--from", now.from, "--object", now.object, ...option("--object-qmgr", now.object_qmgr));
+  if (hasRouted(now, snapshot) && !now.estimate && (hasPeriod(now) || !now.from)) {
+    if (now.object) return command("ask", now.type ? "arrivals" : "host-shares", "--object", now.object, ...periodOptions());
+    if (now.channel || now.code) return command("ask", now.channel ? "busiest-channels" : "causes", ...periodOptions());
+    return command("report", ...periodOptions(), "--out", "report");
+  }
   if (now.from && now.object) {
     const more = ["object_qmgr", "via", "bind", "length", "reply_to", "reply_to_qmgr"].flatMap((x) => option(`--${x.replaceAll("_", "-")}`, now[x]));
     return command("trace", ...at, "--from", now.from, "--object", now.object, ...option("--object-type", now.type), ...more);

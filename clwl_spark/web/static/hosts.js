@@ -1,12 +1,19 @@
 // The charts of the hosts' arrivals, and of their load under failures. The server lays them out, as it does for a notebook.
 
-import { use } from "./api.js";
+import { currentSnapshot, use } from "./api.js";
 import { h, svg } from "./dom.js";
-import { SAVED, redraw } from "./state.js";
+import { SAVED, show, state } from "./state.js";
 import { count, counted, percent, time } from "./text.js";
-import { column, disclosure, loaded, numberColumn, objectLink, qmgrColumn, table } from "./widgets.js";
+import { column, command, disclosure, loaded, numberColumn, objectLink, periodOptions, qmgrColumn, table } from "./widgets.js";
 
 const element = ([tag, attributes, children]) => svg(tag, attributes, children.map((child) => (typeof child === "string" ? child : element(child))));
+
+/** A drawing scrolls sideways where shrinking would make it unreadable. */
+function scrolling(drawing, name) {
+  const drawn = element(drawing);
+  drawn.style.minWidth = `${0.9 * drawn.getAttribute("width")}px`;
+  return h("div.sideways", { tabindex: "0", role: "group", "aria-label": name }, drawn);
+}
 
 function sharesTable({ name, shares, share_count: total }) {
   const choosers = ({ chosen_on: names }) => (names.length > 2 ? counted(names.length, "queue manager") : names.join(", "));
@@ -17,7 +24,7 @@ function sharesTable({ name, shares, share_count: total }) {
 }
 
 export const hostChart = (chart) =>
-  h("div.chart", {}, element(chart.drawing), disclosure(`Shares of ${chart.name}`, false, "As a table", sharesTable(chart)));
+  h("div.chart", {}, scrolling(chart.drawing, `Chart of ${chart.name}`), disclosure(`Shares of ${chart.name}`, false, "As a table", sharesTable(chart)));
 
 /** The charts of the period's main queues. */
 export const mainCharts = () => loaded(use("traffic/hosts"), ({ charts, compared }) => charts.length > 0 &&
@@ -25,28 +32,38 @@ export const mainCharts = () => loaded(use("traffic/hosts"), ({ charts, compared
     compared > charts.length && h("p.muted", {}, `${count(charts.length)} of the ${count(compared)} queues that are busiest or fail most, ranked by the messages that moved, waited or failed.`),
     charts.map((chart) => [hostChart(chart), !SAVED && h("p.source", {}, "More on ", objectLink(chart.name))])), "Reading the shares…");
 
-/** The sweep that the user has asked for. It takes a while, so none runs before that. */
-let sweep = null;
 const SWEPT = { "queue-managers": "queue manager", channels: "channel", clusters: "cluster" };
 
-function sweepForm() {
+function sweepForm(now) {
   const onsubmit = (event) => {
     event.preventDefault();
-    sweep = Object.fromEntries(new FormData(event.currentTarget));
-    redraw();
+    show(Object.fromEntries(new FormData(event.currentTarget)));
   };
   return h("form.rehearsal.sweep", { onsubmit },
-    h("label", {}, "Fail each ", h("select", { name: "swept" }, Object.entries(SWEPT).map(([value, text]) => h("option", { value, selected: value === sweep?.swept && "" }, text)))),
-    h("label", {}, "Traffic times ", h("input", { name: "traffic_times", type: "number", min: 0.01, step: "any", required: "", value: sweep?.traffic_times ?? 1 })),
+    h("label", {}, "Fail each ", h("select", { name: "swept" }, Object.entries(SWEPT).map(([value, text]) => h("option", { value, selected: value === now.swept && "" }, text)))),
+    h("label", {}, "Traffic times ", h("input", { name: "traffic_times", type: "number", min: 0.01, step: "any", required: "", value: now.traffic_times || 1 })),
     h("button.small", {}, "Show the peak hours"));
 }
 
 const grid = ({ drawing, notes }) =>
-  (drawing ? h("div.chart.load-grid", {}, element(drawing), notes.map((note) => h("p.muted", {}, note))) : h("p", {}, "This period has no messages."));
+  (drawing ? h("div.chart.load-grid", {}, scrolling(drawing, "Grid of the peak hours"), notes.map((note) => h("p.muted", {}, note))) : h("p", {}, "This period has no messages."));
+
+/** A sweep takes a while, so none runs until the URL asks for it. */
+function sweep(now) {
+  const snapshot = currentSnapshot(now);
+  return [sweepForm(now), now.swept && [
+    h("p.source", {}, `Estimate under snapshot ${snapshot}.`),
+    loaded(use("traffic/grid", { swept: now.swept, traffic_times: now.traffic_times, snapshot }), grid, "Trying each failure…"),
+  ]];
+}
+
+/** The command for the grid, if the page shows one. */
+export const sweepCommand = (now) => now.swept && now.view === "traffic" && !now.message && !now.messages_of &&
+  command("what-if", "--snapshot", currentSnapshot(now), ...periodOptions(), "--sweep", now.swept, "--traffic-times", now.traffic_times || "1");
 
 /** Each host's peak hour under each single failure. A job's report may have none. */
 export function loadGrid() {
   if (SAVED && !SAVED["traffic/grid"]?.drawing) return null;
   return h("section", { "aria-label": "Load under each failure" }, h("h2", {}, "Load under each failure"),
-    SAVED ? grid(SAVED["traffic/grid"]) : [sweepForm(), sweep && loaded(use("traffic/grid", sweep), grid, "Trying each failure…")]);
+    SAVED ? grid(SAVED["traffic/grid"]) : sweep(state()));
 }

@@ -1,18 +1,19 @@
 // Start the explorer, and draw the view that the URL describes.
 
-import { currentSnapshot, lake, use, watchLake } from "./api.js";
+import { currentSnapshot, get, lake, pinned, use, watchLake } from "./api.js";
 import { diffPage } from "./diff.js";
 import { byId, fill, h, onSubmit } from "./dom.js";
 import { evidencePage, startEvidence } from "./evidence.js";
 import { drawExplore, showsPeriod } from "./explore.js";
 import { findingsPage } from "./findings.js";
+import { sweepCommand } from "./hosts.js";
 import { reviewPage, startReview } from "./review.js";
 import { hasPeriod } from "./routed.js";
 import { startSearch } from "./search.js";
-import { NO_SELECTION, addChange, go, href, redraw, state } from "./state.js";
+import { NO_PERIOD, NO_REPLAY, NO_SELECTION, addChange, go, href, redraw, setChanges, state } from "./state.js";
 import { count, duration, periodText, time } from "./text.js";
 import { trafficPage } from "./traffic.js";
-import { codeBlock, command, copyButton, link, servesFiles } from "./widgets.js";
+import { codeBlock, command, copyButton, link, notice, servesFiles } from "./widgets.js";
 
 const VIEWS = { "": "Overview", diagnose: "Diagnose", review: "Review a change", changes: "What changed", findings: "Findings", traffic: "Traffic" };
 const FRESH_MINUTES = 60;
@@ -58,8 +59,9 @@ function drawHeader(now, snapshot) {
     fill(picker, h("option", { value: "" }, `${lake.latest} (latest)`), lake.snapshots.toReversed().map((x) => h("option", { value: x.snapshot_id }, describe(x))));
     picker.dataset.version = lake.version;
   }
-  picker.options[0].text = now.snapshot || snapshot === lake.latest ? `${lake.latest} (latest)` : `${snapshot} (the period's last)`;
-  picker.value = now.snapshot;
+  const isChosen = snapshot === now.snapshot;
+  picker.options[0].text = isChosen || snapshot === lake.latest ? `${lake.latest} (latest)` : `${snapshot} (the period's last)`;
+  picker.value = isChosen ? snapshot : "";
 }
 
 function banner(now, snapshot) {
@@ -70,25 +72,29 @@ function banner(now, snapshot) {
   }
   const skipped = lake.skipped_snapshots.at(-1);
   if (skipped && snapshot === skipped.used) {
-    return [`You are viewing snapshot ${snapshot}. The newer snapshot ${skipped.snapshot_id} is quarantined, because ${skipped.reason}. `, link({ view: "findings", snapshot: skipped.snapshot_id }, "See why"), "."];
+    return [`You are viewing snapshot ${snapshot}. The newer snapshot ${skipped.snapshot_id} is quarantined, because ${skipped.reason}. `, link({ ...NO_PERIOD, view: "findings", snapshot: skipped.snapshot_id }, "See why"), "."];
   }
-  return now.snapshot && now.snapshot !== lake.latest && now.view !== "changes" && !showsPeriod(now, snapshot) && [`This is not the latest snapshot. `, link({ view: "changes" }, "See what changed"), " or ", link({ snapshot: "", base: "", cause: "" }, "return to the latest"), "."];
+  return now.snapshot === snapshot && snapshot !== lake.latest && now.view !== "changes" && !hasPeriod(now) && [`This is not the latest snapshot. `, link({ view: "changes" }, "See what changed"), " or ", link({ snapshot: "", as_of: "", base: "", cause: "" }, "return to the latest"), "."];
 }
 
 /** The first page and the traffic state their period themselves. */
 function periodBanner(now, snapshot) {
-  if (hasPeriod(now) && now.view && now.view !== "traffic") return " The selected period does not apply here. Counts on this page are estimates for all traffic.";
+  if (hasPeriod(now) && now.view && now.view !== "traffic") return ` This page is about snapshot ${snapshot}. Its counts are estimates for all traffic, not only that of the selected period.`;
   const isSelected = !now.view && (now.since || now.until);
   if (!(isSelected || lake.period) || showsPeriod(now, snapshot) || now.view === "traffic") return null;
   return [` Only the messages that were put ${periodText(isSelected ? now : lake.period)} are counted. `, isSelected && link({ since: "", until: "" }, "Count all")];
 }
 
+const linkBanner = (now) => !now.until && now.as_of && now.as_of !== lake.as_of &&
+  [` This link shows the messages and snapshots until ${time(now.as_of)}. `, link({ as_of: "", ...NO_REPLAY }, "Include the later ones"), "."];
+
+const changesBanner = (now) => now.view && now.change.length > 0 &&
+  [" This page shows the estate before your changes. ", link({ view: "" }, "See their effect"), " or ", link({ change: [], ...NO_REPLAY }, "remove them"), "."];
+
 function draw() {
   if (!lake.version) return fill(byId("banner"), lake.error);
   const now = state();
-  // The first page tells what is broken now. An object or a change is shown as it was in the period.
-  const isAboutNow = now.view || showsPeriod(now, now.snapshot || lake.latest);
-  const snapshot = lake.latest && (isAboutNow ? now.snapshot || lake.latest : currentSnapshot(now));
+  const snapshot = lake.latest && currentSnapshot(now);
   const pages = new Map([
     ["findings", () => findingsPage(snapshot)],
     ["diagnose", () => evidencePage(snapshot)],
@@ -100,16 +106,15 @@ function draw() {
   drawHeader(now, snapshot);
   shownSnapshot = snapshot;
   drawAge();
-  fill(byId("banner"), banner(now, snapshot), periodBanner(now, snapshot));
+  fill(byId("banner"), banner(now, snapshot), periodBanner(now, snapshot), linkBanner(now), changesBanner(now));
   byId("explore").hidden = Boolean(page);
   byId("page").hidden = !page;
   byId("lookup").hidden = !(snapshot && now.view === "traffic" && lake.has_outcomes);
   byId("script").hidden = !(snapshot && now.view === "review");
   byId("evidence").hidden = !(snapshot && now.view === "diagnose");
   fill(byId("content"), page?.body);
-  const line = page ? page.command : drawExplore(now, snapshot);
-  // A shared link names its snapshot, so that it still shows the same after the next ingest.
-  const shared = new URL(href({ snapshot }), location).href;
+  const line = page ? sweepCommand(now) || page.command : drawExplore(now, snapshot);
+  const shared = new URL(href(pinned(now)), location).href;
   fill(byId("footer"), h("code", { title: line }, line), copyButton("Copy command", line), copyButton("Copy link", shared));
   const main = byId(page ? "page" : "panel");
   document.title = `${main.querySelector(":not([hidden]) > h1")?.textContent ?? "Explorer"} · clwl`;
@@ -122,6 +127,7 @@ function navigated(event) {
   for (const name of ["from", "type", "object", "object_qmgr"]) byId("put").elements[name].value = now[name];
   byId("put").elements.from.value ||= now.qmgr;
   byId("lookup").elements.message.value = now.message;
+  fill(byId("mistake"));
   byId("panel").scrollTop = byId("page").scrollTop = 0;
   draw();
   // The keyboard continues in the answer, unless the user is working in a form or on the map.
@@ -144,12 +150,18 @@ function startTheme() {
 onSubmit(byId("put"), (put) =>
   go({ ...NO_SELECTION, ...put, estimate: hasPeriod(state()) && "1", from: put.from.trim(), object: put.type ? put.object : put.object.trim(), object_qmgr: put.object_qmgr.trim() }));
 onSubmit(byId("lookup"), ({ message }) => go({ message: message.trim(), messages_of: "" }));
+// A change is checked first, so that a mistyped one stays in its field.
 onSubmit(byId("change"), ({ mqsc }) => {
-  byId("change").reset();
-  addChange(mqsc);
+  const now = state();
+  fill(byId("mistake"), h("p.loading", {}, "Checking the change…"));
+  get("what-if/check", { change: [...now.change, mqsc], snapshot: currentSnapshot(now) }).then(() => {
+    if (String(state().change) !== String(now.change)) return; // Enter was pressed twice
+    byId("change").reset();
+    addChange(mqsc);
+  }, (error) => fill(byId("mistake"), h("div", { role: "alert" }, notice("error", error.message))));
 });
-byId("undo").addEventListener("click", () => go({ change: state().change.slice(0, -1) }));
-byId("snapshot").addEventListener("change", (event) => go({ snapshot: event.target.value, base: "", cause: "", since: "", until: "" }));
+byId("undo").addEventListener("click", () => setChanges(state().change.slice(0, -1)));
+byId("snapshot").addEventListener("change", (event) => go({ ...NO_PERIOD, ...NO_REPLAY, snapshot: event.target.value, base: "", cause: "" }));
 byId("skip").addEventListener("click", focusAnswer);
 byId("skip-to-map").addEventListener("click", () => byId("map").querySelector("[tabindex='0']")?.focus());
 setInterval(drawAge, 30_000);

@@ -10,16 +10,20 @@ import { splitTable } from "./flows.js";
 import { causesOf, routedOrEstimated } from "./routed.js";
 import { NO_SELECTION, selectPut } from "./state.js";
 import { count } from "./text.js";
-import { afterChanges } from "./what_if.js";
-import { channelColumn, column, link, loaded, notice, numberColumn, objectLink, putColumns, qmgrColumn, statusColumn, table } from "./widgets.js";
+import { beforeChanges, channelColumn, column, link, loaded, notice, numberColumn, objectLink, putColumns, qmgrColumn, statusColumn, table } from "./widgets.js";
 
 const queueColumn = column("Queue", "queue", (x) => objectLink(x.queue));
 const tryChannel = (x) => tryButton(`${x.channel} on ${x.qmgr}`, () => openChannelActions({ dest_qmgr: x.remote_qmgr, ...x }));
 const tryQueue = (x) => tryButton(`${x.queue} on ${x.qmgr}`, () => openQmgrActions(x.qmgr, x.queue));
 const tryQmgr = (x) => tryButton(x.qmgr, () => openQmgrActions(x.qmgr));
-const asOf = (snapshot) => h("p.as-of", {}, `In snapshot ${snapshot}`);
-const changed = (effect, name, rows) => rows.map((x) => afterChanges(effect, name, x));
-const changedQueues = (effect, rows) => changed(effect, "queue_status", changed(effect, "queues", rows));
+const asOf = (now, snapshot) => h("p.as-of", {}, `In snapshot ${snapshot}`, now.change.length > 0 && ", after your changes");
+
+/** Request a list of objects, as they are after any changes. */
+export const useObjects = (path, name, now, snapshot) => use(path, { name, snapshot, change: now.change });
+
+/** Arrange an object's page. Only its definitions and status are known after a change, so the rest then moves below them. */
+const arranged = (now, snapshot, { traffic, objects, findings }) =>
+  (now.change.length ? [asOf(now, snapshot), objects, beforeChanges(traffic, findings)] : [traffic, asOf(now, snapshot), objects, findings]);
 
 function queueFacts(x) {
   return [
@@ -34,75 +38,84 @@ function queueFacts(x) {
   ].filter(Boolean).join(", ");
 }
 
-export function overviewTables({ now, snapshot, effect }) {
-  return use("diagnose", { snapshot }).data && loaded(use("overview", { snapshot }), (overview) => {
+export function overviewTables({ now, snapshot }) {
+  return use("diagnose", { snapshot }).data && loaded(useObjects("overview", "", now, snapshot), (overview) => {
     const { totals } = overview;
     const list = (title, key, columns, action, rows = overview[key]) =>
       table(title, columns, rows, { most: 5, action, note: totals[key] > rows.length && `The first ${count(rows.length)} of ${count(totals[key])}.` });
     return [
-      list("Unhealthy cluster channels", "channels", [qmgrColumn("From", "qmgr"), channelColumn, statusColumn], tryChannel, changed(effect, "channel_status", overview.channels)),
+      lake.has_outcomes && !now.change.length && loaded(use("traffic"), (x) => table("Busiest puts", [...putColumns(), numberColumn("Messages", "messages")], x.history.puts, { most: 6 })),
+      asOf(now, snapshot),
+      list("Ended queue managers", "ended", [qmgrColumn("Queue manager", "qmgr")], tryQmgr),
+      list("Unhealthy cluster channels", "channels", [qmgrColumn("From", "qmgr"), channelColumn, statusColumn], tryChannel),
       list("Instances without a reader", "without_reader", [queueColumn, qmgrColumn("On", "qmgr"), numberColumn("Depth", "curdepth")], tryQueue),
       list("Put-disabled instances", "put_disabled", [queueColumn, qmgrColumn("On", "qmgr")], tryQueue),
       list("Suspended queue managers", "suspended", [qmgrColumn("Queue manager", "qmgr"), column("Cluster", "cluster")], tryQmgr),
-      lake.has_outcomes && loaded(use("traffic"), (x) => table("Busiest puts", [...putColumns(), numberColumn("Messages", "messages")], x.history.puts, { most: 6 })),
       table("Clusters", [
         column("Cluster", "cluster", (x) => link({ ...NO_SELECTION, cluster: x.cluster }, x.cluster)),
         numberColumn("Members", "members"), column("Full repositories", (x) => x.repositories.join(", ")),
       ], overview.clusters),
-      now.cluster && findingsPanel(snapshot, (x) => x.cluster === now.cluster),
     ];
   });
 }
 
-export function qmgrPanel(subject, { now, snapshot, effect, changes }) {
+export function qmgrPanel(subject, { now, snapshot, changes }) {
   const { qmgr } = now;
-  const senders = use("estate", { snapshot }).data?.channels.filter((x) => x.chltype !== "CLUSSDR" && [x.qmgr, x.dest_qmgr].includes(qmgr)) ?? [];
   const putFromHere = (name, type) => link(selectPut({ qmgr, object_name: name, object_type: type }), name);
   return [
     h("div.heading", {}, h("h1", {}, h("span.muted", {}, "Queue manager "), qmgr), tryQmgr({ qmgr })),
-    loaded(use("queue-manager", { name: qmgr, snapshot }), (details) => [
+    loaded(useObjects("queue-manager", qmgr, now, snapshot), (details) => [
       details.receivers.length + details.queues.length === 0 && notice("warn", `Snapshot ${snapshot} has no cluster channels or queues of ${qmgr}.`),
       changes,
-      routedOrEstimated(now, snapshot, subject, "Estimate what depends on it", () => dependentsPanel("qmgr", now, snapshot)),
-      details.receivers.some((x) => x.qmtype === "REPOS") && notice("info", "It is a full repository. The first open of a cluster name needs one, which these flows do not show."),
-      causesOf(now, snapshot, subject, (x) => x.qmgr === qmgr || x.flows.some((y) => y.qmgr === qmgr)),
-      asOf(snapshot),
-      table("Sender channels", [channelColumn, qmgrColumn("From", "qmgr"), qmgrColumn("To", "dest_qmgr"), statusColumn], senders, { action: tryChannel }),
-      table("Cluster receivers", [
-        channelColumn, column("Cluster", (x) => `${x.cluster}${x.qmtype === "REPOS" ? " ★" : ""}${x.suspended ? " (suspended)" : ""}`),
-        numberColumn("Weight", "clwlwght"), numberColumn("Rank", "clwlrank"), numberColumn("Priority", "clwlprty"),
-      ], changed(effect, "cluster_channels", details.receivers)),
-      table("Cluster senders", [channelColumn, qmgrColumn("To", "remote_qmgr"), statusColumn], changed(effect, "channel_status", details.senders), { action: tryChannel }),
-      table("Queues", [column("Queue", "queue", (x) => putFromHere(x.queue)), column("Cluster", "cluster"), column("Notes", queueFacts)], changedQueues(effect, details.queues), { action: tryQueue }),
-      table("Topics", [column("Topic string", "topicstr", (x) => putFromHere(x.topicstr, "TOPIC")), column("Cluster", "cluster"), column("CLROUTE", "clroute")], details.topics),
-      findingsPanel(snapshot, (x) => x.qmgr === qmgr),
+      arranged(now, snapshot, {
+        traffic: [
+          routedOrEstimated(now, snapshot, subject, "Estimate what depends on it", () => dependentsPanel("qmgr", now, snapshot)),
+          details.receivers.some((x) => x.qmtype === "REPOS") && notice("info", "It is a full repository. The first open of a cluster name needs one, which these flows do not show."),
+          causesOf(now, snapshot, subject, (x) => x.qmgr === qmgr || x.flows.some((y) => y.qmgr === qmgr)),
+        ],
+        objects: [
+          details.is_ended && notice("harm", `${qmgr} is ended. Its channels do not run, and its applications cannot put or get.`),
+          table("Sender channels", [channelColumn, qmgrColumn("From", "qmgr"), qmgrColumn("To", "dest_qmgr"), statusColumn], details.channels, { action: tryChannel }),
+          table("Cluster receivers", [
+            channelColumn, column("Cluster", (x) => `${x.cluster}${x.qmtype === "REPOS" ? " ★" : ""}${x.suspended ? " (suspended)" : ""}`),
+            numberColumn("Weight", "clwlwght"), numberColumn("Rank", "clwlrank"), numberColumn("Priority", "clwlprty"),
+          ], details.receivers),
+          table("Cluster senders", [channelColumn, qmgrColumn("To", "remote_qmgr"), statusColumn], details.senders, { action: tryChannel }),
+          table("Queues", [column("Queue", "queue", (x) => putFromHere(x.queue)), column("Cluster", "cluster"), column("Notes", queueFacts)], details.queues, { action: tryQueue }),
+          table("Topics", [column("Topic string", "topicstr", (x) => putFromHere(x.topicstr, "TOPIC")), column("Cluster", "cluster"), column("CLROUTE", "clroute")], details.topics),
+        ],
+        findings: findingsPanel(snapshot, (x) => x.qmgr === qmgr),
+      }),
     ]),
   ];
 }
 
-export function definitions({ name, queues, topics }, effect) {
+export function definitions({ name, queues, topics }) {
   const place = [qmgrColumn("On", "qmgr"), column("Cluster", "cluster")];
   return [
-    table(`Definitions of ${name}`, [...place, column("Notes", queueFacts)], changedQueues(effect, queues), { action: tryQueue }),
+    table(`Definitions of ${name}`, [...place, column("Notes", queueFacts)], queues, { action: tryQueue }),
     table("Topic objects", [...place, column("Topic", "topic"), column("CLROUTE", "clroute")], topics),
   ];
 }
 
-export function objectPanel(entry, subject, { now, snapshot, effect, changes }) {
+export function objectPanel(entry, subject, { now, snapshot, changes }) {
   const isTopic = now.type === "TOPIC";
+  const isChanged = now.change.length > 0;
+  const split = () => !isTopic && loaded(useFlows(now, snapshot, subject), splitTable);
   const estimate = (details) => (isTopic
     ? table("Senders", [column("Publish from", "qmgr", (x) => link({ from: x.qmgr }, x.qmgr)), numberColumn("Messages", "messages")], details.senders)
-    : [loaded(useFlows(now, snapshot, subject), splitTable), sendersPanel(now.object, snapshot)]);
+    : [!isChanged && split(), sendersPanel(now.object, snapshot)]);
   return [
     h("h1", {}, h("span.muted", {}, isTopic ? "Topic " : "Queue "), now.object),
     changes,
-    loaded(entry, (details) => [
-      routedOrEstimated(now, snapshot, subject, isTopic ? "Estimate who can publish" : "Estimate the split, and who can send", () => estimate(details)),
-      causesOf(now, snapshot, subject, (x) => x.object === now.object),
-      asOf(snapshot),
-      definitions(details, effect),
-      findingsPanel(snapshot, (x) => x.queue === now.object),
-    ]),
+    loaded(entry, (details) => arranged(now, snapshot, {
+      traffic: [
+        routedOrEstimated(now, snapshot, subject, isTopic ? "Estimate who can publish" : "Estimate the split, and who can send", () => estimate(details)),
+        causesOf(now, snapshot, subject, (x) => x.object === now.object),
+      ],
+      objects: [isChanged && split(), definitions(details)],
+      findings: findingsPanel(snapshot, (x) => x.queue === now.object),
+    })),
   ];
 }
 
@@ -112,14 +125,17 @@ export function channelPanel(entry, subject, { now, snapshot, changes }) {
   return [
     h("h1", {}, h("span.muted", {}, "Channel "), now.channel),
     changes,
-    routedOrEstimated(now, snapshot, subject, "Estimate what depends on it", () => entry.data && isKnown(entry.data) && dependentsPanel("channel", now, snapshot)),
-    loaded(entry, (details) => (!isKnown(details) ? notice("warn", `Snapshot ${snapshot} has no such channel.`) : [
-      causesOf(now, snapshot, subject, (x) => x.object === now.channel),
-      asOf(snapshot),
-      table("Status", [qmgrColumn("From", "qmgr"), qmgrColumn("To", "dest_qmgr"), statusColumn], details.instances, { most: 5, action: tryChannel })
-        ?? notice("unknown", "No sender shows a status for this channel. It is inactive, or its status was not ingested."),
-      table("Definitions", [qmgrColumn("On", "qmgr"), column("Type", "chltype"), column("CONNAME", "conname"), column("Cluster or XMITQ", (x) => x.cluster || x.xmitq)], details.definitions),
-      findingsPanel(snapshot, (x) => x.channel === now.channel),
-    ])),
+    loaded(entry, (details) => arranged(now, snapshot, {
+      traffic: [
+        routedOrEstimated(now, snapshot, subject, "Estimate what depends on it", () => isKnown(details) && dependentsPanel("channel", now, snapshot)),
+        causesOf(now, snapshot, subject, (x) => x.object === now.channel),
+      ],
+      objects: !isKnown(details) ? notice("warn", "There is no such channel.") : [
+        table("Status", [qmgrColumn("From", "qmgr"), qmgrColumn("To", "dest_qmgr"), statusColumn], details.instances, { most: 5, action: tryChannel })
+          ?? notice("unknown", "No sender shows a status for this channel. It is inactive, or its status was not ingested."),
+        table("Definitions", [qmgrColumn("On", "qmgr"), column("Type", "chltype"), column("CONNAME", "conname"), column("Cluster or XMITQ", (x) => x.cluster || x.xmitq)], details.definitions),
+      ],
+      findings: findingsPanel(snapshot, (x) => x.channel === now.channel),
+    })),
   ];
 }

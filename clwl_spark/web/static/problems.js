@@ -28,13 +28,15 @@ const COLUMNS = [
 const STATUSES = { broken: "Broken now, worst first", unproven: "Not proven repaired", repaired: "Repaired", minor: "Other findings in the latest snapshot" };
 const PAST = { harm: "not delivered", unread: "not read", unclear: "end unknown" };
 
-export const causeName = (cause) => [cause.object, cause.qmgr].filter(Boolean).join(" on ") || cause.kind;
+export const causeName = (cause) => [...new Set([cause.object, cause.qmgr])].filter(Boolean).join(" on ") || cause.kind;
 
 /** The units can count the same messages, so each is shown by itself. */
 function sizes(cause) {
   const units = cause.routed_messages ? { ...UNITS, recorded_messages: ["message", "messages"] } : UNITS;
   const isOutside = cause.id && !cause.routed_messages && cause.status !== "minor";
-  const amounts = Object.entries(cause.counts).map(([unit, n]) => n > 0 && `${count(n)} ${units[unit][+(n !== 1)]}`);
+  // On an object's page, only some of a cause's messages may be that object's.
+  const part = cause.own_messages < cause.routed_messages ? `${count(cause.own_messages)} here, of ` : "";
+  const amounts = Object.entries(cause.counts).map(([unit, n]) => n > 0 && `${unit === "recorded_messages" ? part : ""}${count(n)} ${units[unit][+(n !== 1)]}`);
   return [isOutside && "not among this period's routed messages", ...amounts, cause.certainty === "likely" && "likely"];
 }
 
@@ -74,7 +76,7 @@ export const problemsOf = (snapshot, test) => loaded(use("diagnose", { snapshot 
 export const foldedFindings = (diagnosis) => diagnosis.folded.map((x) => disclosure(x.impact, x.impact === "unclear" && diagnosis.verdict === "unknown",
   `${counted(x.count, "finding")} ${FOLDED[x.impact] ?? x.impact}`, h("ol.plain", {}, x.examples.map((y) => card(y, false)))));
 
-const rankedCauses = (diagnosis) => [
+export const rankedCauses = (diagnosis) => [
   causeList("Causes, worst first", diagnosis.causes, { opensFirst: OPENS_FIRST, isRanked: true }),
   foldedFindings(diagnosis),
   h("p.source", {}, diagnosis.examined.text, " ", diagnosis.scope),

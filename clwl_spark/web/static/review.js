@@ -1,6 +1,6 @@
 // The review of a pasted script, or of the difference between two snapshots.
 
-import { lake, post } from "./api.js";
+import { currentSnapshot, post } from "./api.js";
 import { byId, h, onSubmit } from "./dom.js";
 import { redraw, state } from "./state.js";
 import { capitalised, count, counted } from "./text.js";
@@ -27,7 +27,7 @@ function card(finding, at, linksTo) {
     labelled("Fix", finding.fix),
     labelled("Key", finding.accept.join(" ")),
     finding.safe_order.length > 0 && [h("p", {}, "A safe order:"), h("ol.plain", {}, finding.safe_order.map(commandLine))],
-    table("Flows", putColumns(() => linksTo), finding.flows, { most: 3, name: `Flows of effect ${at + 1}`, note: linksTo.snapshot ? "" : "A link shows the path as it is now." })));
+    table("Flows", putColumns(() => linksTo), finding.flows, { most: 3, name: `Flows of effect ${at + 1}`, note: linksTo.snapshot ? "" : "A link shows the path before this change." })));
 }
 
 function backOut({ scripts, limits, verified }) {
@@ -55,8 +55,8 @@ export function reviewPanel(review, linksTo = {}) {
 }
 
 export function reviewPage(snapshot) {
-  let body = h("p.hint", {}, "The review shows which messages would stop arriving, which commands MQ would reject, and the MQSC that undoes the change.");
-  if (last?.snapshot === snapshot) body = last.error ? h("div.notice.error", { role: "alert" }, last.error) : loaded(last, reviewPanel);
+  let body = h("p.hint", {}, `The review applies the script to snapshot ${snapshot}. It shows which messages would stop arriving, which commands MQ would reject, and the MQSC that undoes the change.`);
+  if (last?.snapshot === snapshot) body = last.error ? h("div.notice.error", { role: "alert" }, last.error) : [h("h3", {}, `Applied to snapshot ${snapshot}`), loaded(last, reviewPanel)];
   const observer = last?.qmgr ? ["--observer", last.qmgr] : [];
   return { body, command: command("review", snapshot, "--script", "change.mqsc", ...observer, "--back-out", "back-out") };
 }
@@ -64,7 +64,7 @@ export function reviewPage(snapshot) {
 export function startReview() {
   const form = byId("script");
   onSubmit(form, async ({ text, qmgr }) => {
-    const own = (last = { qmgr: qmgr.trim(), snapshot: state().snapshot || lake.latest });
+    const own = (last = { qmgr: qmgr.trim(), snapshot: currentSnapshot(state()) });
     redraw();
     Object.assign(own, await post("review", { ...own, text }).then((data) => ({ data }), (x) => ({ error: x.message })));
     redraw();

@@ -1,8 +1,9 @@
 // What became of the routed messages of one object. An estimate replaces them only on request.
 
-import { lake, use } from "./api.js";
+import { lake, lastSnapshot, use } from "./api.js";
 import { h } from "./dom.js";
 import { result } from "./flows.js";
+import { outageList } from "./outages.js";
 import { causesByStatus, problemsOf } from "./problems.js";
 import { show } from "./state.js";
 import { count, counted, periodText } from "./text.js";
@@ -16,7 +17,7 @@ const SUBJECTS = {
 export const hasPeriod = (now) => Boolean(now.since || now.until);
 
 /** Whether the view can show what happened. An earlier snapshot without a period shows its own diagnosis instead. */
-export const hasRouted = (now, snapshot) => lake.has_outcomes && (snapshot === lake.latest || hasPeriod(now));
+export const hasRouted = (now, snapshot) => lake.has_outcomes && (hasPeriod(now) || snapshot === lastSnapshot(now.as_of));
 
 /** Request the routed messages of a subject, which is {kind, name} and for one put {qmgr, object_qmgr}. */
 export const useRouted = (now, { kind, name, qmgr, object_qmgr }) => use("traffic/flows", { kind, name, qmgr, object_qmgr, unfold: now.unfold && "true" });
@@ -53,12 +54,17 @@ export function routedSummary(now, subject) {
   }, "Counting the messages…");
 }
 
-/** The causes that a subject's messages met, and those of the snapshot that pass a test. */
+/** An outage is named after the queue manager that is out, or as "OBJECT on QMGR". */
+const isOutageOf = ({ kind, name }) => ({ outage }) => outage.split(" on ").at(kind === "qmgr" ? -1 : 0) === name;
+
+/** The causes that a subject's messages met, those of the snapshot that pass a test, and its outages. */
 export function causesOf(now, snapshot, subject, test) {
   if (isEstimated(now, snapshot, subject)) return problemsOf(snapshot, test);
   const met = useRouted(now, subject).data?.selection.causes;
-  return met && loaded(use("traffic"), ({ history }) =>
-    causesByStatus({ history: { causes: history.causes.filter((cause) => met.includes(cause.id) || test(cause)) } }, { most: 5 }));
+  return met && loaded(use("traffic"), ({ history }) => {
+    const causes = history.causes.filter((cause) => cause.id in met || test(cause)).map((cause) => ({ ...cause, own_messages: met[cause.id] }));
+    return [causesByStatus({ history: { causes } }, { most: 5 }), outageList({ history: { outages: history.outages.filter(isOutageOf(subject)) } })];
+  });
 }
 
 /** The top of a subject's page. `estimate` draws the other answer, and `label` offers it. */

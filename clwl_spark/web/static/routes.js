@@ -4,13 +4,13 @@ import { openChannelActions, openQmgrActions, tryButton } from "./actions.js";
 import { use } from "./api.js";
 import { h, onSubmit, roving } from "./dom.js";
 import { findingsPanel } from "./findings.js";
-import { definitions } from "./objects.js";
+import { definitions, useObjects } from "./objects.js";
 import { amount, pathDrawing } from "./path.js";
 import { causesOf, estimateButton, estimateNotice, hasPeriod, hasRouted, routedSummary } from "./routed.js";
-import { go, redraw, selectPut } from "./state.js";
+import { go, selectPut, show } from "./state.js";
 import { count, percent } from "./text.js";
-import { effectPanel, useEffect } from "./what_if.js";
-import { DISPOSITIONS, bar, codeBlock, column, firstRows, labelled, link, loaded, notice, numberColumn, objectLink, putText, qmgrColumn, section, statusTag, table, verdict } from "./widgets.js";
+import { effectPanel } from "./what_if.js";
+import { DISPOSITIONS, bar, beforeChanges, codeBlock, column, firstRows, labelled, link, loaded, notice, numberColumn, objectLink, putText, qmgrColumn, section, statusTag, table, verdict } from "./widgets.js";
 
 let replyForm = null;
 
@@ -100,25 +100,19 @@ function details(now, put, path) {
     const { plan } = explain;
     const names = [now.object, ...(plan.resolution_path ?? []), ...explain.candidates.map((x) => x.channel)].filter(Boolean);
     const isLost = plan.reason > 0 && !explain.candidates.length;
+    const findings = findingsPanel(snapshot, (x) => names.includes(x.queue) || names.includes(x.channel));
     return [
       candidates(explain, path.request.edges.some((x) => x.from === 0 && x.state === "unknown")),
-      isLost && loaded(use("instances", { name: names.at(-1), snapshot }), (x) => definitions(x, useEffect(now, snapshot)?.data)),
+      isLost && loaded(useObjects("instances", names.at(-1), now, snapshot), definitions),
       after("trace", (trace) => caveats(explain, trace)),
-      findingsPanel(snapshot, (x) => names.includes(x.queue) || names.includes(x.channel)),
+      now.change.length ? beforeChanges(findings) : findings,
     ];
   });
 }
 
-const compared = new Set();
-
 /** The split by the weights, as routed and as recorded. It routes traffic, so it waits for a click. */
-function splitOfTraffic(put) {
-  const key = JSON.stringify(put);
-  const onclick = () => {
-    compared.add(key);
-    redraw();
-  };
-  if (!compared.has(key)) return h("p", {}, h("button.small", { onclick }, "Compare with the traffic"));
+function splitOfTraffic(now, put) {
+  if (!now.split) return h("p", {}, h("button.small", { onclick: () => show({ split: "1" }) }, "Compare with the traffic"));
   return loaded(use("split", put), ({ split, causes: found }) => {
     if (!split.messages) return h("p.hint", {}, "There are no loaded messages of this put to compare.");
     const shares = Object.entries({ Weights: "share", Routed: "routed", Recorded: "recorded", "After fix": "after_fix" })
@@ -140,7 +134,7 @@ export function routesPanel(now, snapshot) {
   const subject = { kind: now.type === "TOPIC" ? "topic" : "queue", name: now.object, qmgr: now.from, object_qmgr };
   const problems = () => causesOf(now, snapshot, subject, (x) => x.flows.some(isThisPut));
   const title = h("h1", {}, now.from, h("span.muted", {}, now.type === "TOPIC" ? " publishes to " : " puts to "), putText(put),
-    h("span.muted", {}, options(now) && ` (${options(now)})`, change.length > 0 && ", after your changes"));
+    h("span.muted", {}, options(now) && ` (${options(now)})`, change.length > 0 && `, in snapshot ${snapshot} after your changes`));
   const showsRouted = hasRouted(now, snapshot) && !change.length && !now.estimate;
   if (showsRouted && hasPeriod(now)) return [title, routedSummary(now, subject), problems(), estimateButton(`Estimate its path under snapshot ${snapshot}`)];
   return [
@@ -154,7 +148,7 @@ export function routesPanel(now, snapshot) {
       reply_to && (path.reply ? pathDrawing("Path of the reply", path.reply, { scrollsIntoView: true }) : h("p.lead", {}, "No request is known to arrive, so there is no reply to follow.")),
       h("div.cards", {},
         h("div", {}, causes(path), destinations(path),
-          !change.length && !path.request.is_publication && path.dispositions.length > 1 && splitOfTraffic(put),
+          !change.length && !path.request.is_publication && path.dispositions.length > 1 && splitOfTraffic(now, put),
           change.length ? effectPanel(now, snapshot) : problems(), hops(path.request)),
         h("div", {}, details(now, put, path))),
     ]),

@@ -1,14 +1,15 @@
 // The search box, and the name suggestions of the put form.
 
-import { get, lake } from "./api.js";
+import { currentSnapshot, get, lake } from "./api.js";
 import { byId, fill, h, onSubmit } from "./dom.js";
 import { NO_SELECTION, selectPut, state } from "./state.js";
 import { link } from "./widgets.js";
 
 const KINDS = { qmgr: "queue manager", queue: "queue", topic: "topic", channel: "channel", cluster: "cluster", host: "host", code: "code", message: "find this message" };
 
-const find = (text, kind) =>
-  get("search", { text, kind, snapshot: state().snapshot || lake.latest }).then((x) => x.matches, () => []);
+const PAUSE_MS = 400;
+
+const find = async (text, kind) => (await get("search", { text, kind, snapshot: currentSnapshot(state()) })).matches;
 
 function target({ kind, name, qmgr, channel }) {
   if (kind === "host") return { ...NO_SELECTION, qmgr, channel };
@@ -21,12 +22,22 @@ function target({ kind, name, qmgr, channel }) {
 function startSearchBox() {
   const [form, list] = [byId("search"), byId("matches")];
   const input = form.elements.text;
+  const draw = (text, matches, otherwise) => {
+    if (text !== input.value) return;
+    fill(list, matches.map((x) => link(target(x), h("span", {}, x.name), h("span.muted", {}, KINDS[x.kind], x.kind === "host" && ` of ${x.qmgr ?? x.channel}`))), !matches.length && h("p.muted", {}, otherwise));
+    list.hidden = !text || !form.contains(document.activeElement);
+  };
+  // The server reads the messages only if no name matches, because that is slow. So ask for them once the typing pauses.
+  const addMessages = (text, names) => text === input.value && find(text.trim(), "message").then((found) => found.length && draw(text, [...names, ...found]), () => {});
   const update = async () => {
     const text = input.value;
-    const matches = text ? await find(text.trim()) : [];
-    if (text !== input.value) return;
-    fill(list, matches.map((x) => link(target(x), h("span", {}, x.name), h("span.muted", {}, KINDS[x.kind], x.kind === "host" && ` of ${x.qmgr ?? x.channel}`))), !matches.length && h("p.muted", {}, "No match"));
-    list.hidden = !text;
+    try {
+      const matches = text ? await find(text.trim()) : [];
+      draw(text, matches, "No match");
+      if (lake.has_messages && matches.length && matches.every((x) => x.kind !== "message")) setTimeout(addMessages, PAUSE_MS, text, matches);
+    } catch (error) {
+      draw(text, [], `Cannot search: ${error.message}`);
+    }
   };
   input.addEventListener("input", update);
   onSubmit(form, () => update().then(() => list.querySelector("a")?.click()));
@@ -54,7 +65,7 @@ function startSearchBox() {
 function suggest(input, kind) {
   const update = async () => {
     const text = input.value;
-    const matches = await find(text, kind());
+    const matches = await find(text, kind()).catch(() => []);
     if (text === input.value) fill(input.list, matches.map((x) => h("option", { value: x.name })));
   };
   input.addEventListener("focus", update);

@@ -12,6 +12,8 @@ export const counted = (n, noun) => `${count(n)} ${noun}${count(n) === "1" ? "" 
 /** A little is not rounded to none, nor nearly all to all. */
 export const percent = (share) => (share > 1e-6 && share < 0.0005 ? "<0.1%" : share >= 0.9995 && share < 1 - 1e-6 ? ">99.9%" : `${+(100 * share).toFixed(1)}%`);
 export const time = (iso) => (iso ? `${clock(iso)} ${zone}` : "");
+/** The text of a time's field, which is printed like the page's other times. */
+export const fieldTime = (parameter) => (/T[\d:]+Z$/.test(parameter) ? clock(parameter).replace(/( 00:00)?:00$/, "") : parameter);
 /** Start a clause with a capital, unless its first word could be a name. */
 export const capitalised = (text) => text.replace(/^(?:all|cannot|channel|every|in|messages|no|nothing|some|the|there) /, (x) => x[0].toUpperCase() + x.slice(1));
 

@@ -6,9 +6,9 @@ import { doubtBands } from "./doubts.js";
 import { backlogLane } from "./outages.js";
 import { causeName } from "./problems.js";
 import { NO_SELECTION, SAVED, show } from "./state.js";
-import { count, counted, percent, periodText, time } from "./text.js";
+import { count, counted, fieldTime, percent, periodText, time } from "./text.js";
 import { column, link, loaded, section } from "./widgets.js";
-import { fromLocal, parseTime, toLocal, zone } from "./zone.js";
+import { fromLocal, iso, timeParameter, toLocal, zone } from "./zone.js";
 
 const [SECOND, MINUTE, HOUR, DAY] = [1e3, 6e4, 36e5, 864e5];
 const STEPS = [SECOND, 5 * SECOND, 15 * SECOND, MINUTE, 5 * MINUTE, 10 * MINUTE, 30 * MINUTE, HOUR, 2 * HOUR, 3 * HOUR, 6 * HOUR, ...[1, 2, 7, 14, 28, 56, 112, 448, 1792, 7168].map((x) => x * DAY)];
@@ -18,7 +18,6 @@ const RESULTS = { arrived: "arrived", unread: "arrived, not read", no_subscriber
 const resultOf = (x) => (["waiting", "arrived_late"].includes(x.progress) ? x.progress : x.result);
 
 const sum = (rows) => rows.reduce((total, x) => total + x.messages, 0);
-const iso = (ms) => new Date(ms).toISOString().replace(".000", "");
 const select = (since, until) => show({ since: since != null && iso(since), until: until != null && iso(until), cause: "", snapshot: "", map: "", estimate: "" });
 
 /** Add a length of time. Beyond an hour it follows the clocks, so that a day can have 23 or 25 hours. */
@@ -131,14 +130,13 @@ function axis({ steps, end, step, place }) {
 function periodForm(now, period = {}) {
   const [since, until] = [period.since, period.until].map(Date.parse);
   const size = toLocal(until) - toLocal(since) || until - since;
-  const asDate = (text) => (toLocal(parseTime(text)) % DAY === 0 ? iso(toLocal(parseTime(text))).slice(0, 10) : text);
-  const input = (name, label) => h("input", { name, "aria-label": `${label} (${zone})`, placeholder: `${label} (${zone})`, value: asDate(now[name]), title: "A date such as 2026-03-03, a timestamp, or an age such as 2d", autocomplete: "off" });
+  const input = (name, label) => h("input", { name, "aria-label": `${label} (${zone})`, placeholder: `${label} (${zone})`, value: fieldTime(now[name]), title: "A date such as 2026-03-03, a time such as 2026-03-03 14:00, or an age such as 2d", autocomplete: "off" });
   const button = (label, onclick, name) => h("button.small", { type: "button", onclick, "aria-label": name, title: name }, label);
   const form = h("form", { "aria-label": "Period" },
     now.since && until > since && [button("‹", () => select(later(since, -size), since), "Previous period"), button("›", () => select(until, later(until, size)), "Next period")],
     (now.since || now.until) && button("All times", () => select()),
     input("since", "Since"), input("until", "Until"), h("button.small", {}, "Apply"));
-  onSubmit(form, (x) => show({ since: x.since.trim(), until: x.until.trim(), cause: "", snapshot: "" }));
+  onSubmit(form, (x) => show({ since: timeParameter(x.since), until: timeParameter(x.until), cause: "", snapshot: "" }));
   return form;
 }
 

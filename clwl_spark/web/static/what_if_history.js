@@ -1,21 +1,29 @@
 // The selected period, replayed with its outages before and after the changes.
 
-import { h } from "./dom.js";
-import { count, duration, time } from "./text.js";
+import { h, onSubmit } from "./dom.js";
+import { count, duration, fieldTime, time } from "./text.js";
 import { column, notice, numberColumn, table, verdict } from "./widgets.js";
-import { zone } from "./zone.js";
+import { timeParameter, zone } from "./zone.js";
 
 const SIDES = ["before", "after"];
 const ALWAYS_SHOWN = { arrived: "Arrived on time", arrived_late: "Arrived late", waiting: "Still waiting", failed: "Failed" };
 const LABELS = { ...ALWAYS_SHOWN, no_subscriber: "No subscriber", unknown: "Unknown" };
 
-/** The texts of the two fields, which have to outlast a redraw. */
-const times = { start: "", end: "" };
+let form = null;
 
-function timeField(name, label, placeholder) {
-  const oninput = ({ target }) => (times[name] = target.value.trim());
-  return h("label", {}, label, h("input", { "aria-label": label, value: times[name], placeholder, oninput, autocomplete: "off" }));
+/** The form for the changes' start and end, which it passes to `replay`. */
+export function timesForm(now, replay) {
+  // The form outlives a redraw, so that typing is not lost when another document arrives.
+  if (form?.dataset.url !== location.search) {
+    const field = (name, label) => h("label", {}, label, h("input", { name, "aria-label": label, value: fieldTime(now[name]), placeholder: "optional", autocomplete: "off" }));
+    form = h("form.rehearsal", { "data-url": location.search }, field("start", `Start (${zone})`), field("end", `End (${zone})`), h("button.small", {}, "Replay the period"));
+    onSubmit(form, ({ start, end }) => replay({ start: timeParameter(start), end: timeParameter(end) }));
+  }
+  return form;
 }
+
+// Going back to a URL must show its own times, and not what was typed there afterwards.
+addEventListener("popstate", () => (form = null));
 
 function progressTable({ progress, longest_delay_seconds: delays }) {
   const rows = Object.entries(LABELS)
@@ -37,7 +45,7 @@ function queueTable({ transmission_queues: queues }) {
   ], rows, { most: 4 });
 }
 
-function replayedPeriod(result) {
+export function replayedPeriod(result) {
   const { since, until } = result.applies;
   return [
     verdict(result),
@@ -48,19 +56,4 @@ function replayedPeriod(result) {
     // The verdict has the first doubt.
     result.doubts.slice(1).map((doubt) => notice("unknown", `${doubt.detail}. ${doubt.remedy}.`)),
   ];
-}
-
-/** Draw the form and the latest line of its replay. `start` takes the changes' start and end. */
-export function historySection({ progress, error, result }, hadOutage, start) {
-  const onsubmit = (event) => {
-    event.preventDefault();
-    start(times);
-  };
-  return h("section", { "aria-label": "Replay of the period" },
-    hadOutage && !result && notice("warn", "This period had an outage. Replay it to see whether the changes would have helped."),
-    progress
-      ? h("label.progress", {}, "Replaying the period ", h("progress", { max: progress.total || 1, value: progress.done || null }))
-      : h("form.rehearsal", { onsubmit }, timeField("start", `Start (${zone})`, "optional"), timeField("end", `End (${zone})`, "optional"), h("button.small", {}, "Replay the period")),
-    error && notice("error", error),
-    result && replayedPeriod(result));
 }

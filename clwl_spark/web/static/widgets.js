@@ -24,7 +24,7 @@ export function link(update, ...children) {
 export const qmgrLink = (name) => link(selectQmgr(name), name);
 export const channelLink = (channel) => link({ ...NO_SELECTION, channel }, channel);
 export const objectLink = (name, type) => link(selectPut({ object_name: name, object_type: type }), name);
-export const putText = (put) => `${put.object_name === "*" ? "any queue" : put.object_name}${put.object_qmgr ? ` at ${put.object_qmgr}` : ""}`;
+export const putText = (put) => `${put.object_name === "*" ? "any queue" : put.object_name ?? "an unknown queue"}${put.object_qmgr ? ` at ${put.object_qmgr}` : ""}`;
 export const reasonText = (code) => `${code} ${lake.reasons[code] ?? ""}`.trim();
 
 /** The CSS class of a channel status, from the tier that the server gives it. */
@@ -53,6 +53,10 @@ export function disclosure(key, isOpenAtFirst, summary, ...body) {
   const details = h("details", { open: (disclosed.get(key) ?? isOpenAtFirst) && "" }, h("summary", { onclick }, summary), h("div", {}, body));
   return details;
 }
+
+/** Set apart what a page with changes cannot show for the changed estate. */
+export const beforeChanges = (...body) => body.flat(Infinity).some(Boolean) &&
+  h("section.unchanged", { "aria-label": "Before your changes" }, h("p.as-of", {}, "Before your changes"), body);
 
 /** A highlighted message. The kind is a state, such as harm, warn or unknown. */
 export const notice = (kind, ...children) => h(`div.notice.${kind}`, {}, children);

@@ -1,6 +1,8 @@
 // The lake's time zone. A local time is what its clocks show, in milliseconds as if that were UTC.
 
 const DAY = 864e5;
+const UNITS = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: DAY };
+const AGE_PART = /(\d{1,6})(ms|s|m|h|d)/g;
 export let zone = "UTC";
 let offsets = null;
 
@@ -24,8 +26,21 @@ export function fromLocal(local) {
   return toLocal(before) !== local && toLocal(after) === local ? after : before;
 }
 
-/** Parse a timestamp, or a date as its start. Anything else, such as an age, is NaN. */
+export const iso = (ms) => new Date(ms).toISOString().replace(".000", "");
+
+/** Parse a date, a timestamp as the page or ISO 8601 writes it, or an age. Anything else is NaN. */
 export function parseTime(text) {
-  if (!/^\d{4}-/.test(text)) return NaN;
-  return text.length === 10 ? fromLocal(Date.parse(text)) : Date.parse(text);
+  if (text && !text.replace(AGE_PART, "")) return [...text.matchAll(AGE_PART)].reduce((ms, [, size, unit]) => ms - size * UNITS[unit], Date.now());
+  const [, date, clock = "00:00", offset = zone] = text?.match(/^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d[\d:.]*))? ?(\S+)?$/) ?? [];
+  // JavaScript would take 30 February for a day in March.
+  if (new Date(date).toJSON()?.slice(0, 10) !== date) return NaN;
+  if (offset === zone) return fromLocal(Date.parse(`${date}T${clock}Z`));
+  return Date.parse(`${date}T${clock}${offset === "UTC" ? "Z" : offset}`);
+}
+
+/** Return a field's text in the form that a URL and a command take. An age becomes a timestamp, so that a link keeps its meaning. */
+export function timeParameter(typed) {
+  const text = typed.trim();
+  const ms = parseTime(text);
+  return Number.isNaN(ms) || /^[\d-]+$/.test(text) ? text : iso(ms);
 }

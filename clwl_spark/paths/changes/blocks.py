@@ -1,0 +1,76 @@
+"""Count the messages that wait behind one that blocks its channel.
+
+A flow is followed by itself, so it cannot show what the messages of other puts do to it.
+
+Source: SEMANTICS 11.
+"""
+
+from collections import ChainMap
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.channels import Link
+from clwl_spark.paths.compare import FlowComparison
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow, build_flow
+from clwl_spark.paths.model import MAX_HOPS, Ending
+from clwl_spark.paths.steps import Step
+
+
+def with_blocked_channels(effect: Effect, compared: FlowComparison) -> FlowComparison:
+    """Return a comparison of real traffic, in which nothing passes a channel that it blocks."""
+    before = _behind_blocks(effect.before, [change.before for change in compared.changes])
+    after = _behind_blocks(effect.after, [change.after for change in compared.changes])
+    changes = [
+        change
+        if old is change.before and new is change.after
+        else replace(change, before=old, after=new)
+        for change, old, new in zip(compared.changes, before, after, strict=True)
+    ]
+    return replace(compared, changes=changes)
+
+
+def _behind_blocks(paths: Paths, flows: Sequence[Flow]) -> list[Flow]:
+    """Return the flows, each waiting at the channels that one of the others blocks."""
+    blocked_by_flow = [_blocked_links(flow) for flow in flows]
+    blocked = {link: wait for links in blocked_by_flow for link, wait in links.items()}
+    if not blocked:
+        return list(flows)
+    paths.explore(flow.put for flow in flows if flow.steps)
+    held = []
+    for flow, own in zip(flows, blocked_by_flow, strict=True):
+        links = {crossing.link for crossing in flow.crossings}
+        waits = {link: blocked[link] for link in links if link in blocked and link not in own}
+        if not waits:
+            held.append(flow)
+            continue
+        steps = {step.hop.place: _with_waits(step, waits) for step in flow.steps}
+        waiting = build_flow(flow.put, ChainMap(steps, paths.steps), paths.network, MAX_HOPS)
+        held.append(replace(waiting, streamed=flow.streamed))
+    return held
+
+
+def _blocked_links(flow: Flow) -> dict[Link, Ending]:
+    """Return the channels that a flow blocks, each with the ending of the messages behind."""
+    waits = {}
+    for ending in flow.endings:
+        if ending.disposition != Disposition.BLOCKING:
+            continue
+        for link in (crossing.link for crossing in flow.crossings):
+            if (link.dest, link.channel) == (ending.qmgr, ending.channel):
+                text = f"another message blocks channel {link.channel}: {ending.detail}"
+                diagnosis = (text, ending.fix)
+                waits[link] = link.waiting(ending.cause, ending.object, ending.owner, diagnosis)
+    return waits
+
+
+def _with_waits(step: Step, waits: Mapping[Link, Ending]) -> Step:
+    transfers = []
+    for transfer in step.transfers:
+        crossing = transfer.crossing
+        if crossing and not (crossing.wait or crossing.failure):
+            crossing = crossing._replace(wait=waits.get(crossing.link))
+        transfers.append(transfer._replace(crossing=crossing))
+    return replace(step, transfers=transfers)
