@@ -1,6 +1,6 @@
 // Diagnose pasted or dropped evidence together with the estate, and explain one code.
 
-import { lake, post, use } from "./api.js";
+import { currentSnapshot, post, use } from "./api.js";
 import { useFlows } from "./canvas.js";
 import { byId, fill, h, onSubmit } from "./dom.js";
 import { result } from "./flows.js";
@@ -29,7 +29,7 @@ async function diagnose({ text, qmgr }) {
   if (!all.length) throw new Error("paste some text or choose a file first");
   if (all.reduce((sum, x) => sum + x.size, 0) > MOST_BYTES) throw new Error("the evidence is larger than 20 MiB; compress it, or use clwl diagnose");
   const uploads = await Promise.all(all.map(async (x) => ({ name: x.name, content: await encoded(x) })));
-  return post("diagnose", { files: uploads, qmgr: qmgr.trim(), snapshot: state().snapshot || lake.latest });
+  return post("diagnose", { files: uploads, qmgr: qmgr.trim(), snapshot: currentSnapshot(state()) });
 }
 
 function answer(diagnosis) {
@@ -66,7 +66,7 @@ export function startEvidence() {
     form.requestSubmit();
   };
   onSubmit(form, async (fields) => {
-    const own = (last = { snapshot: state().snapshot || lake.latest });
+    const own = (last = { snapshot: currentSnapshot(state()) });
     redraw();
     Object.assign(own, await diagnose(fields).then((data) => ({ data }), (x) => ({ error: x.message })));
     redraw();
