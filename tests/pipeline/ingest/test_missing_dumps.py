@@ -150,7 +150,9 @@ def test_frames_keep_a_queue_manager_that_a_status_names(lake):
         "queue_managers": pd.DataFrame({"qmgr": ["SHOP", "HUB", "EAST"]}),
         "channel_status": pd.DataFrame([status]),
     }
+    # The others have lost their channels and queues, which they keep too.
+    gaps = dict.fromkeys(["SHOP", "HUB", "EAST"], "CUT") | {"WEST": "MISSING"}
     for is_first in (True, False):
         stored = lake.ingest_frames(tables, "frames", valid_from=at(1, 6))
-        assert (states(stored), stored.changed) == ({"WEST": "MISSING"}, is_first)
-    assert hosts(lake, "frames") == {"WEST"}
+        assert (states(stored), stored.changed) == (gaps, is_first)
+    assert hosts(lake, "frames") == {"EAST", "WEST"}
