@@ -10,7 +10,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.routing.arrow_rows import as_tuples
-from clwl_spark.routing.intake.entrance import LAST_PUT_SEQ
+from clwl_spark.routing.intake.numbering import LAST_PUT_SEQ
 from clwl_spark.routing.links.transitions import BOUND_ROUTES, bound_routes
 from clwl_spark.routing.results.output import DATA, KIND_STATE
 from clwl_spark.routing.state import (

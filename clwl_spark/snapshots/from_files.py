@@ -1,6 +1,6 @@
 """Read the files that a user names into the tables of a snapshot."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
@@ -14,7 +14,6 @@ from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.from_tables import find_table_files, read_table_files
 from clwl_spark.snapshots.input_files import Sources, find_definition_sources
 from clwl_spark.snapshots.reading import read_snapshot, reject_rows
-from clwl_spark.snapshots.table_columns import Fields
 from clwl_spark.tables import INGEST_REJECTS
 
 
@@ -26,7 +25,7 @@ class Files:
     observer: str | None = None
     encoding: str | None = None
     member: Sequence[str] = ()
-    fields: Fields = field(default_factory=dict)
+    fields: Mapping[str, str] = field(default_factory=dict)
     ignore: Sequence[str] = ()
 
     def sources(self) -> Sources:

@@ -1,7 +1,7 @@
 """Read a cluster configuration from CSV, Parquet or Delta tables that have clwl's table names."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import reduce
 from operator import and_
 from pathlib import Path
@@ -18,16 +18,7 @@ from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.records import FileState
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
-from clwl_spark.snapshots.table_columns import Fields, labels_by_name
 from clwl_spark.text.archives import read_members
-from clwl_spark.text.csv_rows import (
-    HEADER_BYTES,
-    UNCLOSED,
-    CsvReader,
-    choose_header,
-    fit_to_rows,
-    lines_with_cells,
-)
 from clwl_spark.text.encoding import decode_file
 
 _PARQUET: Final = ".parquet"
@@ -141,7 +132,9 @@ def _reject_unread_tables(others: Sequence[Path], paths: Sequence[Path], sources
             )
 
 
-def read_table_files(files: Sequence[Path], encoding: str | None, fields: Fields) -> pa.Table:
+def read_table_files(
+    files: Sequence[Path], encoding: str | None, fields: Mapping[str, str]
+) -> pa.Table:
     """Read one table's files, with lower-case names. Raise `IngestError` if one is unreadable."""
     mapped = {field.strip().lower() for field in fields.values()}
     parts = []
@@ -217,6 +210,9 @@ def _read_parquet(file: Path) -> pa.Table:
 
 def _read_csv(file: Path, encoding: str | None, mapped: set[str]) -> pa.Table:
     """Read a CSV file, which may be compressed, as text. An empty cell is null, unless quoted."""
+    # A topology from MQ's own output never loads the CSV reader.
+    from clwl_spark.text import csv_rows  # noqa: PLC0415
+
     with file.open("rb") as stream:
         contents = [each.stream.read() for each in read_members(stream, str(file)) if each.stream]
     if len(contents) != 1:
@@ -224,23 +220,23 @@ def _read_csv(file: Path, encoding: str | None, mapped: set[str]) -> pa.Table:
             f"{source_name(file)} has {len(contents)} files instead of one; unpack it"
         )
     text = f"{decode_file(contents[0], source_name(file), encoding)}\n".encode()
-    head = text[:HEADER_BYTES]
+    head = text[: csv_rows.HEADER_BYTES]
     known = {*_QMGR_FIELDS, *mapped}
-    header = choose_header(head, lambda names: not known.isdisjoint(map(str.lower, names)))
+    header = csv_rows.choose_header(head, lambda names: not known.isdisjoint(map(str.lower, names)))
     if not header.text:  # Spark writes no header for a part without rows.
         return pa.table({})
 
-    sample = [line.text for line in lines_with_cells(head, header.end)]
-    names = fit_to_rows(header.cells, header.separator, sample)
+    sample = [line.text for line in csv_rows.lines_with_cells(head, header.end)]
+    names = csv_rows.fit_to_rows(header.cells, header.separator, sample)
     # The names can be blank or repeated, so the reader gets numbers.
     cells = [(str(number), pa.string()) for number in range(len(names))]
     schema = pa.schema([*cells, ("line", pa.int64())])
     faults: dict[int, str] = {}
-    reader = CsvReader(
+    reader = csv_rows.CsvReader(
         text, header.separator, schema, lambda line, _, why: faults.update({line: why}), " "
     )
     rows = pa.concat_tables([schema.empty_table(), *reader.blocks(header.end, header.line + 1)])
-    faults |= dict.fromkeys(reader.unclosed, UNCLOSED)
+    faults |= dict.fromkeys(reader.unclosed, csv_rows.UNCLOSED)
     if faults:
         shown = "; ".join(f"line {line}: {faults[line]}" for line in sorted(faults)[:_SHOWN_LINES])
         raise IngestError(
@@ -255,6 +251,8 @@ def _read_csv(file: Path, encoding: str | None, mapped: set[str]) -> pa.Table:
 
 def _columns_by_name(rows: pa.Table, file: Path, mapped: set[str]) -> dict[str, pa.ChunkedArray]:
     """Return the columns by lower-case name, with those of folders such as `qmgr=QM1`."""
+    from clwl_spark.snapshots.table_columns import labels_by_name  # noqa: PLC0415
+
     labels = labels_by_name(source_name(file), rows.column_names)
     columns = {name: rows[label] for name, label in labels.items()}
 

@@ -22,7 +22,6 @@ from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
 from clwl_spark.snapshots.from_files import Files, parse_files
 from clwl_spark.snapshots.from_tables import find_table_files
 from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
-from clwl_spark.snapshots.table_columns import Fields
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import SNAPSHOTS, TABLES
@@ -31,6 +30,7 @@ from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to
 
 if TYPE_CHECKING:
     from clwl_spark.snapshots.from_frames import TableInput
+    from clwl_spark.snapshots.table_columns import Fields
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _UNNAMED: Final = "unnamed"

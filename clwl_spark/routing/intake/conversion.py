@@ -21,6 +21,8 @@ from clwl_spark.tables.timestamps import LAST
 
 CONVERTED: Final = "clwl_converted_"
 """The prefix of the columns that a `Conversion` adds."""
+LATER_TIME: Final = "clwl_later_time"
+"""The second occurrence of a local time in the hour that repeats; otherwise null."""
 _TOO_LARGE: Final = pa.scalar(Decimal(2**64), pa.decimal128(20, 0))
 _UNREADABLE: Final = {
     c.PUT_SEQ: _TOO_LARGE,
@@ -41,12 +43,14 @@ class Conversion:
         parsed: column -> field, for those that are converted as in a file.
         as_text: the same for those that Spark can read once they are text.
         sample: rows that show how the whole input writes its times.
+        has_later_times: also add LATER_TIME.
     """
 
     parsed: Mapping[str, str]
     as_text: Mapping[str, str]
     options: ReadOptions
     sample: pa.Table
+    has_later_times: bool = False
 
     def __call__(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         """Convert a partition, in `mapInArrow`."""
@@ -78,4 +82,6 @@ class Conversion:
             marker = _UNREADABLE[name]
             is_unreadable = result.unreadable.get(name, False)
             columns[name] = pc.if_else(is_unreadable, marker, columns[name].cast(marker.type))
+        if self.has_later_times and result.later_times is not None:
+            columns[LATER_TIME] = result.later_times
         return columns

@@ -1,4 +1,4 @@
-"""Accept a user's DataFrame of messages for `cw.route` and `cw.check`, and order its puts.
+"""Accept a user's DataFrame of messages for `cw.route` and `cw.check`.
 
 Its fields get their meaning as those of a file do (`tables.puts`). `UserFrame` then casts and
 normalizes the values. The rows are read here only if their names and types leave a question open.
@@ -7,36 +7,32 @@ Source: CONTRACT, "Message values".
 """
 
 import re
-from collections.abc import Collection, Mapping, Sequence
-from functools import reduce
-from operator import and_
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 from zoneinfo import ZoneInfo
 
 import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
+import structlog
 from pyspark.errors import PySparkTypeError
-from pyspark.sql import Column, DataFrame, SparkSession, Window, WindowSpec
+from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
-from pyspark.sql.types import ArrayType, MapType, StructField, StructType, UserDefinedType
+from pyspark.sql.types import StructType
 
 from clwl_spark.errors import InputError, MissingColumnsError, UsageError, did_you_mean
+from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.routing.intake.conversion import CONVERTED, PARSED, Conversion
+from clwl_spark.routing.intake.user_frame import POSSIBLE_CALL
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
-from clwl_spark.spark.user_frames import (
-    Frame,
-    arrow_from_pandas,
-    quoted_column,
-    spark_type_name,
-    timestamp_examples,
-)
+from clwl_spark.spark.user_frames import Frame, quoted_column
+from clwl_spark.spark.user_values import arrow_from_pandas, spark_type_name, timestamp_examples
 from clwl_spark.tables import HOP_RESULTS, MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema, to_arrow_schema
 from clwl_spark.tables.normalize import spellings
-from clwl_spark.tables.normalize.by_spark import parse_identifier
-from clwl_spark.tables.portable import VARIANT_TYPES
+from clwl_spark.tables.normalize.by_spark import unpadded
+from clwl_spark.tables.puts.by_spark import are_instants, may_be_quoted, parse_iso_times, unquoted
 from clwl_spark.tables.puts.cells import (
     NO_ZONE,
     ReadOptions,
@@ -55,18 +51,17 @@ from clwl_spark.tables.puts.mapping import (
     map_fields,
     suggested_column,
 )
-from clwl_spark.tables.puts.values import NULL_WORDS
-from clwl_spark.tables.require import to_timestamps, wrong_columns
+from clwl_spark.tables.puts.values import NULL_WORDS, is_mqi_name
+from clwl_spark.tables.require import wrong_columns
+from clwl_spark.tables.timestamps import LAST
 
 _COLUMN_TYPES: Final = {column.name: column.type for column in MESSAGES.columns}
 _MAPPABLE: Final = (*dict.fromkeys((*MESSAGES.names, *COLUMNS)),)
 _OUR_NAMES: Final = frozenset(
     (*MESSAGES.names, spellings.OPERATION, *OUTCOMES.names, *HOP_RESULTS.names, c.ERROR)
 )
-_NESTED_TYPES: Final = (ArrayType, MapType, StructType, UserDefinedType, *VARIANT_TYPES)
-_LAST_SENDER: Final = "clwl_last_sender"
-LAST_PUT_SEQ: Final = "clwl_last_put_seq"
 _SAMPLE_ROWS: Final = 1_000
+_CALL_LENGTH: Final = 24
 _TYPED_TIMES: Final = ("timestamp", "timestamp_ntz", "date")
 _WHOLE: Final = re.compile(r"(tiny|small|big)?int|decimal\(\d+,0\)")
 _UTC: Final = pa.timestamp("us", "UTC")
@@ -79,6 +74,7 @@ def accept_messages(
     zone: ZoneInfo | None,
     *,
     may_read: bool = True,
+    has_later_times: bool = False,
 ) -> DataFrame:
     """Return a user's messages under the names of `messages`, followed by their own columns.
 
@@ -88,6 +84,7 @@ def accept_messages(
         fields: column of `messages` -> the user's column, or '' to leave it empty.
         zone: of the times that have none.
         may_read: a sample of a batch may be read now.
+        has_later_times: add the column LATER_TIME, if the put times can be local.
 
     Raises:
         UsageError: it is not a DataFrame, or the meaning of a column must be stated.
@@ -97,13 +94,16 @@ def accept_messages(
     stated = stated_fields(messages, fields)
     names = [str(label) for label in messages.columns]
     options = ReadOptions(zone=zone)
+    unchecked: FieldMapping = {}
     if isinstance(messages, pd.DataFrame):
         rows = arrow_from_pandas(messages)
         mapping = FieldContents(names, rows).mapping(stated)
-        frame, converted = _from_arrow(spark, rows, mapping, options)
+        conversion = _conversion(rows, mapping, options, has_later_times=has_later_times)
+        frame, converted = _from_arrow(spark, rows, conversion)
     else:
-        mapping, sample = _map_spark_fields(messages, stated, may_read=may_read)
-        frame, converted = _from_spark(messages, sample, mapping, options)
+        mapping, sample, unchecked = _map_spark_fields(messages, stated, may_read=may_read)
+        conversion = _conversion(sample, mapping, options, has_later_times=has_later_times)
+        frame, converted = _from_spark(messages, conversion)
 
     # A column that already has our name stays where it is, in the user's spelling.
     sources = {
@@ -116,8 +116,14 @@ def accept_messages(
     replaced = {*stated, *sources, *map(str.lower, sources.values())} & _OUR_NAMES
     in_place = {name: name for name in names if name.lower() not in replaced}
     types = dict(frame.dtypes)
+    selected = sources | in_place
+    type_field = next((selected[name] for name in selected if name.lower() == c.OBJECT_TYPE), "")
+    if type_field:
+        unchecked.pop(c.OBJECT_TYPE, None)
+    is_topic = _is_topic(type_field) if type_field else F.lit(False)
     return frame.select(
-        *(_cells(field, types[field], name) for name, field in (sources | in_place).items())
+        *(_cells(field, types[field], name, is_topic) for name, field in selected.items()),
+        *_read_by_row(unchecked, types),
     )
 
 
@@ -153,8 +159,12 @@ def require_columns(present: Collection[str]) -> None:
 
 def _map_spark_fields(
     messages: DataFrame, stated: FieldMapping, *, may_read: bool
-) -> tuple[FieldMapping, pa.Table]:
-    """Choose each column's field. Also return a sample, which is empty unless it was needed."""
+) -> tuple[FieldMapping, pa.Table, FieldMapping]:
+    """Choose each column's field.
+
+    Also return a sample, which is empty unless it was needed, and the fields with a vague name
+    whose values could not be checked.
+    """
     unclear: FieldMapping = {}
 
     def fits(column: str, field: str) -> bool:
@@ -162,6 +172,7 @@ def _map_spark_fields(
         return False
 
     names = messages.columns
+    may_read = may_read and not messages.isStreaming
     mapping = map_fields(names, stated, fits)
     # Spark checks these two under our own names, and a date is needed only next to a text.
     questions = {
@@ -171,29 +182,78 @@ def _map_spark_fields(
     }
     has_typed_times = dict(messages.dtypes).get(mapping.get(c.PUT_TIME, "")) in _TYPED_TIMES
     known = [name for name in names if suggested_column(name) or name in stated.values()]
+    calls = []
+    if may_read and spellings.OPERATION not in stated:
+        calls = _fields_of_calls(messages, [name for name in names if name not in known])
+    known += calls
     rows = messages.select(*map(quoted_column, known))
-    if may_read and not messages.isStreaming and known and (questions or not has_typed_times):
+    if may_read and known and (questions or calls or not has_typed_times):
         sample = to_arrow(rows.limit(_SAMPLE_ROWS))
         mapping = FieldContents(known, sample).mapping(stated)
         time_fields = [mapping[column] for column in (c.PUT_TIME, PUT_DATE) if column in mapping]
-        return mapping, pa.concat_tables([sample, *timestamp_examples(rows, sample, time_fields)])
+        examples = timestamp_examples(rows, sample, time_fields)
+        return mapping, pa.concat_tables([sample, *examples]), {}
 
-    for column, field in questions.items():
-        if field.lower() != column:
-            raise UsageError(
-                f"the column {field!r} may be the messages' {column}, and its values cannot be "
-                f"read in advance. Pass fields={{{column!r}: {field!r}}} if it is, and "
-                f"fields={{{column!r}: ''}} if it is not"
-            )
-    return mapping, to_arrow_schema(rows.schema).empty_table()
+    unchecked = {column: field for column, field in questions.items() if field.lower() != column}
+    required = {c.QMGR, *NEEDED, *([c.PUT_SEQ] if messages.isStreaming else [])}
+    for column in required & unchecked.keys():
+        field = unchecked[column]
+        raise UsageError(
+            f"the column {field!r} may be the messages' {column}, and its values cannot be read "
+            f"in advance. If it is, pass fields={{{column!r}: {field!r}}}"
+        )
+    return mapping, to_arrow_schema(rows.schema).empty_table(), unchecked
 
 
-def _from_spark(
-    messages: DataFrame, sample: pa.Table, mapping: FieldMapping, options: ReadOptions
-) -> tuple[DataFrame, Sequence[str]]:
+def _fields_of_calls(messages: DataFrame, fields: Collection[str]) -> list[str]:
+    """Return the fields whose first value is the name of an MQI call, such as MQGET."""
+    texts = [name for name, type_ in messages.dtypes if name in fields and type_ == "string"]
+    if not texts:
+        return []
+    # The values can be large, or invalid UTF-8.
+    starts = (F.substring(quoted_column(name), 1, _CALL_LENGTH) for name in texts)
+    cells = (F.when(start.rlike("^[ -~]*$"), start) for start in starts)
+    first_row = messages.select(*cells).first() or ()
+    return [name for name, text in zip(texts, first_row, strict=False) if is_mqi_name(text or "")]
+
+
+def _read_by_row(unchecked: FieldMapping, types: Mapping[str, str]) -> Iterator[Column]:
+    """Use the values of vague fields that speak for themselves: MQ's calls, and the word TOPIC.
+
+    Nothing shows whether a number or an ID is MQ's, so such a field remains the user's own.
+    """
+    for column, field in unchecked.items():
+        is_text = types[field] == "string"
+        if is_text and column == c.OBJECT_TYPE:
+            # MQOT_TOPIC is 8, but so is MQMT_DATAGRAM.
+            is_topic = _is_topic(field) & quoted_column(field).rlike("[A-Za-z]")
+            yield F.when(is_topic, ObjectType.TOPIC.value).alias(column)
+        elif is_text and column == spellings.OPERATION:
+            if column not in map(str.lower, types):
+                yield quoted_column(field).alias(POSSIBLE_CALL)
+        elif column in (c.PUT_SEQ, c.OPEN_ID, c.GROUP_ID):
+            why = f"to use it, pass fields={{{column!r}: {field!r}}}, or else {{{column!r}: ''}}"
+            structlog.get_logger().warning("column not used", column=field, why=why)
+
+
+def _is_topic(field: str) -> Column:
+    """True where a field of object types has any spelling of TOPIC."""
+    pattern = spellings.OPTIONS[c.OBJECT_TYPE][ObjectType.TOPIC]
+    return F.coalesce(unquoted(quoted_column(field).cast("string")).rlike(pattern), F.lit(False))
+
+
+def _from_spark(messages: DataFrame, conversion: Conversion) -> tuple[DataFrame, Sequence[str]]:
     """Add the columns that need a conversion to a DataFrame, and also return their names."""
-    conversion = _conversion(sample, mapping, options)
-    added = conversion.columns(sample[:0])
+    time_field = conversion.parsed.get(c.PUT_TIME)
+    needs_only_times = len(conversion.parsed) == 1 and not conversion.as_text
+    is_plain = needs_only_times and not conversion.has_later_times
+    if time_field and is_plain and are_instants(conversion.sample[time_field]):
+        texts = quoted_column(time_field)
+        unreadable = F.when(unpadded(texts) != "", F.timestamp_micros(F.lit(LAST + 1)))
+        times = F.coalesce(parse_iso_times(texts, conversion.options.zone), unreadable)
+        return messages.withColumn(CONVERTED + c.PUT_TIME, times), [c.PUT_TIME]
+
+    added = conversion.columns(conversion.sample[:0])
     if not added:
         return messages, ()
     types = pa.schema([(CONVERTED + name, cells.type) for name, cells in added.items()])
@@ -202,10 +262,10 @@ def _from_spark(
 
 
 def _from_arrow(
-    spark: SparkSession, rows: pa.Table, mapping: FieldMapping, options: ReadOptions
+    spark: SparkSession, rows: pa.Table, conversion: Conversion
 ) -> tuple[DataFrame, Sequence[str]]:
     """Do the same for the rows of a pandas DataFrame, on the driver."""
-    added = _conversion(rows, mapping, options).columns(rows)
+    added = conversion.columns(rows)
     columns = dict(zip(rows.column_names, rows.columns, strict=True))
     columns |= {CONVERTED + name: _narrowed(cells) for name, cells in added.items()}
     try:
@@ -231,7 +291,9 @@ def _for_spark(cells: pa.ChunkedArray) -> pa.ChunkedArray:
     return cells.cast(pa.int64()) if pa.types.is_unsigned_integer(kind) else cells
 
 
-def _conversion(sample: pa.Table, mapping: FieldMapping, options: ReadOptions) -> Conversion:
+def _conversion(
+    sample: pa.Table, mapping: FieldMapping, options: ReadOptions, *, has_later_times: bool
+) -> Conversion:
     """Decide which fields Spark cannot read as they are, and raise if the input is unusable."""
     require_columns(mapping)
     if COUNT in mapping:
@@ -263,6 +325,7 @@ def _conversion(sample: pa.Table, mapping: FieldMapping, options: ReadOptions) -
         {column: field for column, field in mapping.items() if column in wrong - parsed},
         options,
         sample,
+        has_later_times,
     )
 
 
@@ -289,77 +352,19 @@ def _is_cast(column: str, type_: str) -> bool:
     return type_ == "void" or (column in spellings.IDENTIFIERS and bool(_WHOLE.fullmatch(type_)))
 
 
-def _cells(field: str, type_: str, name: str) -> Column:
+def _cells(field: str, type_: str, name: str, is_topic: Column) -> Column:
     """Select a column under a name, with a type that Spark can store."""
     cells = quoted_column(field)
     column = name.lower()
     if _is_cast(column, type_):
         cells = cells.cast(_COLUMN_TYPES.get(column, "string") if type_ == "void" else "string")
+    elif type_ == "string" and column == c.QMGR:
+        cells = unquoted(cells)
+    elif type_ == "string" and column == c.OBJECT_NAME:
+        # Quotes can be part of a topic string.
+        cells = F.when(may_be_quoted(cells) & ~is_topic, unquoted(cells)).otherwise(cells)
     elif type_ == "string" and column in (c.OBJECT_QMGR, *spellings.OPTIONS):
+        is_usual = cells.isin("", *map(str, spellings.OPTIONS.get(column, ())))
         is_missing = F.lower(F.btrim(cells)).isin(sorted(NULL_WORDS))
-        cells = F.when(~is_missing, cells)
+        cells = F.when(is_usual, cells).when(~is_missing, unquoted(cells))
     return cells.alias(name)
-
-
-def has_put_seq(messages: DataFrame) -> bool:
-    """Return whether the user has numbered the messages."""
-    return any(name.lower() == c.PUT_SEQ for name in messages.columns)
-
-
-def put_order(messages: DataFrame) -> list[Column]:
-    """Return the sort keys by which a sender's puts are numbered: their time, then their content.
-
-    A DataFrame has no order of its own. These keys leave only equal rows tied, so a retry gives
-    each message the same number, however its input is partitioned.
-    """
-    columns = {field.name.lower(): field for field in messages.schema}
-    time = columns.pop(c.PUT_TIME)
-    ours = [columns.pop(name) for name in MESSAGES.names if name in columns]
-    times = to_timestamps(quoted_column(time.name), time.dataType.simpleString())
-    return [times, *map(sort_key, (*ours, *columns.values()))]
-
-
-def sort_key(column: StructField) -> Column:
-    """Return a column of any type in a form that Spark can sort."""
-    cells = quoted_column(column.name)
-    return cells.cast("string") if isinstance(column.dataType, _NESTED_TYPES) else cells
-
-
-def has_id(ids: Column) -> Column:
-    """True where a message ID is not MQMI_NONE: all zero bytes, or in exports blanks."""
-    return ~F.hex(ids).rlike("^(00|20)*$")
-
-
-def _repeats_previous(messages: DataFrame, in_order: WindowSpec) -> Column:
-    """True where a put has the time, message ID and destination of the one before it."""
-    types = {name.lower(): type_ for name, type_ in messages.dtypes}
-    if c.MESSAGE_ID not in types:
-        return F.lit(False)
-    compared = [c.PUT_TIME, c.MESSAGE_ID, c.OBJECT_NAME, *({c.OBJECT_QMGR} & types.keys())]
-    equal = (F.col(name).eqNullSafe(F.lag(name).over(in_order)) for name in compared)
-    is_binary = types[c.MESSAGE_ID] == "binary"
-    ids = F.col(c.MESSAGE_ID) if is_binary else parse_identifier(c.MESSAGE_ID)
-    return F.coalesce(reduce(and_, equal) & has_id(ids), F.lit(False))
-
-
-def with_put_seq(messages: DataFrame, last: DataFrame | None = None) -> DataFrame:
-    """Number each sender's puts in a batch from `accept_messages` that has no put_seq.
-
-    The copies of a put with a message ID share its number, which makes them duplicates.
-
-    Args:
-        last: `qmgr` and LAST_PUT_SEQ, for the senders whose numbers continue. Others start at 1.
-    """
-    (qmgr,) = (name for name in messages.columns if name.lower() == c.QMGR)
-    sender = F.btrim(quoted_column(qmgr).cast("string"), F.lit(spellings.PADDING))
-    in_order = Window.partitionBy(sender).orderBy(*put_order(messages))
-    so_far = in_order.rowsBetween(Window.unboundedPreceding, Window.currentRow)
-    marked = messages.withColumn(c.PUT_SEQ, ~_repeats_previous(messages, in_order))
-    numbered = marked.withColumn(c.PUT_SEQ, F.sum(F.col(c.PUT_SEQ).cast("int")).over(so_far))
-    if last is None:
-        return numbered
-
-    starts = last.select(F.col(c.QMGR).alias(_LAST_SENDER), LAST_PUT_SEQ)
-    joined = numbered.join(F.broadcast(starts), sender == F.col(_LAST_SENDER), "left")
-    put_seq = F.col(c.PUT_SEQ) + F.coalesce(LAST_PUT_SEQ, F.lit(0))
-    return joined.withColumn(c.PUT_SEQ, put_seq).drop(_LAST_SENDER, LAST_PUT_SEQ)

@@ -12,8 +12,8 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError
-from clwl_spark.routing.intake.entrance import sort_key
 from clwl_spark.routing.intake.messages import HAS_VALID_TEXT
+from clwl_spark.routing.intake.numbering import sort_key
 from clwl_spark.spark.user_frames import quoted_column
 from clwl_spark.tables import MESSAGES, OUTCOMES, Table
 from clwl_spark.tables import columns as c
@@ -26,6 +26,8 @@ TEXT_COLUMNS: Final = frozenset((*spellings.NAMES, *spellings.OPTIONS))
 """The columns with names and options, which may need normalization."""
 PASSED: Final = "passed_"
 """The prefix of columns that routing carries without reading them."""
+POSSIBLE_CALL: Final = "clwl_possible_call"
+"""Stands for `operation`, but is not returned, so that a stream keeps the schema of its sink."""
 _REPLACED: Final = frozenset(MESSAGES.names) & frozenset(OUTCOMES.names)
 """Input columns that the results have too, with the contract's types and defaults."""
 
@@ -62,6 +64,8 @@ class UserFrame:
             InputError: a column has a name that the result needs.
         """
         names = _alias_passed_columns(frame.columns, result) if result else {}
+        if POSSIBLE_CALL in frame.columns:
+            frame = frame.withColumnRenamed(POSSIBLE_CALL, spellings.OPERATION)
 
         given = message_columns(frame)
         contract_columns = [
@@ -123,7 +127,7 @@ class UserFrame:
 
 def _alias_passed_columns(columns: Sequence[str], result: Table) -> dict[str, str]:
     """Give a safe alias to each column that is returned unchanged. Return alias -> name."""
-    passed = [name for name in columns if name.lower() not in _REPLACED]
+    passed = [name for name in columns if name.lower() not in (*_REPLACED, POSSIBLE_CALL)]
     for name in passed:
         if name.lower() in (*result.names, c.ERROR):
             raise InputError(

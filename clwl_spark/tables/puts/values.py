@@ -14,7 +14,7 @@ from clwl_spark.tables.normalize.spellings import INVISIBLE, OTHER_VERBS, PADDIN
 
 NULL_WORDS: Final = frozenset({"null", "(null)", "<null>", "none", "nan", "n/a", "#n/a", "na", "-"})
 """What exports write for a missing value, in lower case."""
-_QUOTES: Final = "\"'\u2018\u2019\u201c\u201d\u201e"
+QUOTES: Final = "\"'\u2018\u2019\u201c\u201d\u201e"
 _CLEAN: Final = r"^[[:alnum:]/]([ -~]*[!-~])?$"
 _CLEANING: Final = (
     (f"^[{PADDING}]+|[{PADDING}]+$", ""),
@@ -23,7 +23,7 @@ _CLEANING: Final = (
 )
 _MORE_CLEANING: Final = (
     (f"[{INVISIBLE}]|^(> *)+", ""),
-    (f"^[{_QUOTES}][{PADDING}]*(.*?)[{PADDING}]*[{_QUOTES}]$", r"\1"),
+    (f"^[{QUOTES}][{PADDING}]*(.*?)[{PADDING}]*[{QUOTES}]$", r"\1"),
     ("^'([^']*)$", r"\1"),  # A spreadsheet's mark for text.
 )
 """Not for topic strings, in which these characters can be meant."""

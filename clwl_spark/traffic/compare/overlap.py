@@ -1,12 +1,13 @@
-"""Find the puts that an earlier load already supplied.
+"""Find the puts that an earlier load, or an earlier row, already supplied.
 
 A put is identified by its queue manager, object, message ID and time. Sources round that time or
 take it at different points, so within a second a put takes the time that the earlier source has.
 `unclear_puts` deals with the rows without an ID.
 
-Except in a feed, equal rows within one load are separate puts, because an application can reuse an
-ID, so copies are counted: if the lake has two and a load has three, one is new. A traced put that
-was backed out counts as a copy, so that a table of puts does not turn it into a message.
+Within one input, a "copy" is a row without a put_seq that `routing.intake.numbering` describes.
+Other rows with the same ID and time are separate puts, so they are counted: if the lake has two and
+a load has three, one is new. A traced put that was backed out is counted too, so that a table of
+puts does not turn it into a message.
 
 The lake's files from before the load's period are not read. Files are checked with Arrow in this
 process, and a DataFrame is checked on its cluster.
@@ -33,7 +34,7 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.routing.intake.entrance import put_order
+from clwl_spark.routing.intake.numbering import MOST_TIMES, count_times, may_repeat, put_order
 from clwl_spark.spark.materialize import checkpoint, collect_in_parts
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, PENDING_PUTS
@@ -56,6 +57,8 @@ from clwl_spark.traffic.spool import (
 IDENTITY: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.OBJECT_NAME)
 MESSAGE: Final = (c.QMGR, c.MESSAGE_ID, c.OBJECT_NAME)
 IS_REPEAT: Final = "is_repeat"
+_IS_COPY: Final = "is_copy"
+_WITH_TARGET: Final = (*IDENTITY, c.OBJECT_QMGR)
 _NO_ID: Final = r"^[\x00 ]*$"
 """MQMI_NONE, which an export shows when it records the MQMD from before the put."""
 _STRIDE: Final = 1_000_003
@@ -64,7 +67,7 @@ _TAIL: Final = 8
 
 
 def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
-    """Skip the puts of tables that are already stored, or are in an earlier input file.
+    """Skip the puts of tables that are already stored, are in an earlier file, or are copies.
 
     Return their number. They will be written to `repeated_puts`. Traces and spans have already been
     compared with the lake, so nothing is skipped in them, but a table can repeat their puts.
@@ -73,20 +76,21 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
     sources = sorted(filter(_has_message_ids, files), key=lambda file: bool(file.fields))
     if not any(file.fields for file in sources):
         return 0
-    keys = [file.rows[MESSAGES.name].select(IDENTITY) for file in sources]
+    keys = [file.rows[MESSAGES.name].select(_WITH_TARGET) for file in sources]
     first, last = _period_around(pa.concat_tables(keys)[c.PUT_TIME])
     stored = _read_stored_keys(lake, first, last)
     backed_out = _read_backed_out(lake, files, to_epoch_micros(first))
     known = pa.concat_tables([stored.select(IDENTITY), *backed_out])
-    # A single file has nothing to repeat, because equal rows within it are separate puts.
-    if not known.num_rows and len(sources) == 1:
+    whole_files = _as_whole_files(sources, keys, stored)
+    has_others = bool(known.num_rows) or len(sources) > 1
+    if not has_others and not whole_files[0].is_copy.any():
         return 0
-    return _skip_repeats_in_tables(known, _as_whole_files(sources, keys, stored))
+    return _skip_repeats_in_tables(known, whole_files)
 
 
 def _read_stored_keys(lake: Lake, first: datetime, last: datetime) -> pa.Table:
-    """Return the IDENTITY and load ID of the lake's messages in a period."""
-    names = (*IDENTITY, LOAD_ID)
+    """Return the IDENTITY, object_qmgr and load ID of the lake's messages in a period."""
+    names = (*_WITH_TARGET, LOAD_ID)
     batches = read_rows_in_period(lake, MESSAGES.name, names, (first, last))
     return spool_tables(MESSAGES.arrow(names), batches)
 
@@ -99,7 +103,9 @@ def _skip_repeats_in_tables(known: pa.Table, files: Sequence["_WholeFile"]) -> i
     """
     _align_times(known, files)
     # Each array has 0 for a new put. The first one is for `known`, and is not needed.
-    _of_known, *copies_by_file = _copies_of_repeats([known, *(whole.keys for whole in files)])
+    is_copy = np.concatenate([np.zeros(len(known), np.bool_), *(whole.is_copy for whole in files)])
+    sources = [known, *(whole.keys for whole in files)]
+    _of_known, *copies_by_file = _copies_of_repeats(sources, is_copy)
     skipped = 0
     for whole, copies in zip(files, copies_by_file, strict=True):
         if whole.file.fields:
@@ -114,6 +120,7 @@ class _WholeFile:
     file: LoadFile
     keys: pa.Table
     loaded_rows: int
+    is_copy: Mask
 
 
 def _as_whole_files(
@@ -122,7 +129,7 @@ def _as_whole_files(
     """Return the keys of each whole file: its already loaded rows, and then its new ones.
 
     If a file has grown, its stored rows are part of it. A new row that equals one of them is a
-    further put, and not a repeat.
+    further put, unless it is a copy.
     """
     # A file's `earlier_loads` supplied its start. It has none unless it has grown.
     load_ids = [load_id for file in files for load_id in file.part.earlier_loads]
@@ -130,9 +137,27 @@ def _as_whole_files(
     of_grown_files = _rows_of_loads(stored, load_ids)
     whole_files = []
     for file, keys in zip(files, new_keys, strict=True):
-        loaded = _rows_of_loads(of_grown_files, file.part.earlier_loads).select(IDENTITY)
-        whole_files.append(_WholeFile(file, pa.concat_tables([loaded, keys]), loaded.num_rows))
+        loaded = _rows_of_loads(of_grown_files, file.part.earlier_loads).select(_WITH_TARGET)
+        whole = pa.concat_tables([loaded, keys])
+        is_copy = np.zeros(whole.num_rows, np.bool_)
+        # Routing rejects the copies that have a put_seq.
+        needs_number = file.rows[MESSAGES.name][c.PUT_SEQ].is_null().to_numpy()
+        if file.fields and needs_number.any():
+            is_copy[loaded.num_rows :] = _find_copies(whole)[loaded.num_rows :] & needs_number
+        whole_files.append(_WholeFile(file, whole.select(IDENTITY), loaded.num_rows, is_copy))
     return whole_files
+
+
+def _find_copies(keys: pa.Table) -> Mask:
+    """Return a mask of the rows of one input that are copies of an earlier row."""
+    is_copy = np.zeros(keys.num_rows, np.bool_)
+    for rows, part in _suspects_in_parts(keys, _hash_all(keys, _hash_ids)):
+        targets = with_columns(part, {c.OBJECT_QMGR: part[c.OBJECT_QMGR].fill_null("")})
+        puts = pd.DataFrame(_as_codes(targets, _WITH_TARGET))
+        times = puts.groupby([*MESSAGE, c.OBJECT_QMGR])[c.PUT_TIME].transform("nunique")
+        is_repeated = (puts.duplicated() & (times <= MOST_TIMES)).to_numpy()
+        is_copy[rows] = is_repeated & ~lacks_message_id(part)
+    return is_copy
 
 
 def _rows_of_loads(rows: pa.Table, load_ids: Sequence[str]) -> pa.Table:
@@ -325,65 +350,110 @@ def source_order(puts: DataFrame) -> list[Column]:
     return [F.col(c.PUT_TIME), F.col(LINE)] if LINE in puts.columns else put_order(puts)
 
 
-def without_repeated_ids(puts: DataFrame) -> DataFrame | None:
-    """Keep only the last row of each put with a message ID; return None if none is repeated.
+def same_message() -> list[Column]:
+    """Return the keys that a put's rows share. Those of a distribution list differ in them."""
+    return [*map(F.col, MESSAGE), F.coalesce(c.OBJECT_QMGR, F.lit(""))]
 
-    Two exports can round a put's time differently, so all rows of an ID are one put if they lie
-    within a second. Otherwise an application reuses the ID, and only equal times are one put.
+
+def without_repeated_ids(puts: DataFrame) -> DataFrame | None:
+    """Keep only the last row of each put in a delivery; return None if no ID is repeated.
+
+    A delivery can hold two exports, which number their rows and round their times differently. So
+    put_seq does not matter here, and an ID's two times are one if they lie within a second.
     """
-    copies = puts.where(has_message_id()).groupBy(*MESSAGE).count()
-    if copies.where(F.col("count") > 1).isEmpty():
+    if not may_repeat(puts.where(has_message_id()), c.QMGR, c.OBJECT_NAME):
         return None
-    same_id = Window.partitionBy(*MESSAGE)
+    same_id = Window.partitionBy(*same_message())
     time = F.unix_micros(c.PUT_TIME)
     is_reused = F.max(time).over(same_id) - F.min(time).over(same_id) >= SECOND
     order = [F.col(LINE).desc()] if LINE in puts.columns else put_order(puts)
-    rows = puts.where(has_message_id()).withColumn("_time", F.when(is_reused, time))
-    copy = F.row_number().over(Window.partitionBy(*MESSAGE, "_time").orderBy(*order))
-    distinct = rows.withColumn("_copy", copy).where(F.col("_copy") == 1).select(*puts.columns)
+    rows = puts.where(has_message_id()).withColumns(
+        {"_time": F.when(is_reused, time), "_times": count_times(same_id)}
+    )
+    copy = F.row_number().over(Window.partitionBy(*same_message(), "_time").orderBy(*order))
+    is_put = (F.col("_copy") == 1) | (F.col("_times") > MOST_TIMES)
+    distinct = rows.withColumn("_copy", copy).where(is_put).select(*puts.columns)
     without_id = puts.where(~F.coalesce(has_message_id(), F.lit(False)))
     return checkpoint(distinct.union(without_id), on_disk=True)
 
 
 def mark_repeats(
-    lake: Lake, puts: DataFrame, period: tuple[int, int], load_id: str, earlier_loads: Sequence[str]
+    lake: Lake,
+    puts: DataFrame,
+    period: tuple[int, int],
+    load_id: str,
+    earlier_loads: Sequence[str],
+    *,
+    finds_copies: bool,
 ) -> DataFrame | None:
-    """Mark the puts in a DataFrame that the lake already has.
+    """Mark the puts in a DataFrame that the lake already has, or that are copies.
 
-    The result has two more columns: IS_REPEAT, and COPIES with how often the input has that put. It
-    is None if nothing is stored for the puts' period.
+    The result has two more columns: IS_REPEAT, and COPIES with how often the input has that put,
+    apart from copies. It is None if there can be no such put.
 
     `load_id` is this load's own ID. Its stored rows come from a killed attempt, and are ignored.
 
     Args:
         period: the first and last microsecond of the puts that have a message ID.
-        earlier_loads: loads of the same source table, whose rows do not count as earlier copies.
+        earlier_loads: loads of the same source table, whose rows are part of this input.
+        finds_copies: the input may have copies.
     """
     stored = _stored_around(lake, period, load_id)
-    if stored is None:
-        return None
-
     is_same_table = F.coalesce(F.col(LOAD_ID).isin([*earlier_loads]), F.lit(False))
+    names = puts.columns
+    flagged = None
+    if finds_copies:
+        earlier = stored.where(is_same_table) if stored is not None and earlier_loads else None
+        flagged = _flag_copies(puts, earlier)
+    if flagged is None and stored is None:
+        return None
+    puts = puts.withColumn(_IS_COPY, F.lit(False)) if flagged is None else flagged
+
+    same_put = Window.partitionBy(*IDENTITY)
+    in_order = same_put.orderBy(*source_order(puts)).rowsBetween(Window.unboundedPreceding, 0)
+    is_counted = F.when(~F.col(_IS_COPY), 1)
+    in_input = F.count(is_counted).over(same_put)
+    if stored is None:
+        marks = (F.col(_IS_COPY).alias(IS_REPEAT), in_input.alias(COPIES))
+        return checkpoint(puts.select(*names, *marks), on_disk=True)
+
     puts = with_aligned_times(puts, stored.where(~is_same_table) if earlier_loads else stored)
     count_of_table = F.count(F.when(is_same_table, 1)) if earlier_loads else F.lit(0)
-    # For each put, count its stored copies, and how many of those the same table has supplied.
+    # For each put, count its stored rows, and how many of those the same table has supplied.
     stored_counts = stored.groupBy(*IDENTITY).agg(
         F.count(F.lit(1)).alias("stored"), count_of_table.alias("from_table")
     )
-    # Count and number its copies in the input too.
-    same_put = Window.partitionBy(*IDENTITY)
-    copies = {
-        COPIES: F.count(F.lit(1)).over(same_put),
-        "copy": F.row_number().over(same_put.orderBy(*source_order(puts))),
-    }
-    joined = puts.withColumns(copies).join(stored_counts, [*IDENTITY], "left")
+    # Count and number its rows in the input too.
+    counts = {COPIES: in_input, "number": F.count(is_counted).over(in_order)}
+    joined = puts.withColumns(counts).join(stored_counts, [*IDENTITY], "left")
 
-    # The new copies of a put come after those that the same table has supplied.
+    # The new rows of a put come after those that the same table has supplied.
     supplied_before = F.coalesce("from_table", F.lit(0))
-    is_repeat = F.col("copy") + supplied_before <= F.coalesce("stored", F.lit(0))
+    is_stored = F.col("number") + supplied_before <= F.coalesce("stored", F.lit(0))
+    is_repeat = F.col(_IS_COPY) | is_stored
     all_copies = F.col(COPIES) + supplied_before
-    marked = joined.select(*puts.columns, is_repeat.alias(IS_REPEAT), all_copies.alias(COPIES))
+    marked = joined.select(*names, is_repeat.alias(IS_REPEAT), all_copies.alias(COPIES))
     return checkpoint(marked, on_disk=True)
+
+
+def _flag_copies(puts: DataFrame, earlier: DataFrame | None) -> DataFrame | None:
+    """Add _IS_COPY to an input's new puts; return None if it has no copies.
+
+    `earlier` has the keys of the puts that the same input has supplied before.
+    """
+    rows = puts.withColumn("is_new", F.lit(True))
+    if earlier is not None:
+        old_rows = earlier.withColumn("is_new", F.lit(False))
+        rows = rows.unionByName(old_rows, allowMissingColumns=True)
+    if not may_repeat(rows.where(has_message_id()), c.QMGR, c.PUT_TIME):
+        return None
+    same_time = Window.partitionBy(*same_message(), c.PUT_TIME)
+    is_later = F.row_number().over(same_time.orderBy("is_new", *source_order(puts))) > 1
+    is_identified = count_times(Window.partitionBy(*same_message())) <= MOST_TIMES
+    # Routing rejects the copies that have a put_seq.
+    is_copy = is_later & is_identified & has_message_id() & F.col(c.PUT_SEQ).isNull()
+    flagged = rows.withColumn(_IS_COPY, F.coalesce(is_copy, F.lit(False)))
+    return flagged.where("is_new").drop("is_new")
 
 
 def _stored_around(lake: Lake, period: tuple[int, int], load_id: str) -> DataFrame | None:
@@ -401,7 +471,7 @@ def _stored_around(lake: Lake, period: tuple[int, int], load_id: str) -> DataFra
         sources.append(backed_out_puts(lake, first))
     if not sources:
         return None
-    stored = reduce(DataFrame.union, (rows.select(*IDENTITY, LOAD_ID) for rows in sources))
+    stored = reduce(DataFrame.union, (rows.select(*_WITH_TARGET, LOAD_ID) for rows in sources))
     stored = stored.where(_is_put_between(first, last) & has_message_id())
     stored = stored.where(~F.col(LOAD_ID).eqNullSafe(load_id))  # A killed attempt wrote those.
     return None if stored.isEmpty() else stored
@@ -444,11 +514,11 @@ def _has_message_ids(file: LoadFile) -> bool:
     return rows is not None and rows[c.MESSAGE_ID].null_count < rows.num_rows
 
 
-def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
-    """Find the puts in each source that repeat those of an earlier source.
+def _copies_of_repeats(sources: Sequence[pa.Table], is_copy: Mask) -> list[Longs]:
+    """Find the puts in each source that repeat those of an earlier source, or are copies.
 
     Return an array for each source. It has 0 for a new put; for a repeat, it has how often that put
-    occurs in its own source.
+    occurs in its own source, apart from copies. `is_copy` marks those, in all sources.
     """
     keys = pa.concat_tables(sources)
     ends = np.cumsum([source.num_rows for source in sources])
@@ -457,12 +527,14 @@ def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
     for rows, part in _suspects_in_parts(keys, hashes):
         puts = pd.DataFrame(_as_codes(part, IDENTITY))
         puts["source"] = np.searchsorted(ends, rows, "right")
-        same_in_source = puts.groupby([*IDENTITY, "source"], sort=False)["source"]
-        # A source's nth copy of a put is a repeat if an earlier source has an nth copy too.
-        numbered = puts.assign(copy=same_in_source.cumcount())
-        is_repeat = numbered.duplicated([*IDENTITY, "copy"]).to_numpy()
+        puts["counts"] = ~is_copy[rows]
+        same_in_source = puts.groupby([*IDENTITY, "source"], sort=False)["counts"]
+        # A source's nth such put is a repeat if an earlier source has an nth too. A copy has the
+        # number of the row before it.
+        numbered = puts.assign(number=same_in_source.cumsum())
+        is_repeat = numbered.duplicated([*IDENTITY, "number"]).to_numpy()
         has_id = ~lacks_message_id(part)
-        copies[rows] = np.where(is_repeat & has_id, same_in_source.transform("size"), 0)
+        copies[rows] = np.where(is_repeat & has_id, same_in_source.transform("sum"), 0)
     return np.split(copies, ends[:-1])
 
 

@@ -40,7 +40,13 @@ from clwl_spark.tables.timestamps import (
     to_epoch_micros,
 )
 from clwl_spark.traffic.compare.distinctions import DETAILS
-from clwl_spark.traffic.compare.overlap import IDENTITY, MESSAGE, has_message_id, lacks_message_id
+from clwl_spark.traffic.compare.overlap import (
+    IDENTITY,
+    MESSAGE,
+    has_message_id,
+    lacks_message_id,
+    same_message,
+)
 from clwl_spark.traffic.loaded.feed_period import FeedPeriod
 from clwl_spark.traffic.loaded.ledger import RecordTimes, current_loads
 from clwl_spark.traffic.model import LoadFile, Overlap
@@ -163,7 +169,7 @@ def _describe_second_export(lake: Lake, files: Sequence[LoadFile]) -> str:
     if not _share_a_period(tables):
         return ""
     # A skipped repeat has the time of its first copy.
-    puts = _new_puts(lake, tables).dropDuplicates([*IDENTITY])
+    puts = _new_puts(lake, tables).dropDuplicates([*IDENTITY, c.OBJECT_QMGR])
     return describe_doubled_ids(puts, first_names([file.name for file in tables]))
 
 
@@ -172,7 +178,7 @@ def describe_doubled_ids(puts: DataFrame, source: str) -> str:
 
     An application can reuse an ID, but this is what two exports with different clocks look like.
     """
-    copies = puts.where(has_message_id()).groupBy(*MESSAGE).count()
+    copies = puts.where(has_message_id()).groupBy(*same_message()).count()
     ((doubled, total),) = copies.agg(F.count_if(F.col("count") == 2), F.count("*")).collect()  # noqa: PLR2004
     if doubled <= max(total / 2, 1):
         return ""

@@ -21,7 +21,8 @@ from clwl_spark.routing.intake.entrance import require_columns, stated_fields
 from clwl_spark.spark.conf import ONE_JOB_ROWS, tuned_for
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import MAX_INLINE_ROWS, checkpoint
-from clwl_spark.spark.user_frames import Frame, arrow_from_pandas, quoted_column
+from clwl_spark.spark.user_frames import Frame, quoted_column
+from clwl_spark.spark.user_values import arrow_from_pandas
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, loading
 from clwl_spark.tables import columns as c

@@ -17,7 +17,7 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.spark.user_frames import spark_type_name
+from clwl_spark.spark.user_values import spark_type_name
 from clwl_spark.tables.puts.values import (
     cells_as_text,
     cells_matching,

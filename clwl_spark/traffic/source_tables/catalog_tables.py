@@ -28,7 +28,8 @@ from clwl_spark.pipeline.ledger.intake.stream import ANY_AGE
 from clwl_spark.spark.conf import ONE_JOB_ROWS, capabilities, tuned_for, with_settings
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.spark.user_frames import quoted_column, timestamp_examples
+from clwl_spark.spark.user_frames import quoted_column
+from clwl_spark.spark.user_values import timestamp_examples
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c

@@ -23,8 +23,10 @@ from clwl_spark.spark.user_frames import quoted_column
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LINE
-from clwl_spark.tables.normalize.by_spark import normalize
+from clwl_spark.tables.normalize.by_spark import normalize, parse_identifier
+from clwl_spark.tables.normalize.spellings import IDENTIFIERS
 from clwl_spark.tables.portable import nullif
+from clwl_spark.tables.puts.by_spark import are_instants, parse_hex, parse_iso_times
 from clwl_spark.tables.puts.cells import is_handle_field
 from clwl_spark.tables.require import cast_to_table
 from clwl_spark.tables.routing import KEPT_VALUES
@@ -37,6 +39,8 @@ from clwl_spark.traffic.tabular.file_table import FileTable, UnreadableFileError
 
 _TYPES: Final = {column.name: column.type for column in MESSAGES.columns}
 _DRIVER_ROWS: Final = 20_000
+_PARSED: Final = "clwl_parsed_"
+_PLAIN_ID: Final = r"^[0-9A-Za-z][0-9A-Za-z:._-]*\z"
 
 
 def tidy_puts(
@@ -51,7 +55,7 @@ def tidy_puts(
     `options.fields` is the whole mapping, and `sample` has some of the rows. `kept` has the field
     of each kept column.
     """
-    fields = options.fields
+    rows, sample, fields = _with_plain_text_parsed(rows, sample, options)
     # Only the converter leaves out rows by time: those outside --since and --until, and those that
     # an earlier load with other bounds has supplied.
     is_limited = options.bounds.name or file.part.earlier
@@ -66,6 +70,40 @@ def tidy_puts(
         return None
     puts = _count_unchanged(_extreme_rows(rows, checked), check)
     return None if puts is None else CountedFrame(_as_messages(rows, fields, kept), puts)
+
+
+def _with_plain_text_parsed(
+    rows: DataFrame, sample: pa.Table, options: FileOptions
+) -> tuple[DataFrame, pa.Table, dict[str, str]]:
+    """Add typed fields for ISO 8601 times and plain IDs, and return the mapping that uses them.
+
+    A row with any other spelling gets no time, so the check fails and the converter reads it.
+    """
+    fields = dict(options.fields)
+    types = dict(rows.dtypes)
+    time_field = fields[c.PUT_TIME]
+    times = quoted_column(time_field)
+    if are_instants(sample[time_field]) and not options.reading.time_format:
+        times = parse_iso_times(times)
+    elif types[time_field] != "timestamp":
+        return rows, sample, fields
+
+    parsed = {}
+    for column in IDENTIFIERS:
+        if types.get(fields.get(column, "")) == "string":
+            texts = quoted_column(fields[column])
+            own = F.when(texts.rlike(_PLAIN_ID), parse_identifier(texts))
+            parsed[column] = F.coalesce(parse_hex(texts), own)
+            times = F.when(texts.isNull() | (texts == "") | parsed[column].isNotNull(), times)
+    if not parsed and types[time_field] == "timestamp":
+        return rows, sample, fields
+
+    parsed[c.PUT_TIME] = times
+    rows = rows.withColumns({_PARSED + column: cells for column, cells in parsed.items()})
+    # The sample only rules a table out early, so any valid time will do for it.
+    any_time = pa.scalar(0, pa.timestamp("us", "UTC"))
+    sample = sample.append_column(_PARSED + c.PUT_TIME, pa.repeat(any_time, sample.num_rows))
+    return rows, sample, fields | {column: _PARSED + column for column in parsed}
 
 
 def _count_unchanged(extremes: DataFrame, check: "_Check") -> int | None:

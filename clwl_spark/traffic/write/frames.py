@@ -23,6 +23,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, LOAD_ID
 from clwl_spark.tables.timestamps import DAY, HOUR
 from clwl_spark.traffic.compare.overlap import IS_REPEAT, has_message_id, mark_repeats, source_order
+from clwl_spark.traffic.loaded.feed_period import FeedPeriod
 from clwl_spark.traffic.loaded.numbering import LastPuts, prefix_restarted_frame, read_last_puts
 from clwl_spark.traffic.model import CountedFrame
 
@@ -153,7 +154,8 @@ def prepare_new_puts(
 ) -> NewPuts:
     """Prepare a DataFrame's puts for writing: separate the repeats, and assign put_seq.
 
-    A repeat is a put with a message ID that the lake already has. It goes to `repeated_puts`.
+    A repeat is a put with a message ID that the lake or the input already has. It goes to
+    `repeated_puts`.
 
     Args:
         puts: checkpointed rows with the columns of `messages`, and `line` if they have an order.
@@ -168,7 +170,12 @@ def prepare_new_puts(
     period_with_ids = _period_with_ids(senders)
     marked = None
     if period_with_ids and not keep_repeated:
-        marked = mark_repeats(lake, puts, period_with_ids, load_id, earlier_loads)
+        # A feed's delivery has lost its copies already.
+        needs_numbers = any(sender.numbered < sender.rows for sender in senders)
+        finds_copies = needs_numbers and FeedPeriod.of_load(load_id) is None
+        marked = mark_repeats(
+            lake, puts, period_with_ids, load_id, earlier_loads, finds_copies=finds_copies
+        )
     # There are no marks if the lake has no put that could be repeated.
     if marked is not None:
         repeats = marked.where(IS_REPEAT).select(*REPEATED_PUTS.names)
