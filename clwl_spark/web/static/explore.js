@@ -80,13 +80,13 @@ function underSnapshot(now, snapshot) {
   return [panel, { ...selection, canBeRouted: hasRouted(now, snapshot) && !now.change.length, isRouted: !isEstimated(now, snapshot, selection) }];
 }
 
-function equivalentCommand(now, snapshot) {
+function equivalentCommand(now, snapshot, selection) {
   const option = (name, value) => (value ? [name, value] : []);
   const at = ["--snapshot", snapshot];
   if (showsPeriod(now, snapshot)) return command("report", ...periodOptions(), "--out", "report");
   if (now.change.length) return whatIfCommand(now, snapshot);
   if (now.split) return command("diagnose", ...at, ...periodOptions(), "--from", now.from, "--object", now.object, ...option("--object-qmgr", now.object_qmgr));
-  if (hasRouted(now, snapshot) && !now.estimate && (hasPeriod(now) || !now.from)) {
+  if (selection ? selection.isRouted : hasPeriod(now) && hasRouted(now, snapshot) && !now.estimate) {
     if (now.object) return command("ask", now.type ? "arrivals" : "host-shares", "--object", now.object, ...periodOptions());
     if (now.channel || now.code) return command("ask", now.channel ? "busiest-channels" : "causes", ...periodOptions());
     return command("report", ...periodOptions(), "--out", "report");
@@ -109,5 +109,5 @@ export function drawExplore(now, snapshot) {
   if (!isPut) drawCanvas(selection.isUnchanged ? { ...now, change: [] } : now, snapshot, selection);
   fill(byId("changes"), changeList(now.change));
   byId("undo").disabled = !now.change.length;
-  return equivalentCommand(now, snapshot);
+  return equivalentCommand(now, snapshot, selection);
 }

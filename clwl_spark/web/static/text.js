@@ -1,5 +1,6 @@
 // Format numbers, and quote names for the places they are pasted into.
 
+import { state } from "./state.js";
 import { parseTime, toLocal, zone } from "./zone.js";
 
 function clock(iso) {
@@ -17,8 +18,9 @@ export const fieldTime = (parameter) => (/T[\d:]+Z$/.test(parameter) ? clock(par
 /** Start a clause with a capital, unless its first word could be a name. */
 export const capitalised = (text) => text.replace(/^(?:all|cannot|channel|every|in|messages|no|nothing|some|the|there) /, (x) => x[0].toUpperCase() + x.slice(1));
 
-/** State a document's `period`. */
-export function periodText({ since, until, first_put: first, last_put: last }) {
+/** State a document's `period`. The end that a link has added is not a selected one. */
+export function periodText({ since, until: limit, first_put: first, last_put: last }) {
+  const until = !state().until && parseTime(limit) === parseTime(state().as_of) ? "" : limit;
   const short = (value) => (value.includes("T") ? clock(value).replace(/:00$/, "") : value);
   const [start, end] = [since, until].map((x) => toLocal(parseTime(x)));
   if (start % 864e5 === 0 && end - start === 864e5) return `on ${new Date(start).toUTCString().slice(0, 3)} ${new Date(start).toISOString().slice(0, 10)} (${zone})`;

@@ -149,8 +149,8 @@ class Client:
 
 
 @contextmanager
-def serving(spark, lake, access=None, limits=None):
-    settings = read_settings(None, [], {"lake": str(lake)})
+def serving(spark, lake, access=None, limits=None, kind="lake"):
+    settings = read_settings(None, [], {kind: str(lake)})
     with open_context(settings, spark=spark) as context, listen("127.0.0.1", 0) as listener:
         access = access or Access(TOKEN)
         app = create_app(context, access, limits or RequestLimits(seconds=TIMEOUT_SECONDS))

@@ -1,0 +1,36 @@
+"""A what-if counts the messages that wait behind one that blocks its channel."""
+
+import pytest
+from support.estates.outage_estate import Capture, put
+from support.lakes.replayed_days import fill
+
+import clwl_spark as cw
+from clwl_spark.commands import what_if
+from clwl_spark.commands.base.session import open_context
+from clwl_spark.settings import read_settings
+from clwl_spark.web.flows import draw_flows
+
+pytestmark = pytest.mark.core
+ON_EAST = "DEFINE QLOCAL(GOOD) CLUSTER(BANK)\nDEFINE QALIAS(BAD) TARGET(GOOD) CLUSTER(BANK)"
+BREAK = "ALTER QALIAS(BAD) TARGET(GONE) ON EAST"
+
+
+def test_puts_on_and_through_a_gateway_wait_behind_a_blocking_one(spark, tmp_path):
+    more = {
+        "EAST": ON_EAST,
+        "GATE": "DEFINE QALIAS(TO.GOOD) TARGET(GOOD) CLUSTER(FRONT)",
+        "WEST": "DEFINE QLOCAL(ELSEWHERE) CLUSTER(BANK)",
+    }
+    names = [("GATE", "BAD"), ("GATE", "GOOD"), ("DESK", "TO.GOOD"), ("GATE", "ELSEWHERE")]
+    with cw.lake(tmp_path / "lake", spark=spark) as lake:
+        puts = [put(minute, *name) for minute, name in enumerate(names, 1)]
+        fill(lake, tmp_path, [Capture(0, more=more)], puts, hops=None)
+
+    settings = read_settings(None, [], {"lake": str(tmp_path / "lake")})
+    with open_context(settings, spark=spark) as context:
+        result = what_if.run(context, what_if.WhatIfOptions(change=[BREAK], method="plans"))
+        after = {row["disposition"]: row["after"] for row in result.to_json()["dispositions"]}
+        assert after == {"blocking": 1, "waiting": 2, "delivered": 1}
+        assert draw_flows(context, change=[BREAK]).to_json()["effect"]["stopped"] == 3
+        totals = draw_flows(context, "queue", "TO.GOOD", change=[BREAK]).to_json()["totals"]
+        assert [row["disposition"] for row in totals] == ["waiting"]
