@@ -1,11 +1,16 @@
 // The outages that held messages up, each with its backlog growing and draining.
 import { h } from "./dom.js";
 import { count, counted, duration, time } from "./text.js";
-import { column, firstRows, section, tag } from "./widgets.js";
+import { NO_SELECTION, SAVED } from "./state.js";
+import { column, firstRows, link, section, tag } from "./widgets.js";
 
 const COLUMNS = "outage cause started_at ended_at channels peak_backlog longest_delay_seconds sent moved waiting failed would_fill_at no_other_route".split(" ").map((x) => column(x, x));
 
-const delay = (seconds) => (seconds < 120 ? counted(Math.ceil(seconds), "second") : duration(seconds / 60, Math.ceil));
+/** Link to the period's messages that are `late` or `waiting`. An earlier `since` widens the period. */
+export const messagesLink = (progress, since) =>
+  !SAVED && link({ ...NO_SELECTION, view: "traffic", message: "", messages_of: progress, ...(since && { since }) }, `List all ${progress} messages`);
+
+export const delay = (seconds) => (seconds < 120 ? counted(Math.ceil(seconds), "second") : duration(seconds / 60, Math.ceil));
 const lastTime = (x) => Date.parse(x.ended_at ?? x.points.at(-1)?.at ?? x.started_at);
 
 /** A backlog as an area between two times. Messages join it gradually, and leave it at once. */
@@ -39,8 +44,10 @@ function card(x) {
     h("div.backlogs", { role: "img", "aria-label": `Backlog with a peak of ${count(x.peak_backlog)}` }, area(x, [start, start + 1.05 * (lastTime(x) - start) + 1], x.peak_backlog, { width: "100%" })),
     h("p.source", {}, `${time(x.started_at)} ${x.ended_at ? `to ${time(x.ended_at)}` : "with no end recorded"}`),
     h("p", {}, `Peak ${count(x.peak_backlog)}: ${results.join(", ")}.`, x.longest_delay_seconds > 0 && ` Longest wait: up to ${delay(x.longest_delay_seconds)}.`,
+      x.earlier_messages > 0 && ` This includes ${counted(x.earlier_messages, "message")} from before the period, which waited at its start.`,
       x.would_fill_at && ` If it lasted, the transmission queue was full from ${time(x.would_fill_at)}.`),
-    x.no_other_route && h("p", {}, h("strong", {}, "Why no other route: "), x.no_other_route));
+    x.no_other_route && h("p", {}, h("strong", {}, "Why no other route: "), x.no_other_route),
+    h("p.source", {}, x.sent + x.moved > 0 && messagesLink("late", x.earlier_from), " ", x.waiting > 0 && messagesLink("waiting", x.earlier_from)));
 }
 
 export const outageList = ({ history: { outages } }) => outages.length > 0 &&
