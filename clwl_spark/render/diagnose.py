@@ -51,11 +51,15 @@ def _minor_finding_lines(impact: Impact, findings: Sequence[Finding]) -> Iterato
     # An unclear finding may still matter, so it gets its summary and advice, and not only its name.
     if impact == Impact.UNCLEAR:
         yield Text(heading)
-        for finding in findings[:_MAX_EXAMPLES]:
+        logged_first = sorted(findings, key=lambda finding: not finding.entries)
+        for finding in logged_first[:_MAX_EXAMPLES]:
             yield Text(f"   {finding.summary} {finding.fix}")
     else:
         names = _examples([finding.name for finding in findings], len(findings))
         yield Text(f"{heading} ({names})")
+        # Whoever passes a log wants to know what its error meant, even if it is over.
+        logged = [finding for finding in findings if finding.entries and impact == Impact.RECOVERED]
+        yield from (Text(f"   {finding.summary}") for finding in logged[:_MAX_EXAMPLES])
 
 
 def _input_lines(diagnosis: Diagnosis, limit: int) -> Iterator[Text]:

@@ -38,7 +38,9 @@ def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
 
     `message` is an item of `clwl where --json`.
     """
-    put = "{qmgr}:{put_seq}, put {put_time} to {object_name}".format_map(message)
+    # A rejected put can lack any of these values.
+    stated = {name: "(missing)" if value is None else value for name, value in message.items()}
+    put = "{qmgr}:{put_seq}, put {put_time} to {object_name}".format_map(stated)
     parts: list[RenderableType] = [Text(f"{put}: {message['summary']}", style="bold")]
     identifiers = {c.MESSAGE_ID: message.get("own_message_id"), **message.get("kept", {})}
     values = [f"{name} {value}" for name, value in identifiers.items() if value is not None]
@@ -88,13 +90,19 @@ def _hop_details(hop: Mapping[str, Any]) -> Iterator[Text]:
 def _ending_lines(message: Mapping[str, Any]) -> Iterator[Text]:
     """Yield how a message ends, and whether MQ's records confirmed or corrected the prediction."""
     evidence = message.get(EVIDENCE, Evidence.PREDICTED)
-    basis = "as of its put" if evidence == Evidence.PREDICTED else f"{evidence} by MQ's records"
+    basis = "predicted" if evidence == Evidence.PREDICTED else f"{evidence} by MQ's records"
     for disposition in message.get("dispositions", ()):
         label = "final"
         if message["dispositions_expected"]:
             label = f"expected ({disposition['share']:.0%})"
         text = ": ".join(filter(None, (disposition["text"], disposition["detail"])))
-        yield Text(f"  {label}, {basis}: {text}")
+        copy = (
+            f"subscription {disposition['subscription']}: " if disposition["subscription"] else ""
+        )
+        yield Text(f"  {label}, {basis}: {copy}{text}")
+        is_shown = any(hop["causes"] for hop in message["hops"])
+        if disposition["fix"] and not is_shown:
+            yield Text(f"     fix: {disposition['fix']}")
 
 
 def _candidate_lines(candidates: Sequence[Mapping[str, Any]]) -> list[str]:

@@ -9,6 +9,7 @@ from clwl_spark.analyses.diagnose.failures import (
     call_findings,
     failure_findings,
     reason_finding,
+    resolve_logged_queues,
 )
 from clwl_spark.analyses.diagnose.files import EvidenceFiles
 from clwl_spark.analyses.diagnose.logs import log_findings
@@ -95,9 +96,10 @@ def diagnose_evidence(
         check_recognized(files, estate)
 
     failed_puts = [*symptom.failures(), *estate.failures]
+    logged = log_findings(files.logs, estate.status_of)
     findings = [
         *estate.found.findings,
-        *log_findings(files.logs, estate.status_of),
+        *resolve_logged_queues(logged, files.logs, estate.paths, estate.find_stored),
         *_failed_call_findings(estate, files, symptom),
         *estate.events,
         *_failed_put_findings(estate, [*failed_puts, *browsed_failures(files.browsed)]),
@@ -144,11 +146,11 @@ def _check_split_is_known(estate: Estate, put: Put | None) -> None:
 
 def _failed_call_findings(estate: Estate, files: EvidenceFiles, symptom: Symptom) -> list[Finding]:
     """Explain the failed MQ calls in application logs, and the one that the user reported."""
-    findings = list(call_findings(files.calls, estate.paths))
+    findings = list(call_findings(files.calls, estate.paths, estate.find_stored))
     # A bare reason code from the user adds nothing if the logs have that code too.
     logged_reasons = {call.reason for call in files.calls.groups}
     findings += [
-        reason_finding(call, estate.paths)
+        reason_finding(call, estate.paths, estate.find_stored)
         for call in symptom.calls()
         if call.name or call.reason not in logged_reasons
     ]
@@ -165,7 +167,7 @@ def _failed_put_findings(estate: Estate, failures: list[Failure]) -> list[Findin
     # downgraded if a queue manager's name in them was only guessed.
     return [
         estate.guesses.applied_to(finding) if finding.retry or finding.established else finding
-        for finding in failure_findings(failures, estate.paths)
+        for finding in failure_findings(failures, estate.paths, estate.find_stored)
     ]
 
 

@@ -12,6 +12,7 @@ from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
 from clwl_spark.analyses.diagnose.routed_split import Traffic, with_traffic
 from clwl_spark.analyses.diagnose.sources import Estate, PutSplit
 from clwl_spark.analyses.diagnose.split import predict_split, split_findings, with_simulated_fixes
+from clwl_spark.analyses.diagnose.stored_failures import StoredFailures
 from clwl_spark.analyses.diagnose.traffic import (
     count_puts_in_files,
     event_findings,
@@ -122,6 +123,7 @@ def examine_estate(
         estate,
         found=diagnosis,
         paths=paths,
+        find_stored=StoredFailures(context.lake).like,
         status_of=_current_status(context, paths.network, files),
         guesses=guesses,
         split=split,

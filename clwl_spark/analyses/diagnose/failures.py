@@ -8,8 +8,9 @@ follows puts through the definitions, and is None without any.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from datetime import datetime, timedelta
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -19,6 +20,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import DYNAMIC_PREFIXES, dynamic_pattern
 from clwl_spark.mq.evidence.browsed import BrowsedMessages
 from clwl_spark.mq.evidence.catalog import client_cause, fill_template, reason_code
+from clwl_spark.mq.evidence.error_logs import ErrorLogs
 from clwl_spark.mq.evidence.failed_calls import Call, FailedCalls, Occurrences
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import REASON_TEXTS, ObjectType, Reason
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
 
 _GENERATED: Final = re.compile(r".*(?=[0-9]*[A-F])[0-9A-F]{16}")
 """MQ completes the name of a dynamic queue with 16 hexadecimal digits."""
+_MAX_STORED_CAUSES: Final = 3
 _QUEUE_GONE: Final = (Reason.UNKNOWN_OBJECT_NAME, 2052)
 
 
@@ -43,6 +46,7 @@ class Failure(NamedTuple):
         reason: the reason code; None if the messages wait on a transmission queue.
         queue: the dead-letter or transmission queue; None if an application's put was refused.
         channel: the channel that they wait for, if it is known.
+        day: when the first one failed, as YYYYMMDD, if it is known.
     """
 
     put: Put
@@ -51,6 +55,37 @@ class Failure(NamedTuple):
     evidence: Evidence
     queue: str | None = None
     channel: str = ""
+    day: str = ""
+
+
+class StoredFailure(NamedTuple):
+    """The routed messages of a lake that failed for one cause, and when they were put."""
+
+    ending: Ending
+    messages: int
+    first_put: datetime
+    last_put: datetime
+
+    def may_include(self, failure: Failure) -> bool:
+        """Return whether a failure's day fits. A message can fail the day after its put."""
+        last = self.last_put + timedelta(days=1)
+        return not failure.day or f"{self.first_put:%Y%m%d}" <= failure.day <= f"{last:%Y%m%d}"
+
+    @property
+    def text(self) -> str:
+        """A clause that says how many messages failed, when and why."""
+        count = "1 such failure" if self.messages == 1 else f"{self.messages:,} such failures"
+        period = f"{self.first_put:%Y-%m-%dT%H:%M:%SZ} to {self.last_put:%Y-%m-%dT%H:%M:%SZ}"
+        return f"{count} among the puts from {period}: {self.ending.detail}"
+
+
+FindStored = Callable[[Failure], Sequence[StoredFailure]]
+"""Returns the lake's failures with the reason, queue manager and name of one, the latest first."""
+
+
+def none_stored(_failure: Failure) -> Sequence[StoredFailure]:
+    """Stand in for a lake where there is none."""
+    return ()
 
 
 def browsed_failures(browsed: BrowsedMessages) -> Iterator[Failure]:
@@ -76,10 +111,13 @@ def browsed_failures(browsed: BrowsedMessages) -> Iterator[Failure]:
         header = "MQXQH" if address.reason is None else f"MQDLH with reason {address.reason}"
         text = f"{header} for {put.target} {group.details}".strip()
         evidence = Evidence(group.file, group.line, text)
-        yield Failure(put, address.reason, group.count, evidence, address.queue, address.channel)
+        place = (address.queue, address.channel)
+        yield Failure(put, address.reason, group.count, evidence, *place, group.put_date)
 
 
-def failure_findings(failures: Sequence[Failure], paths: Paths | None) -> Iterator[Finding]:
+def failure_findings(
+    failures: Sequence[Failure], paths: Paths | None, find_stored: FindStored = none_stored
+) -> Iterator[Finding]:
     """Yield findings for failed puts and stuck messages, with the faulty definition if known."""
     prefixes = paths.rule_set.semantics.dynamic_prefixes if paths else DYNAMIC_PREFIXES
     combined = _combine_failures(failures, prefixes)
@@ -91,8 +129,25 @@ def failure_findings(failures: Sequence[Failure], paths: Paths | None) -> Iterat
             finding = _failed_put_finding(failure, failure.reason, prefixes)
         can_replay = failure.put in flows and not _is_deleted_dynamic_queue(failure, prefixes)
         if paths and can_replay:
-            finding = replay_failure(finding, failure, paths.network, flows[failure.put])
-        yield finding
+            yield _replay_failure(finding, failure, paths, find_stored)
+        else:
+            yield _with_stored_cause(finding, failure, find_stored)
+
+
+def resolve_logged_queues(
+    findings: Iterable[Finding], logs: ErrorLogs, paths: Paths | None, find_stored: FindStored
+) -> Iterator[Finding]:
+    """Yield an error log's findings, with the real queue behind each that a channel failed on."""
+    events = {event.evidence: event for event in logs.events.values()}
+    for finding in findings:
+        values = events[finding.evidence[0]].values if finding.kind == "queue-failed" else {}
+        reason = int(values.get("reason", 0))
+        if not (paths and finding.qmgr in paths.network.defined and reason and "queue" in values):
+            yield finding
+            continue
+        # A channel made the put, so a lake has it as a dead letter, on a queue of unknown name.
+        failure = Failure(Put(finding.qmgr, values["queue"]), reason, 1, finding.evidence[0], "")
+        yield _with_cause(finding, failure, paths.flow(failure.put), paths, find_stored)
 
 
 def _combine_failures(failures: Sequence[Failure], prefixes: Sequence[str]) -> list[Failure]:
@@ -208,17 +263,18 @@ def _command_to_confirm(put: Put, code: int) -> str:
     return f"{command} on {put.qmgr}" if put.qmgr else command
 
 
-def replay_failure(finding: Finding, failure: Failure, network: Network, flow: Flow) -> Finding:
-    """Add to a failed put's finding its cause in the snapshot, and whether a retry would work.
-
-    `flow` is the put's predicted path in that snapshot.
-    """
+def _replay_failure(
+    finding: Finding, failure: Failure, paths: Paths, find_stored: FindStored
+) -> Finding:
+    """Add to a failed put's finding its cause, and whether a retry would work in the snapshot."""
     # Without definitions, a diagnosis must not import the path engine.
+    from clwl_spark.analyses.diagnose.resolution import flow_of_failure  # noqa: PLC0415
     from clwl_spark.checks.dead_ends import ending_finding, spelling_hint  # noqa: PLC0415
 
+    network = paths.network
+    flow = flow_of_failure(failure.put, failure.reason, paths)
     harms = [ending for ending in flow.problems if ending.is_harm]
-    # Look for a predicted failure with the reason code that was seen. Waiting messages have 0.
-    same_harm = next((harm for harm in harms if harm.reason == (failure.reason or 0)), None)
+    same_harm = next((harm for harm in harms if _is_same_harm(harm, failure)), None)
     if same_harm:
         fault = ending_finding(network, flow, same_harm)
         # Waiting messages are not retried, so they get only the snapshot's finding, with their
@@ -238,17 +294,67 @@ def replay_failure(finding: Finding, failure: Failure, network: Network, flow: F
     if failure.reason is None:
         return finding
 
-    # The snapshot does not predict the failure that was seen, so only advice on a retry is added.
-    if not flow.problems and _can_be_checked(failure.reason, network, flow):
+    # The snapshot does not predict the failure that was seen.
+    usual_fix = finding.fix
+    finding = _with_cause(finding, failure, flow, paths, find_stored)
+    # A retry uses the names in the dead letter's header, which may not be those that were followed.
+    if flow.put == failure.put and not flow.problems and _can_be_checked(failure, flow, paths):
         return _with_successful_retry(finding, failure)
-    return _with_doubtful_retry(finding, harms)
+    return _with_doubtful_retry(finding, harms, keeps_fix=finding.fix != usual_fix)
 
 
-def _with_doubtful_retry(finding: Finding, harms: Sequence[Ending]) -> Finding:
-    """Add that a retry would fail for another reason, if there are `harms`, or else that it may."""
+def _is_same_harm(harm: Ending, failure: Failure) -> bool:
+    """Return whether a predicted ending is the failure that was seen, and not one further on."""
+    if failure.reason is None:
+        return not harm.reason
+    return (harm.reason, harm.qmgr) == (failure.reason, failure.put.qmgr)
+
+
+def _with_cause(
+    finding: Finding, failure: Failure, flow: Flow, paths: Paths, find_stored: FindStored
+) -> Finding:
+    """Name the object behind a failure: as the lake stored it, or else as the name resolves."""
+    from clwl_spark.analyses.diagnose.resolution import with_resolved_name  # noqa: PLC0415
+
+    if not any(stored.may_include(failure) for stored in find_stored(failure)):
+        finding = with_resolved_name(finding, failure.reason or 0, flow, paths)
+    return _with_stored_cause(finding, failure, find_stored)
+
+
+def _with_stored_cause(finding: Finding, failure: Failure, find_stored: FindStored) -> Finding:
+    """Give a finding the cause of the lake's like failures. One of other days is only mentioned."""
+    found = find_stored(failure) if failure.reason else ()
+    if not found:
+        return finding
+    fitting = [stored for stored in found if stored.may_include(failure)]
+    if not fitting:
+        text = f"On other days, the lake has {found[0].text}."
+        return replace(finding, summary=f"{finding.summary} {text}")
+
+    ending = fitting[0].ending
+    texts = [f"The lake has {stored.text}." for stored in fitting[:_MAX_STORED_CAUSES]]
+    qmgr = ending.owner or ending.qmgr
+    is_about_queue = ending.object and ending.reason != Reason.MSG_TOO_BIG_FOR_CHANNEL
+    display = f"{commands.display('QUEUE', ending.object or '*', 'ALL')} on {qmgr}"
+    return replace(
+        finding,
+        qmgr=qmgr,
+        object=ending.object or finding.object,
+        summary=" ".join([finding.summary, *texts]),
+        fix=as_sentence(ending.fix) if ending.fix else finding.fix,
+        confirm=display if is_about_queue else finding.confirm,
+        root_causes=frozenset([ending.stored_cause]),
+    )
+
+
+def _with_doubtful_retry(finding: Finding, harms: Sequence[Ending], *, keeps_fix: bool) -> Finding:
+    """Add that a retry would fail for another reason, if there are `harms`, or else that it may.
+
+    `keeps_fix` means that the finding's fix names the object at fault, and is needed as well.
+    """
     if harms:
         text = f"A retry would not arrive either, for another reason: {harms[0].detail}."
-        fix = as_sentence(harms[0].fix)
+        fix = f"{finding.fix} Before a retry: " * keeps_fix + as_sentence(harms[0].fix)
         return replace(finding, summary=f"{finding.summary} {text}", fix=fix, retry="fails")
     text = "The snapshot does not show whether a retry would succeed."
     return replace(finding, summary=f"{finding.summary} {text}")
@@ -265,19 +371,13 @@ def _with_successful_retry(finding: Finding, failure: Failure) -> Finding:
     return replace(finding, summary=f"{finding.summary} {text}", fix=fix, retry="succeeds")
 
 
-def _can_be_checked(reason: int, network: Network, flow: Flow) -> bool:
+def _can_be_checked(failure: Failure, flow: Flow, paths: Paths) -> bool:
     """Return whether the snapshot has enough data to rule out that a reason code recurs."""
-    from clwl_spark.tables import QUEUE_STATUS  # noqa: PLC0415
-    from clwl_spark.tables import columns as c  # noqa: PLC0415
+    from clwl_spark.analyses.diagnose.resolution import has_known_depths  # noqa: PLC0415
 
-    # A full queue can be ruled out only if its depth and its limit were captured.
+    reason = failure.reason or 0
     if reason == Reason.Q_FULL:
-        return all(
-            network.row(QUEUE_STATUS, ending.qmgr, c.QUEUE, ending.queue).get(c.CURDEPTH)
-            is not None
-            and network.queue(ending.qmgr, ending.queue).get(c.MAXDEPTH) is not None
-            for ending in flow.endings
-        )
+        return has_known_depths(flow, paths)
     if reason == Reason.CLUSTER_RESOLUTION_ERROR:
         return False  # The repository's answer comes back over channels that no flow crosses.
     # REASON_TEXTS has the reasons that clwl predicts. The failed message's length is not known, so
@@ -290,6 +390,7 @@ _NO_LISTENER = 2538
 _UNKNOWN_CHANNEL = 2540
 _TRANSIENT_REASONS: Final = (2003, 2009, 2161, 2162, 2202, 2203)
 """Reasons after which an application normally reconnects or retries."""
+_ONLY_OF_PUTS: Final = (Reason.Q_FULL, Reason.MSG_TOO_BIG_FOR_Q, Reason.PUT_INHIBITED)
 _ACTIONS: Final = {
     "connect": "connect",
     "open": "open",
@@ -299,7 +400,9 @@ _ACTIONS: Final = {
 }
 
 
-def call_findings(calls: FailedCalls, paths: Paths | None) -> Iterator[Finding]:
+def call_findings(
+    calls: FailedCalls, paths: Paths | None, find_stored: FindStored = none_stored
+) -> Iterator[Finding]:
     """Yield a finding per failed MQ call in application logs, checked against any definitions."""
     # Applications often log the bare reason, and then the exception with the names.
     detailed = {
@@ -311,11 +414,16 @@ def call_findings(calls: FailedCalls, paths: Paths | None) -> Iterator[Finding]:
         if _has_only_reason(call, occurrences) and (occurrences.source, call.reason) in detailed:
             continue
         is_old = is_long_before(occurrences.time, calls.latest[occurrences.source])
-        yield _logged_call_finding(call, occurrences, paths, is_old=is_old)
+        yield _logged_call_finding(call, occurrences, paths, find_stored, is_old=is_old)
 
 
 def _logged_call_finding(
-    call: Call, occurrences: Occurrences, paths: Paths | None, *, is_old: bool
+    call: Call,
+    occurrences: Occurrences,
+    paths: Paths | None,
+    find_stored: FindStored,
+    *,
+    is_old: bool,
 ) -> Finding:
     """Build the finding for a failed MQ call in an application's log.
 
@@ -329,17 +437,17 @@ def _logged_call_finding(
     if is_recent and is_named and call.reason not in _TRANSIENT_REASONS:
         finding = replace(finding, impact=Impact.HARM)
     if paths:
-        finding = _check_against_definitions(finding, call, paths)
+        finding = _check_against_definitions(finding, call, paths, find_stored)
     if is_old:
         note = f"The log shows no such failure after {occurrences.time[:19]}."
         finding = replace(finding, summary=f"{finding.summary} {note}")
     return finding
 
 
-def reason_finding(call: Call, paths: Paths | None) -> Finding:
+def reason_finding(call: Call, paths: Paths | None, find_stored: FindStored) -> Finding:
     """Build the finding for a reason code that the user gave without queue manager or queue."""
     finding = _call_finding(call, Evidence("", 0, f"reason {call.reason}, as you specified"))
-    return _check_against_definitions(finding, call, paths) if paths else finding
+    return _check_against_definitions(finding, call, paths, find_stored) if paths else finding
 
 
 def _has_only_reason(call: Call, occurrences: Occurrences) -> bool:
@@ -469,7 +577,9 @@ def _authority_fix(call: Call) -> str:
     return f"{log} If it is this queue and the access is intended, run {grant}."
 
 
-def _check_against_definitions(finding: Finding, call: Call, paths: Paths) -> Finding:
+def _check_against_definitions(
+    finding: Finding, call: Call, paths: Paths, find_stored: FindStored
+) -> Finding:
     """Return the finding on a failed MQ call, with its cause if the MQ definitions show one.
 
     The finding's severity is never raised.
@@ -480,7 +590,7 @@ def _check_against_definitions(finding: Finding, call: Call, paths: Paths) -> Fi
     if note:
         return replace(finding, summary=f"{finding.summary} {note}")
     if qmgr in network.defined and _can_be_replayed(call):
-        return _replay_call(finding, call, qmgr, paths)
+        return _replay_call(finding, call, qmgr, paths, find_stored)
     return finding
 
 
@@ -491,15 +601,18 @@ def _can_be_replayed(call: Call) -> bool:
     return may_be_put and call.reason not in (NOT_AUTHORIZED, *_TRANSIENT_REASONS)
 
 
-def _replay_call(finding: Finding, call: Call, qmgr: str, paths: Paths) -> Finding:
+def _replay_call(
+    finding: Finding, call: Call, qmgr: str, paths: Paths, find_stored: FindStored
+) -> Finding:
     """Follow a failed call as a put on `qmgr`, and add what that shows to its finding."""
     kind = ObjectType.TOPIC if call.is_topic else ObjectType.QUEUE
     put = Put(qmgr, call.name, call.object_qmgr, object_type=kind.value)
     failure = Failure(put, call.reason, finding.entries, finding.evidence[0])
-    replayed = replay_failure(finding, failure, paths.network, paths.flows([put])[put])
+    replayed = _replay_failure(finding, failure, paths, find_stored)
 
     # CONFIRMED means that the definitions predict the very failure that was logged.
-    if call.verb != "put" and replayed.depth != Depth.CONFIRMED:
+    is_put = call.verb == "put" or call.reason in _ONLY_OF_PUTS
+    if not is_put and replayed.depth != Depth.CONFIRMED:
         return finding  # The open may have been for a get.
     is_certain = bool(call.qmgr) and finding.impact == Impact.HARM and replayed.retry != "succeeds"
     assumption = "" if call.qmgr else f" This assumes that the application connects to {qmgr}."

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from clwl_spark.analyses.diagnose.failures import Failure
+from clwl_spark.analyses.diagnose.failures import Failure, FindStored, none_stored
 from clwl_spark.analyses.diagnose.logs import StatusLookup
 from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
 from clwl_spark.paths.findings import Applications, Finding
@@ -140,6 +140,7 @@ class Estate:
         paths: the path engine; None without definitions.
         events: the findings of recorded channel events.
         failures: the puts that the traffic records as failed.
+        find_stored: finds the lake's routed messages that failed like a reported one.
         has_traffic: one of the files is traffic.
         guesses: the names that are not proven. `found` already allows for them.
         split: that of the put that the user asks about.
@@ -150,6 +151,7 @@ class Estate:
     status_of: StatusLookup = field(default_factory=lambda: lambda _qmgr, _channel: None)
     events: Sequence[Finding] = ()
     failures: Sequence[Failure] = ()
+    find_stored: FindStored = field(default_factory=lambda: none_stored)
     has_traffic: bool = False
     guesses: Guesses = field(default_factory=Guesses)
     split: PutSplit | None = None

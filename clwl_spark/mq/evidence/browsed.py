@@ -73,6 +73,12 @@ class HeldGroup:
     details: str
     count: int = 0
 
+    @property
+    def put_date(self) -> str:
+        """The day in UTC on which the first was dead-lettered, as YYYYMMDD; '' = not stated."""
+        stated = re.search(r"PutDate\((\d{8})\)", self.details)
+        return stated[1] if stated else ""
+
 
 @dataclass(slots=True)
 class _Message:

@@ -459,7 +459,10 @@ reasons:
   2024: [MQRC_SYNCPOINT_LIMIT_REACHED, there are too many uncommitted messages, Commit more often or raise MAXUMSGS.]
   2025: [MQRC_MAX_CONNS_LIMIT_REACHED, there are too many connections, Find the application that does not disconnect.]
   2027: [MQRC_MISSING_REPLY_TO_Q, a request or report has no ReplyToQ, Set ReplyToQ in the message.]
-  2030: [MQRC_MSG_TOO_BIG_FOR_Q, the message is longer than the queue allows, "Raise MAXMSGL of {queue}."]
+  2030:
+    - MQRC_MSG_TOO_BIG_FOR_Q
+    - the message is longer than the queue allows
+    - Raise MAXMSGL of the local or transmission queue to which {queue} resolves.
   2031: [MQRC_MSG_TOO_BIG_FOR_Q_MGR, the message is longer than the queue manager allows, Raise its MAXMSGL.]
   2033:
     - MQRC_NO_MSG_AVAILABLE
@@ -488,7 +491,12 @@ reasons:
     - Send it as non-persistent, or use a permanent queue.
   2051: [MQRC_PUT_INHIBITED, the queue has PUT(DISABLED), "Set PUT(ENABLED) on {queue} and on any queue that it resolves to."]
   2052: [MQRC_Q_DELETED, the queue was deleted while it was open, Keep the queue until its messages have arrived.]
-  2053: [MQRC_Q_FULL, the queue is full, "Start or speed up the reader of {queue}, or raise its MAXDEPTH."]
+  2053:
+    - MQRC_Q_FULL
+    - the queue is full
+    - >-
+      Find the local or transmission queue to which {queue} resolves. Start or speed up its reader
+      or channel, or raise its MAXDEPTH.
   2056: [MQRC_Q_SPACE_NOT_AVAILABLE, there is no disk space for the queue, Free space or raise MAXFSIZE.]
   2058:
     - MQRC_Q_MGR_NAME_ERROR

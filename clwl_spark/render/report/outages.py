@@ -1,31 +1,51 @@
 """The outages of a period, each with its backlog over time."""
 
 from collections import defaultdict
+from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
+from clwl_spark.analyses.reallocate.account import held_until
+from clwl_spark.pipeline.counts.held import has_held, held_counts
 from clwl_spark.pipeline.counts.reading import Counts
-from clwl_spark.pipeline.views.frames import open_views
+from clwl_spark.pipeline.views.frames import open_views_over
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables.backlogs import HELD_PATH_ID, HELD_PATHS
+from clwl_spark.tables.timestamps import format_timestamp, to_epoch_micros
+from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _MAX_POINTS: Final = 120
 _QUERIES: Final = (
     "SELECT * FROM outages ORDER BY waiting DESC, failed DESC, peak_backlog DESC, 3, 1",
     "SELECT * FROM backlogs ORDER BY changed_at",
 )
+_WAITS: Final = "SELECT * FROM waits"
 
 
 def read_outages(counts: Counts) -> list[Row]:
-    """Return the rows of the view `outages` as JSON, worst first, with the points of a chart."""
-    # There is no outage unless the lake has held some of the period's messages for a channel.
-    if not counts.has_held:
+    """Return the rows of the view `outages` as JSON, worst first, with the points of a chart.
+
+    They include the messages that were put before the period and still wait at its start.
+    `earlier_messages` is their number, and `earlier_from` their first put.
+    """
+    lake = counts.lake
+    earlier = _waiting_at_start(lake)
+    # There is no outage unless the lake has held some messages for a channel.
+    if not (counts.has_held or earlier):
         return []
-    with open_views(counts, _QUERIES) as views:
+    held = held_counts(lake)
+    frames = {"counted_held": held.unionByName(earlier) if earlier else held}
+    with open_views_over(lake, ["outages", "backlogs"], frames) as views:
         outages, changes = (_json_rows(views.query(query)) for query in _QUERIES)
+        carried = _sum_earlier(views.query(_WAITS), lake.span) if earlier else {}
+    for outage in outages:
+        none = {"earlier_messages": 0, "earlier_from": None}
+        outage.update(carried.get((outage["outage"], outage["started_at"]), none))
     points = defaultdict(list)
     for change in changes:
         points[change["outage"], change["outage_start"]].append(
@@ -35,6 +55,26 @@ def read_outages(counts: Counts) -> list[Row]:
         outage | {"points": _thinned(points[outage["outage"], outage["started_at"]])}
         for outage in outages
     ]
+
+
+def _waiting_at_start(lake: Lake) -> DataFrame | None:
+    """Return the `held_counts` of the puts before a lake's period that wait in it; None if none."""
+    since = lake.span.since
+    before = replace(lake, span=ALL_TIME).during(TimeSpan(until=since))
+    if since is None or not has_held(before):
+        return None
+    waits = before.read(HELD_PATHS.name).where(held_until() >= to_epoch_micros(since))
+    waiting = held_counts(before).join(waits.select(HELD_PATH_ID), HELD_PATH_ID, "left_semi")
+    return None if waiting.isEmpty() else waiting
+
+
+def _sum_earlier(waits: DataFrame, period: TimeSpan) -> dict[tuple[str, str], Row]:
+    """Count the rows of the view `waits` that were put before a period, for each outage."""
+    by_outage = waits.where(F.col("first_put") < period.since).groupBy("outage", "outage_start")
+    sums = by_outage.agg(
+        F.sum("messages").alias("earlier_messages"), F.min("first_put").alias("earlier_from")
+    )
+    return {(row.pop("outage"), row.pop("outage_start")): row for row in _json_rows(sums)}
 
 
 def _json_rows(frame: DataFrame) -> list[Row]:

@@ -35,12 +35,15 @@ async function diagnose({ text, qmgr }) {
 function answer(diagnosis) {
   const place = (x) => `${x.file}${x.line ? `:${x.line}` : ""}: ${x.text}`;
   const own = diagnosis.causes.filter((x) => x.in_upload);
+  const minor = diagnosis.minor_in_logs;
   return [
     diagnosis.damaged.map((x) => notice("unknown", labelled("Not read", place(x)))),
     diagnosis.skipped.map((x) => notice("info", labelled("Skipped", place(x)))),
-    own.length ? causeList("Causes in your evidence", own, { opensFirst: true }) : h("p.lead", {}, "Your evidence adds no cause to those of the snapshot."),
+    causeList("Causes in your evidence", own, { opensFirst: true }),
+    causeList("Failures in your evidence that are over, or may be", minor, { opensFirst: !own.length, most: 5 }),
+    !own.length && !minor.length && h("p.lead", {}, "Your evidence adds no cause to those of the snapshot."),
     h("section", {}, h("h2", {}, "The whole estate, with your evidence"), verdict(diagnosis, diagnosis.causes.length > 0)),
-    foldedFindings(diagnosis),
+    foldedFindings({ ...diagnosis, folded: diagnosis.folded.filter((x) => x.count > minor.filter((y) => y.impact === x.impact).length) }),
     causeList("Other causes in the estate", diagnosis.causes.filter((x) => !x.in_upload), { most: 5 }),
     h("p.source", {}, diagnosis.examined.text),
   ];

@@ -1,9 +1,11 @@
-// The messages that met a cause, with the user's kept columns.
+// The messages that met a cause, are late or still wait, with the user's kept columns.
 
 import { get, use } from "./api.js";
 import { fill, h } from "./dom.js";
+import { delay } from "./outages.js";
+import { causeName } from "./problems.js";
 import { NO_SELECTION, period } from "./state.js";
-import { count, counted, time } from "./text.js";
+import { count, counted, periodText, time } from "./text.js";
 import { DISPOSITIONS, column, downloadCsv, link, loaded, notice, numberColumn, putText, table } from "./widgets.js";
 
 const MOST_DOWNLOADED = 100_000;
@@ -15,7 +17,7 @@ function csvColumns(found) {
   const plain = (names) => names.split(" ").map((name) => column(name, name));
   return [
     ...plain("put_time message"), column("message_id", identifier),
-    ...plain("qmgr object_name object_qmgr disposition final_qmgr final_queue final_reason subscription copies"), ...keptColumns(found),
+    ...plain("qmgr object_name object_qmgr disposition final_qmgr final_queue final_reason subscription copies delay_seconds"), ...keptColumns(found),
   ];
 }
 
@@ -33,20 +35,35 @@ async function downloadAll(cause, status) {
 
 const downloadStatus = new Map();
 
-export function causeMessages(cause) {
-  return loaded(use("traffic/messages", { cause: cause.id }), (found) => {
-    const key = JSON.stringify([cause.id, period()]);
+function messageTable(cause, total) {
+  return loaded(use("traffic/messages", { cause }), (found) => {
+    const key = JSON.stringify([cause, period()]);
     if (!downloadStatus.has(key)) downloadStatus.set(key, h("div", { role: "status" }));
     const has = (value) => found.messages.some(value);
     const columns = [
-      column("Message", "message", (row) => link({ ...NO_SELECTION, view: "traffic", message: row.message }, row.message)),
+      column("Put", "message", (row) => (row.message ? link({ ...NO_SELECTION, view: "traffic", message: row.message }, time(row.put_time)) : time(row.put_time))),
       ...(has((row) => row.own_message_id) ? [column("ID", identifier)] : []), ...keptColumns(found),
-      column("Put", (row) => time(row.put_time)), column("To", putText),
+      column("From", "qmgr"), column("To", putText),
       column("Result", (row) => `${DISPOSITIONS[row.disposition]} on ${row.final_qmgr}`),
+      ...(has((row) => row.delay_seconds != null) ? [column("Late by up to", (row) => (row.delay_seconds == null ? "" : delay(row.delay_seconds)))] : []),
       ...(has((row) => row.copies < 1) ? [numberColumn("Chance", "copies", (share) => `${Math.round(100 * share)}%`)] : []),
     ];
-    const note = !found.is_complete && `The first ${count(found.messages.length)} of ${counted(cause.routed_messages, "message")}. The CSV file has up to ${count(MOST_DOWNLOADED)}.`;
-    const onDownload = () => downloadAll(cause.id, downloadStatus.get(key));
+    const note = !found.is_complete && `The first ${count(found.messages.length)} of ${counted(total, "message")}. The CSV file has up to ${count(MOST_DOWNLOADED)}.`;
+    const onDownload = () => downloadAll(cause, downloadStatus.get(key));
     return [table("Messages", columns, found.messages, { most: 20, note, onDownload }), downloadStatus.get(key)];
   }, "Finding the messages…");
+}
+
+/** The page that lists messages. `id` is that of a cause, or `late` or `waiting`. */
+export function messageList({ history, period: covered }, id) {
+  const cause = history.causes.find((x) => x.id === id);
+  const byProgress = new Map([["late", [history.progress.arrived_late, "arrived late"]], ["waiting", [history.progress.waiting, "still waiting"]]]);
+  if (!cause && !byProgress.has(id)) return notice("warn", "No message of this period met that cause.");
+  const [total, which] = cause ? [cause.routed_messages, `met ${causeName(cause)}`] : byProgress.get(id);
+  return [
+    h("h1", { "data-announce": "" }, `${counted(total, "message")} ${which}`, h("span.muted", {}, ` ${periodText(covered)}`)),
+    cause && h("p.lead", {}, cause.summary),
+    history.basis && h("p.source", {}, history.basis),
+    messageTable(id, total),
+  ];
 }
