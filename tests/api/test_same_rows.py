@@ -1,6 +1,5 @@
-"""The same rows give the same messages, rejects or refusal, whichever way they come in."""
+"""Invalid, repeated and vague rows mean the same at every entrance. See test_every_entrance too."""
 
-import random
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from zoneinfo import ZoneInfo
@@ -11,10 +10,11 @@ import pyarrow.csv
 import pyarrow.parquet as pq
 import pytest
 from deltalake import write_deltalake
-from support.random_cases.seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.errors import InputError
+from clwl_spark.routing.intake.entrance import accept_messages
+from clwl_spark.tables.timestamps import LAST
 from clwl_spark.traffic.source_tables import catalog_tables
 
 pytestmark = pytest.mark.full
@@ -50,13 +50,12 @@ def topology(spark):
 
 def day_of_puts(time_form):
     """Return rows as an export spells them, of which two are invalid, and the right messages."""
-    rng = random.Random(SEED)
     rows = []
     expected = []
     for number in range(1, PUTS + 1):
         local = datetime.fromisoformat("2026-07-14") + timedelta(minutes=40 * number)
-        target = rng.choice(["ONE", "ONE   ", "NULL", None])
-        handle = rng.choice([0, 7, 8])
+        target = ["ONE", "ONE   ", "NULL", None][number % 4]
+        handle = [0, 7, 8][number % 3]
         rows.append(
             {
                 "Queue Manager": "APP",
@@ -210,11 +209,85 @@ def test_a_stream_reads_local_times_and_rejects_duplicates_across_restarts(spark
     assert {row.put_time.astimezone(UTC) for row in rows} == {datetime(2026, 7, 14, 11, tzinfo=UTC)}
 
 
-def test_a_vague_name_must_be_stated_if_the_rows_cannot_be_read_first(spark, topology):
-    put = ("APP", datetime(2026, 7, 14, tzinfo=UTC), "IN", "TOPIC")
-    messages = spark.createDataFrame([put], ["qmgr", "put_time", "object_name", "type"])
-    with pytest.raises(cw.UsageError, match="object_type"):
-        cw.route(messages, topology, plan_ahead=True)
-    assert cw.route(messages, topology, hops=0).first().object_type == "TOPIC"
-    unmapped = cw.route(messages, topology, hops=0, plan_ahead=True, fields={"object_type": ""})
-    assert unmapped.first().object_type == "QUEUE"
+def test_vague_columns_that_cannot_be_read_first_are_used_where_a_value_is_clear(spark, topology):
+    noon = datetime(2026, 7, 14, 12, tzinfo=UTC)
+    values = [("TOPIC", "buy"), ("8", "GET"), ("order", "MQGET")]
+    puts = [("APP", number, noon, "IN", *words, 7) for number, words in enumerate(values)]
+    names = ["qmgr", "put_seq", "put_time", "object_name", "type", "action", "size"]
+    messages = spark.createDataFrame(puts, names)
+    outcomes = cw.route(messages, topology, hops=0, plan_ahead=True)
+    assert outcomes.columns[-4:] == ["error", "type", "action", "size"]
+    topic, queue, call = outcomes.orderBy("put_seq").collect()
+    assert (topic.object_type, queue.dest_qmgr, call.error) == ("TOPIC", "ONE", "NOT_A_PUT")
+    with pytest.raises(cw.UsageError, match="object_name"):
+        cw.route(messages.withColumnRenamed("object_name", "object"), topology, plan_ahead=True)
+
+
+def test_route_finds_calls_under_any_header_and_removes_quotes_except_from_topics(spark, topology):
+    noon = datetime(2026, 7, 14, 12, tzinfo=UTC)
+    rows = [("'APP'", '="IN"', "Q", "MQPUT"), ("APP", "'A'", "TOPIC", "MQPUT")]
+    rows += [("APP", "IN", "Q", "MQGET")]
+    names = ["put_seq", "put_time", "qmgr", "object_name", "object_type", "what"]
+    messages = spark.createDataFrame([(seq, noon, *row) for seq, row in enumerate(rows)], names)
+    outcomes = cw.route(messages, topology, hops=0).orderBy("put_seq")
+    assert [(row.qmgr, row.object_name, row.error) for row in outcomes.collect()] == [
+        ("APP", "IN", None),
+        ("APP", "'A'", None),
+        ("APP", "IN", "NOT_A_PUT"),
+    ]
+
+
+def test_iso_times_need_no_python_and_later_rows_keep_their_meaning(spark, monkeypatch, tmp_path):
+    monkeypatch.setattr("clwl_spark.routing.intake.entrance._SAMPLE_ROWS", 2)
+    monkeypatch.setattr(catalog_tables, "SAMPLE_ROWS", 1)
+    texts = ["2026-07-14T11:00:00Z", "2026-07-14 13:00:00.000+02:00", "2026-07-14T12:00:00", "soon"]
+    puts = {"qmgr": "APP", "object_name": "IN", "put_time": texts}
+    rows = pa.table(pd.DataFrame(puts | {"message_id": ["0A", "B-2", "0x0C", "0D"]}))
+    eleven = int(datetime(2026, 7, 14, 11, tzinfo=UTC).timestamp()) * 10**6
+    micros = "unix_micros(put_time)"
+    lake = cw.lake(tmp_path / "lake", spark=spark, create=True, settings={"time_zone": LONDON})
+    messages = as_spark(spark, rows, tmp_path)
+    with monkeypatch.context() as patched:
+        patched.setattr(type(messages), "mapInArrow", None)
+        accepted = accept_messages(spark, messages, {}, ZoneInfo(LONDON))
+        lake.load_frame(messages.limit(2))
+    assert [row[0] for row in accepted.selectExpr(micros).collect()] == [*[eleven] * 3, LAST + 1]
+
+    assert len(lake.load_frame(messages).rejects) == 1
+    stored = lake.table("messages").selectExpr("message_id", micros).collect()
+    assert sorted(map(tuple, stored)) == [(id_, eleven) for id_ in (b"\x0a", b"\x0c", b"B-2")]
+
+
+@pytest.mark.parametrize("entrance", ["csv", "delta", "pandas"])
+def test_a_copy_counts_once_in_a_later_part_and_after_an_unload(spark, tmp_path, entrance):
+    put = {"qmgr": "APP", "object_name": "IN", "put_time": "2026-07-14T12:00:00Z"}
+    rows = pd.DataFrame(put | {"message_id": ["A-1", "A-1", "A-2", "A-1", "A-3"]})
+    lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
+    for start, end in ((0, 3), (3, 5)):
+        if entrance == "csv":
+            rows[:end].to_csv(tmp_path / "puts.csv", index=False)
+            lake.load(tmp_path / "puts.csv")
+        elif entrance == "delta":
+            write_deltalake(
+                tmp_path / "puts", rows[start:end].reset_index(drop=True), mode="append"
+            )
+            lake.load(tmp_path / "puts")
+        else:
+            lake.load_frame(rows[:end])
+    assert lake.tables.in_memory("messages").num_rows == 3
+
+    lake.load_frame(rows.assign(msg_length=1))
+    loads = lake.tables.in_memory("loads").sort_by("loaded_at")["load_id"].unique().to_pylist()
+    lake.unload(*loads[:-1])
+    ids = lake.tables.in_memory("messages")["message_id"].to_pylist()
+    assert sorted(ids) == [b"A-1", b"A-2", b"A-3"]
+
+
+def test_check_doubts_a_local_time_whose_two_readings_enclose_a_change(topology):
+    weighted = TABLES | {"cluster_channels": TABLES["cluster_channels"].assign(clwlwght=7)}
+    changed = cw.topology(weighted, after=topology, valid_from="2026-10-25T01:00:00Z")
+    for time, verdict in (("2026-10-25 01:30:00", "unknown"), ("2026-10-25 00:30:00Z", "ok")):
+        puts = pd.DataFrame({"qmgr": "APP", "object_name": "IN", "put_time": [time]})
+        hops = cw.route(puts, changed, time_zone=LONDON)
+        result = cw.check(hops, changed, messages=puts, state=None, time_zone=LONDON)
+        assert result.verdict == verdict

@@ -123,7 +123,7 @@ def test_puts_without_ids_in_a_covered_time_are_refused_until_they_are_stated(la
             supply(lake, kind, orders(3, second=5, **values), f"puts{len(values)}")
     assert stored_orders(lake) == [1, 2]
     supply(lake, kind, orders(3, second=5), keep_columns="order_id", keep_repeated=True)
-    supply(lake, kind, orders(4, second=10.5), "next", keep_columns="order_id")
+    supply(lake, kind, orders(4, second=11), "next", keep_columns="order_id")
     assert (stored_orders(lake), doubted(lake)) == ([1, 2, 3, 4], 0)
 
 
