@@ -21,6 +21,10 @@ AS_OF: Final = "as_of"
 """The column that says when a row of a history was captured, or from when it is valid."""
 VALID_TO: Final = "valid_to"
 """The column that says when a row of a history has ended."""
+ENDED: Final = "ended"
+"""An end column whose start column is not named. It is only checked."""
+IS_DELETED: Final = "is_deleted"
+"""The flag of a row that only marks a deleted object."""
 CLUSNL: Final = "clusnl"
 """The namelist of an object's clusters. It is only checked."""
 INHIBITED: Final = {
@@ -43,8 +47,21 @@ _OTHER_KEYWORDS: Final = {
     c.TARGET: ("TARGQ",),
     "sub_name": ("SUB",),
 }
+_CHOOSING: Final = (
+    "put_enabled",
+    "suspended",
+    "clwlwght",
+    "clwlrank",
+    "clwlprty",
+    "netprty",
+    "clwluseq",
+    "defbind",
+)
 _EVERYDAY_WORDS: Final = ("SCOPE", "COUNT")
 """MQSC keywords that more likely name a column of the user's own."""
+_END_FIELDS: Final = re.compile(r"(dbt|dlt)?validto|endat|fivetranend")
+_DELETION_FIELDS: Final = re.compile(r"(dbt|fivetran)?(is)?deleted")
+"""These two match the letters of the fields that dbt, dlt, Lakeflow, Fivetran and Debezium add."""
 _NEGATION: Final = re.compile(r"inhibit|disabl|blocked|(?<![a-z])not?(?![a-z])")
 
 
@@ -90,7 +107,13 @@ class UnmatchedColumnsError(MissingColumnsError):
             f"validity ({VALID_TO}), map it: --topology-map TABLE.COLUMN=FIELD, or in Python "
             '{"TABLE.COLUMN": "FIELD"} as topology_fields or fields.'
         )
-        if patterns:
+        lines += [
+            f"Unless you map them, table '{table}' gets MQ's defaults for {', '.join(defaults)}."
+            for table, match in self.matches.items()
+            if match.unused and (defaults := _defaulted(table, match))
+        ]
+        # While a required column is missing, one of the unused fields most likely holds it.
+        if patterns and not any(match.missing for match in self.matches.values()):
             lines += [
                 "Ignore those that have no effect on routing (wildcards are allowed):",
                 " ".join(f"--ignore-columns {shlex.quote(pattern)}" for pattern in patterns),
@@ -98,6 +121,12 @@ class UnmatchedColumnsError(MissingColumnsError):
                 f"ignore_columns={patterns!r}",
             ]
         return "\n".join(lines)
+
+
+def _defaulted(table: str, match: Match) -> list[str]:
+    """Return the attributes that decide MQ's choice, and that no field of a table supplies."""
+    supplied = {*match.labels, *(name for name in INHIBITED if INHIBITED[name] in match.labels)}
+    return [name for name in _CHOOSING if name in TABLES[table].names and name not in supplied]
 
 
 def require_table_name(name: object) -> Table:
@@ -115,7 +144,7 @@ def readable_columns(table: Table) -> list[str]:
     inhibited = [INHIBITED[column] for column in table.names if column in INHIBITED]
     namelist = [CLUSNL] * (c.CLUSTER in table.keys)
     channel_type = [c.CHLTYPE] * (table.name in CHANNEL_TYPES)
-    return [*table.names, *inhibited, *namelist, *channel_type, AS_OF, VALID_TO]
+    return [*table.names, *inhibited, *namelist, *channel_type, AS_OF, VALID_TO, IS_DELETED]
 
 
 def check_fields(fields: Fields, labels_by_table: Mapping[str, Collection[str]]) -> None:
@@ -157,6 +186,10 @@ def match_columns(
     end_name = re.sub(r"(valid.?)from$", r"\1to", stated.get(AS_OF, ""))
     ends = (label for label in free if label.strip().lower() == end_name)
     found |= {AS_OF: None, VALID_TO: next(ends, None)}
+    # If one of these were ignored, a deleted object would still take messages.
+    found[IS_DELETED] = _first_like(_DELETION_FIELDS, free)
+    if not found[VALID_TO]:
+        found[VALID_TO if VALID_TO in stated else ENDED] = _first_like(_END_FIELDS, free)
     # A field with the name of a column that the user has emptied is ignored on request.
     emptied = [found[column] for column, name in stated.items() if not name]
     found |= {column: by_name.get(name) for column, name in stated.items()}
@@ -205,6 +238,10 @@ def _find_label(table: Table, column: str, labels: Sequence[str]) -> str | None:
     exact = (label for label in labels if label.strip().lower() == column)
     similar = (label for name in spellings for label in labels if _letters(label) == name)
     return next(exact, None) or next(similar, None)
+
+
+def _first_like(letters: re.Pattern[str], labels: Sequence[str]) -> str | None:
+    return next((label for label in labels if letters.fullmatch(_letters(label))), None)
 
 
 def _letters(name: str) -> str:

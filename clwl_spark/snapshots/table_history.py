@@ -23,7 +23,7 @@ from clwl_spark.errors import InputError
 from clwl_spark.mq.attributes import ATTRIBUTES, Role
 from clwl_spark.snapshots.from_frames import UserTable
 from clwl_spark.snapshots.table_columns import AS_OF, VALID_TO
-from clwl_spark.snapshots.table_values import NULL_WORDS, InvalidRow, clean_rows
+from clwl_spark.snapshots.table_values import NULL_WORDS, InvalidRow, clean_rows, convert_values
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import PADDING
@@ -49,6 +49,14 @@ class _Interval(NamedTuple):
     """A group, and when its rows hold."""
 
     group: _Group
+    start: datetime
+    end: datetime
+
+
+class Version(NamedTuple):
+    """A cleaned row of a history with an end column, and when it holds."""
+
+    row: dict[str, object]
     start: datetime
     end: datetime
 
@@ -117,6 +125,29 @@ class TableHistory:
         if start and start > max(first, second):
             raise ValueError("is before the row's start")
         return first
+
+    def add_times(self, times: Collection[datetime]) -> None:
+        """Also give a capture at each of these times that lies between the table's own.
+
+        A table with an end column states its content for all of that period.
+        """
+        if self._times:
+            between = {time for time in times if self._times[0] < time < self._times[-1]}
+            self._times = sorted({*self._times, *between - self._first_passes.keys()})
+
+    def versions(self) -> list[Version]:
+        """Return all rows of a table with an end column, oldest first."""
+        periods = {group.spellings: (start, end) for group, start, end in self._intervals}
+        texts = self._texts_at({spellings[0] for spellings in periods})
+        spellings = zip(texts[AS_OF].to_pylist(), texts[VALID_TO].to_pylist(), strict=True)
+        content = texts.drop_columns([AS_OF, VALID_TO])
+        rows = convert_values(self._table.table, content, are_names_checked=False).rows
+        versions = [
+            Version(row, *periods[times])
+            for row, times in zip(rows.to_pylist(), spellings, strict=True)
+            if times in periods
+        ]
+        return sorted(versions, key=lambda version: version.start)
 
     def fingerprints(self) -> dict[datetime, str]:
         """Return a hash of each time's rows as the user wrote them, whatever their order.

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from datetime import UTC, datetime
 from decimal import Decimal
 from functools import partial, reduce
 from itertools import groupby
@@ -17,7 +18,15 @@ from clwl_spark.mq.read.assemble import fill_remote_qmgrs
 from clwl_spark.mq.read.records import SourcedRow, StatementError
 from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.read.values import check_name
-from clwl_spark.snapshots.table_columns import AS_OF, CHANNEL_TYPES, CLUSNL, INHIBITED
+from clwl_spark.snapshots.table_columns import (
+    AS_OF,
+    CHANNEL_TYPES,
+    CLUSNL,
+    ENDED,
+    INHIBITED,
+    IS_DELETED,
+    VALID_TO,
+)
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUES, VIEWS, Column, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import PADDING
@@ -127,8 +136,13 @@ class CleanRows(NamedTuple):
 
 def clean_rows(table: Table, texts: pa.Table, unclear_flags: Collection[str] = ()) -> CleanRows:
     """Convert columns of text, which have clwl's names, to the rows that a lake stores."""
+    texts, invalid_flags = _without_deleted_rows(table, texts)
     texts = without_blank_rows(texts)
     rows, invalid = convert_values(table, texts, are_names_checked=True)
+    invalid += invalid_flags
+    if ENDED in texts.column_names:
+        _, reasons = _convert_cells(texts[ENDED], _require_open_end, pa.string())
+        invalid += _invalid_rows(table, texts, VALID_TO, reasons, field=ENDED)
     if table is QUEUES:
         rows = _with_queue_types(rows)
     for column, is_invalid, reason in _row_faults(table, texts, rows):
@@ -143,6 +157,29 @@ def clean_rows(table: Table, texts: pa.Table, unclear_flags: Collection[str] = (
         invalid += _invalid_rows(table, texts, column, pc.if_else(is_number, reason, None))
     rows = _distinct(rows)
     return CleanRows(rows, [*invalid, *repeated_keys(table, rows)])
+
+
+def _without_deleted_rows(table: Table, texts: pa.Table) -> tuple[pa.Table, list[InvalidRow]]:
+    """Drop the rows that only mark a deletion, and their flag. Also return the invalid flags."""
+    if IS_DELETED not in texts.column_names:
+        return texts, []
+    parse = _parser(table, Column(IS_DELETED, "boolean", ""), are_names_checked=False)
+    is_deleted, reasons = _convert_cells(texts[IS_DELETED], parse, pa.bool_())
+    present = texts.filter(pc.invert(is_deleted.fill_null(False))).drop_columns(IS_DELETED)
+    return present, list(_invalid_rows(table, texts, IS_DELETED, reasons))
+
+
+def _require_open_end(text: str | None) -> None:
+    """Raise `ValueError` unless an end is empty, or as far ahead as 9999-12-31."""
+    if not text or text.upper() in ("INFINITY", *NULL_WORDS):
+        return
+    year = re.match(r"\+?(\d{4,})-", text)
+    if not year or int(year[1]) <= datetime.now(UTC).year + 10:
+        raise ValueError(
+            "ends the row, so the table is a history. Name its start column with --as-of, and map "
+            f"this one to {VALID_TO}. If you have selected the rows of one time, map {VALID_TO} "
+            "to '' instead"
+        )
 
 
 def convert_values(table: Table, texts: pa.Table, *, are_names_checked: bool) -> CleanRows:
@@ -200,11 +237,11 @@ def _has_value(cells: pa.ChunkedArray) -> pa.ChunkedArray:
 
 
 def _invalid_rows(
-    table: Table, texts: pa.Table, column: str, reasons: pa.ChunkedArray
+    table: Table, texts: pa.Table, column: str, reasons: pa.ChunkedArray, field: str = ""
 ) -> Iterator[InvalidRow]:
-    """Yield a fault for each row that has a reason."""
+    """Yield a fault for each row that has a reason. `field` has its value, if not `column`."""
     keys = texts.select(_keys_in(table, texts))
-    cells = _cells(texts, column)
+    cells = _cells(texts, field or column)
     for position in np.flatnonzero(reasons.is_valid()).tolist():
         key = _key_text(keys.slice(position, 1).to_pylist()[0])
         value = cells[position].as_py()
