@@ -254,10 +254,11 @@ class StoredTables:
             if record["captured_at"] == start and record[c.TABLE] not in MOMENTARY_TABLES
         }
 
-        def read(capture: TableCapture, qmgr: str) -> pa.Table:
-            return _rows_of(capture, [qmgr], self._stored_rows)[0]
+        return list(Replay(histories, policy, logs, export_ends, self.read).states())
 
-        return list(Replay(histories, policy, logs, export_ends, read).states())
+    def read(self, capture: TableCapture, qmgr: str) -> pa.Table:
+        """Return a queue manager's rows of a capture."""
+        return _rows_of(capture, [qmgr], self._stored_rows)[0]
 
     def plan(
         self,
