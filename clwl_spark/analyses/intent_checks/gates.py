@@ -43,7 +43,8 @@ from clwl_spark.time_options import TimeSpan
 _HOUR: Final = timedelta(hours=1)
 _LOOK_BACK: Final = timedelta(days=7)
 """How long before the period a change is looked for, if none in the period explains a failure."""
-_REMEDY: Final = "Undo the change that caused it, or correct the assertion."
+_UNEXPLAINED: Final = "No recent change of choice explains it."
+_REMEDY: Final = "Remove the cause, or correct the assertion."
 
 
 class AssertionGates:
@@ -184,7 +185,7 @@ class _Causes:
         zone = self._context.zone
         worst = max(run, key=lambda bad: bad.violation)
         when = f"In the worst hour, from {worst.hour.astimezone(zone):%H:%M}, " if run[1:] else ""
-        why = f"Cause: {cause.sentence}" if cause else "No recent change of choice explains it."
+        why = f"Cause: {cause.sentence}" if cause else worst.reason or _UNEXPLAINED
         return {
             "since": hour_text(run[0].hour, zone),
             "until": hour_text(run[-1].hour + _HOUR, zone),
@@ -200,6 +201,8 @@ def _cause_among(changes: Sequence[ChoiceChange], bad: BadHour) -> ChoiceChange 
         for change in changes
         if change.at < end and any(matches(bad.queue, name) for name in change.queues)
     ]
+    if not bad.is_by_design and bad.reason:
+        return None
     if not bad.is_by_design:
         # A host that has missed its turns catches up once it is back in use.
         ended = [each for each in earlier if each.is_recovery or _last_time(each, end) > each.at]
@@ -212,7 +215,7 @@ def _cause_among(changes: Sequence[ChoiceChange], bad: BadHour) -> ChoiceChange 
     # A gateway's choice names other gateways, and not the host.
     direct = [each for each in in_force if bad.host in (each.gained if bad.is_high else each.lost)]
     indirect = [each for each in in_force if bad.queue and bad.host not in each.gained + each.lost]
-    return next(iter(direct or indirect), None)
+    return next(filter(bad.is_explained_by, direct + indirect), None)
 
 
 def _last_time(change: ChoiceChange, end: datetime) -> datetime:

@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from math import sqrt
 from typing import Final, NamedTuple
 
@@ -32,14 +32,17 @@ from clwl_spark.analyses.assertions.model import (
     matches,
 )
 from clwl_spark.analyses.intent_checks.flows import bypassed_hosts, portion_of
-from clwl_spark.analyses.intent_checks.proposed import load_name
+from clwl_spark.analyses.intent_checks.proposed import load_name, loaded_groups, local_puts_text
 from clwl_spark.analyses.intent_checks.targets import NotEvaluatedError, Target, Targets
+from clwl_spark.analyses.load.scenarios import loads_during
+from clwl_spark.analyses.load.traffic import HourlyPuts, hourly_puts
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import first_names
 from clwl_spark.mq.vocabulary import Bind
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import open_network
+from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.views.frames import open_views
 from clwl_spark.planning.plans import RuleSet
@@ -54,6 +57,7 @@ from clwl_spark.tables.timestamps import HOUR, from_epoch_micros
 _DEVIATIONS: Final = 5
 """Other queues' puts take turns on the same channels, which scatters a share like a coin's throws.
 Chance exceeds this many standard deviations in about one hour of two million."""
+_NEGLIGIBLE: Final = 1e-6
 
 
 class BadHour(NamedTuple):
@@ -63,8 +67,10 @@ class BadHour(NamedTuple):
         name: the queue and host, queue manager or channel.
         queue: the name or pattern whose changes of choice can be the cause.
         violation: greater is worse.
+        is_explained_by: returns whether a change that was in force accounts for the figure.
         is_high: the host got too much; False if too little.
-        is_by_design: the snapshots account for it. Otherwise the rotation does, as in catching up.
+        is_by_design: the snapshots account for it. Otherwise bindings or the rotation do.
+        reason: a sentence on what accounts for the figure if no change does; blank = unknown.
     """
 
     hour: datetime
@@ -73,8 +79,10 @@ class BadHour(NamedTuple):
     host: str | None
     found: str
     violation: float
+    is_explained_by: Callable[[ChoiceChange], bool]
     is_high: bool = True
     is_by_design: bool = True
+    reason: str = ""
 
 
 @dataclass(slots=True)
@@ -131,6 +139,10 @@ class HourlyCheck:
             lambda snapshot_id: Paths(open_network(lake, snapshot_id), rule_set)
         )
         self._bypassed = cache(self._find_bypassed)
+        self._traffic_under: Callable[[str], HourlyPuts | None] = cache(
+            lambda snapshot_id: hourly_puts(lake, self._paths_of(snapshot_id))
+        )
+        self._expected_loads = cache(self._predict_loads)
 
     def bad_hours(self, statement: Statement, targets: Targets) -> list[BadHour]:
         """Return the hours in which a statement does not hold, for each name that it matches.
@@ -167,7 +179,39 @@ class HourlyCheck:
         for (hour, host, channel), messages in loads.items():
             if not is_met(Measurement(messages, ""), required):
                 name = load_name(fact, host, channel)
-                yield BadHour(hour, name, fact.queue, host, f"{messages:,} messages", messages)
+                found = f"{messages:,} messages"
+                explains = partial(self._breaks_limit, fact, required, hour, name, messages)
+                yield BadHour(hour, name, fact.queue, host, found, messages, explains)
+
+    def _breaks_limit(
+        self,
+        fact: LoadFact,
+        required: Requirement,
+        hour: datetime,
+        name: str,
+        messages: int,
+        change: ChoiceChange,
+    ) -> bool:
+        """Return whether an hour's traffic would have been within a limit but for a change."""
+
+        def fits(load: float) -> bool:
+            return is_met(Measurement(round(load), ""), required)
+
+        before = self._expected_loads(change.previous_id, hour, fact).get(name, 0.0)
+        after = self._expected_loads(change.snapshot_id, hour, fact).get(name, 0.0)
+        # The real count can be over the limit while the expected one is just within it.
+        return fits(before) and (not fits(after) or fits(messages - (after - before)))
+
+    def _predict_loads(self, snapshot_id: str, hour: datetime, fact: LoadFact) -> dict[str, float]:
+        """Return what each host or channel of a limit would get of an hour's puts in a snapshot."""
+        traffic = self._traffic_under(snapshot_id)
+        if traffic is None or hour not in traffic.hours:
+            return {}
+        index = traffic.hours.index(hour)
+        puts = {put: by_hour[[index]] for put, by_hour in traffic.messages.items()}
+        ((_, loads),) = loads_during(self._paths_of(snapshot_id), HourlyPuts([hour], puts))
+        groups = loaded_groups(fact, loads)
+        return {name: loads.peak(keys).messages for name, keys in groups.items()}
 
     def _misuses(self, standbys: Sequence[Target]) -> Iterator[BadHour]:
         for standby in standbys:
@@ -175,17 +219,44 @@ class HourlyCheck:
                 # A handle that was bound during a rightful takeover stays with the standby. The
                 # flow of its put no longer leads there, so it bypasses no host.
                 wrong = [
-                    (group.messages, self._bypassed(group.snapshot_id, group.put, standby))
+                    (group, hosts)
                     for group in groups
                     if group.reaches(standby)
+                    and (hosts := self._bypassed(group.snapshot_id, group.put, standby))
                 ]
-                messages = sum(count for count, hosts in wrong if hosts)
-                if messages:
-                    hosts = first_names(sorted({host for _, hosts in wrong for host in hosts}))
-                    total = sum(group.messages for group in groups)
-                    found = f"{messages:,.0f} of {total:,.0f} messages while {hosts} could be used"
-                    name = f"{standby.queue} on {standby.host}"
-                    yield BadHour(hour, name, standby.queue, standby.host, found, messages)
+                if not wrong:
+                    continue
+                messages = sum(group.messages for group, _ in wrong)
+                usable = first_names(sorted({host for _, hosts in wrong for host in hosts}))
+                total = sum(group.messages for group in groups)
+                is_local = all(group.put.qmgr == standby.host for group, _ in wrong)
+                yield BadHour(
+                    hour,
+                    f"{standby.queue} on {standby.host}",
+                    standby.queue,
+                    standby.host,
+                    f"{messages:,.0f} of {total:,.0f} messages while {usable} could be used",
+                    messages,
+                    partial(self._moves, groups, standby, is_high=True),
+                    reason=f"{local_puts_text(standby)}." if is_local else "",
+                )
+
+    def _moves(
+        self, groups: Sequence[_Group], target: Target, change: ChoiceChange, *, is_high: bool
+    ) -> bool:
+        """Return whether a change sends more of some messages to a target, or fewer if not high."""
+        if target.host in (change.gained if is_high else change.lost):
+            return True
+
+        def reached(snapshot_id: str) -> float:
+            paths = self._paths_of(snapshot_id)
+            return sum(
+                group.messages * portion_of(paths, group.put, target, frozenset()).reached
+                for group in groups
+            )
+
+        moved = reached(change.snapshot_id) - reached(change.previous_id)
+        return (moved if is_high else -moved) > _NEGLIGIBLE
 
     def _find_bypassed(self, snapshot_id: str, put: Put, standby: Target) -> list[str]:
         return bypassed_hosts(self._paths_of(snapshot_id), put, standby, self._standbys)
@@ -218,7 +289,7 @@ class HourlyCheck:
     def _skew(
         self, groups: Sequence[_Group], target: Target, required: Requirement
     ) -> BadHour | None:
-        """Return an hour's share as bad, unless it is right but for rounding or binding."""
+        """Return an hour's share as bad, unless it is right but for rounding or chance."""
 
         def holds(messages: float) -> bool:
             return is_met(Measurement(messages / total, ""), required)
@@ -230,13 +301,21 @@ class HourlyCheck:
         if holds(reached) or 0 < violation * total < 1:
             return None
 
-        shares = [self._expected_share(group, target) for group in groups]
-        expected = sum(share * group.messages for share, group in zip(shares, groups, strict=True))
+        shares = [(group, self._expected_share(group, target)) for group in groups]
+        expected = sum(group.messages * share for group, share in shares)
         is_by_design = not holds(expected)
-        if not is_by_design and not _leaves_rotation(groups, shares, target):
+        if not is_by_design and not _leaves_rotation(shares, target):
             return None
         found = f"{reached / total:.1%} ({reached:,.0f} of {total:,.0f} messages)"
         is_high = reached / total > required.target
+        reason = ""
+        free = [(group, share) for group, share in shares if not group.path.is_bound]
+        if not is_by_design and not _leaves_rotation(free, target):
+            bound = total - sum(group.messages for group, _ in free)
+            reason = (
+                f"{bound:,.0f} of them followed a handle or group that is bound to one host, as "
+                "with DEFBIND(OPEN)."
+            )
         return BadHour(
             groups[0].hour,
             target.text,
@@ -244,8 +323,10 @@ class HourlyCheck:
             target.host,
             found,
             violation,
+            partial(self._moves, groups, target, is_high=is_high),
             is_high,
             is_by_design,
+            reason,
         )
 
     def _expected_share(self, group: _Group, target: Target) -> float:
@@ -346,16 +427,16 @@ def _group_of(end: Row, path: _Path) -> _Group:
     return _Group(hour, end["snapshot_id"], put, path, host, queue, end["messages"])
 
 
-def _leaves_rotation(groups: Sequence[_Group], shares: Sequence[float], target: Target) -> bool:
-    """Return whether the unbound messages differ from their shares by more than chance."""
-    free = [pair for pair in zip(groups, shares, strict=True) if not pair[0].path.is_bound]
-    deviation = sum(group.messages * (group.reaches(target) - share) for group, share in free)
-    variance = sum(group.messages * share * max(1 - share, 0) for group, share in free)
+def _leaves_rotation(shares: Sequence[tuple[_Group, float]], target: Target) -> bool:
+    """Return whether some messages differ from their expected shares by more than chance."""
+    deviation = sum(group.messages * (group.reaches(target) - share) for group, share in shares)
+    variance = sum(group.messages * share * max(1 - share, 0) for group, share in shares)
 
     # Each queue manager has its own rotation, and all of them can be off by a turn the same way.
-    choosers = {chooser for group, _ in free for chooser in group.path.choosers}
-    routes = {send for group, _ in free for send in group.path.sends}
-    rounding = len(choosers) * (1 + len(routes) * max(shares))
+    choosers = {chooser for group, _ in shares for chooser in group.path.choosers}
+    routes = {send for group, _ in shares for send in group.path.sends}
+    greatest = max((share for _, share in shares), default=0.0)
+    rounding = len(choosers) * (1 + len(routes) * greatest)
     return abs(deviation) > max(rounding, _DEVIATIONS * sqrt(variance))
 
 

@@ -7,8 +7,6 @@ from datetime import UTC, datetime
 from functools import cached_property
 from zoneinfo import ZoneInfo
 
-import numpy as np
-
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers, outage_case
 from clwl_spark.analyses.assertions.evaluate import (
     CaseOutcome,
@@ -40,8 +38,16 @@ from clwl_spark.analyses.assertions.results import (
 from clwl_spark.analyses.intent import declared_standbys
 from clwl_spark.analyses.intent_checks.flows import bypassed_hosts, is_for_queue, portion_of
 from clwl_spark.analyses.intent_checks.targets import NotEvaluatedError, Target, Targets
-from clwl_spark.analyses.load.scenarios import Loaded, Loads, loads_during
-from clwl_spark.analyses.load.traffic import ByHour, HourlyPuts, hourly_puts
+from clwl_spark.analyses.load.scenarios import (
+    ChannelFrom,
+    Intake,
+    Loaded,
+    Loads,
+    Peak,
+    QueueOn,
+    loads_during,
+)
+from clwl_spark.analyses.load.traffic import HourlyPuts, hourly_puts
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import first_names
@@ -225,28 +231,16 @@ class _TrafficCheck:
             yield (), Measurement(0.0, "there are no messages")
             return
         factor = statement.traffic_factor
-        own = {} if fact.queue or fact.channel else self._kept_puts(traffic.times(factor))
         during = loads_during(self._paths, traffic, [outage_case(case) for case in cases], factor)
         for case, (_, loads) in zip(cases, during, strict=True):
             yield case, Measurement(0.0, "it gets no messages")
-            for name, keys in _loaded_groups(fact, loads).items():
-                yield case, self._peak(name, _messages_of(fact, loads, keys, own), loads, keys)
+            for name, keys in loaded_groups(fact, loads).items():
+                yield case, self._measured(name, loads.peak(keys))
 
-    def _kept_puts(self, traffic: HourlyPuts) -> dict[str, ByHour]:
-        """Return the messages that each queue manager's applications put to its own queues."""
-        kept: dict[str, ByHour] = defaultdict(lambda: np.zeros(len(traffic.hours)))
-        for put, messages in traffic.messages.items():
-            for ending, share in self._paths.flow(put).endings.items():
-                if ending.has_arrived and ending.qmgr == put.qmgr:
-                    kept[put.qmgr] += messages * share
-        return kept
-
-    def _peak(self, name: str, by_hour: ByHour, loads: Loads, keys: list[Loaded]) -> Measurement:
-        busiest = int(by_hour.argmax())
-        messages = round(float(by_hour[busiest]))  # As in the sweep's grid.
-        hour = loads.hours[busiest]
-        when = f"in the hour from {hour_text(hour, self._zone)}" if hour else "per hour"
-        estimates = "; ".join(sorted(loads.peak(keys).estimates))
+    def _measured(self, name: str, peak: Peak) -> Measurement:
+        messages = round(peak.messages)  # As in the sweep's grid.
+        when = f"in the hour from {hour_text(peak.hour, self._zone)}" if peak.hour else "per hour"
+        estimates = "; ".join(sorted(peak.estimates))
         caveat = f" (an estimate: {estimates})" if estimates else ""
         return Measurement(messages, f"{name} gets {messages:,} messages {when}{caveat}")
 
@@ -258,32 +252,26 @@ def load_name(fact: LoadFact, host: str, channel: str = "") -> str:
     return f"{fact.queue} on {host}" if fact.queue else host
 
 
-def _loaded_groups(fact: LoadFact, loads: Loads) -> dict[str, list[Loaded]]:
-    """Return the queues and channels that count for each host or channel of a limit."""
+def loaded_groups(fact: LoadFact, loads: Loads) -> dict[str, list[Loaded]]:
+    """Return what counts for each host or channel of a limit, by its `load_name`."""
     groups: dict[str, list[Loaded]] = defaultdict(list)
-    for queue in loads.queues:
-        if fact.covers_queue(queue.queue, queue.host):
-            groups[load_name(fact, queue.host)].append(queue)
-    for link in loads.channels:
-        if fact.covers_channel(link.channel, link.sender, link.dest):
-            groups[load_name(fact, link.dest, link.channel)].append(link)
-        elif not (fact.queue or fact.channel) and matches(fact.host, link.dest):
-            groups[load_name(fact, link.dest)].append(link)
+    for key in loads.messages:
+        match key:
+            case QueueOn(queue, host) if fact.covers_queue(queue, host):
+                groups[load_name(fact, host)].append(key)
+            case Intake(host) if not fact.queue and fact.covers_queue("", host):
+                groups[load_name(fact, host)].append(key)
+            case ChannelFrom(channel, sender, dest) if fact.covers_channel(channel, sender, dest):
+                groups[load_name(fact, dest, channel)].append(key)
     return groups
 
 
-def _messages_of(
-    fact: LoadFact, loads: Loads, keys: Sequence[Loaded], kept: Mapping[str, ByHour]
-) -> ByHour:
-    """Add up a group. A whole queue manager's load includes what it forwards as a gateway."""
-    nothing = np.zeros(len(loads.hours))
-    queues = [key for key in loads.queues if key in keys]
-    delivered = sum((loads.queues[key] for key in queues), nothing)
-    received = sum((loads.messages[key] for key in keys if key in loads.channels), nothing)
-    if fact.queue or fact.channel:
-        return delivered + received
-    own = np.minimum(kept.get(queues[0].host, nothing), delivered) if queues else nothing
-    return np.maximum(delivered, received + own)
+def local_puts_text(standby: Target) -> str:
+    """Explain why a standby gets its own applications' messages. It ends without a full stop."""
+    return (
+        f"Applications on {standby.host} put to it, and MQ prefers a local instance unless it has "
+        "CLWLUSEQ(ANY)"
+    )
 
 
 def _share(paths: Paths, mix: _Mix, target: Target) -> Measurement:
@@ -313,4 +301,7 @@ def _is_idle(paths: Paths, mix: _Mix, standby: Target, standbys: Standbys) -> Me
     senders = first_names(sorted({put.qmgr for put in wrong}))
     hosts = first_names(sorted({host for put in wrong for host in bypassed[put]}))
     text = f"{name} gets {precise_percent(share)} of the messages (from {senders})"
-    return Measurement(-share, f"{text}, although {hosts} can be used")
+    text += f", although {hosts} can be used"
+    if all(put.qmgr == standby.host for put in wrong):
+        text += f". {local_puts_text(standby)}"
+    return Measurement(-share, text)

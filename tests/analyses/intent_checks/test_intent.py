@@ -31,6 +31,9 @@ ESTATES = {
     "OVER": "both live hosts are unreachable from 09:00 to 12:00, and a handle stays with DR",
     "HALF": "LIVE1 is unreachable from 09:00 to 12:00",
     "BIND": "two handles stay with their hosts, and one is much busier",
+    "OPENS": "a new handle is opened for every five messages",
+    "SPIKE": "LIVE1 has a little more weight from 09:00 to 12:00, and the traffic triples at 10:00",
+    "LOCAL": "the same weights, and an application on DR puts locally",
     "FEW": "one to three messages in an hour",
     "TWO": "another queue takes turns on the same channels",
 }
@@ -46,6 +49,13 @@ FAILING = {
     "load(channel GATE.D*) <= 0 per hour": "CLWLRANK(1)",
     "share(HALF.IN to HALF.LIVE2) <= 55%": "RETRYING",
     "load(HALF.IN on HALF.LIVE2) <= 40 per hour": "RETRYING",
+    "load(LOCAL.IN on LOCAL.LIVE1) <= 31 per hour": "CLWLWGHT(65)",
+}
+WITHOUT_A_CHANGE = {
+    "share(BIND.IN to BIND.LIVE1) between 45% and 55%": "bound",
+    "load(SPIKE.IN on SPIKE.LIVE1) <= 50 per hour": "No recent change",
+    "load(SPIKE.LIVE1) <= 50 per hour": "No recent change",
+    "standby(LOCAL.IN on LOCAL.DR)": "CLWLUSEQ",
 }
 OTHER_FAILING = [
     "load(GATE.GW) <= 59 per hour",
@@ -65,7 +75,7 @@ MATCHING_NOTHING = [
 ]
 HEALTHY = [
     *(f"standby({name}.IN on {name}.DR)" for name in ("OVER", "HALF", "BIND", "FEW", "TWO")),
-    *(f"share({name}.IN to *.LIVE*) between 45% and 55%" for name in ("BIND", "FEW", "TWO")),
+    *(f"share({name}.IN to *.LIVE*) between 45% and 55%" for name in ("OPENS", "FEW", "TWO")),
     "share(OVER.IN to OVER.LIVE1) between 45% and 55%",
     "share(GATE.ALIAS to GATE.GW) = 1",
     "load(GATE.GW) <= 60 per hour",
@@ -97,7 +107,8 @@ def estate_tables():
         at = DAY + timedelta(hours=hour)
         for row in channels:
             rank = int(is_faulty and row["qmgr"] in ("RANK.DR", "GATE.DR"))
-            history.append({"clwlprty": 5, **row, "clwlrank": rank, "at": at})
+            weight = 65 if is_faulty and row["qmgr"] in ("SPIKE.LIVE1", "LOCAL.LIVE1") else 50
+            history.append({"clwlprty": 5, **row, "clwlrank": rank, "clwlwght": weight, "at": at})
         for host in ("OVER.LIVE1", "OVER.LIVE2", "HALF.LIVE1"):
             sender = {"qmgr": f"{host[:4]}.APP", "channel": host, "chltype": "CLUSSDR"}
             state = "RETRYING" if is_faulty else "RUNNING"
@@ -115,14 +126,20 @@ def estate_puts():
     chance = random.Random(1)
     rows = []
 
-    def put(name, minute, queue="IN", handle=None):
+    def put(name, minute, queue="IN", handle=None, sender="APP"):
         time = DAY + timedelta(minutes=minute)
         bind = "ON_OPEN" if handle else "NOT_FIXED"
-        rows.append((f"{name}.APP", f"{name}.{queue}", time, bind, handle))
+        rows.append((f"{name}.{sender}", f"{name}.{queue}", time, bind, handle))
 
     for minute in range(7 * 60, 15 * 60):
-        for name in ("RANK", "OVER", "HALF"):
+        for name in ("RANK", "OVER", "HALF", "SPIKE", "LOCAL"):
             put(name, minute)
+        put("OPENS", minute, handle=(minute + 2) // 5)
+        if minute // 60 == 10:
+            put("SPIKE", minute + 0.3)
+            put("SPIKE", minute + 0.6)
+        if minute % 10 == 0:
+            put("LOCAL", minute, sender="DR")
         put("GATE", minute, "ALIAS")
         put("BIND", minute, handle=1 if minute % 10 else 2)
         put("TWO", minute, chance.choice(["IN", "OTHER"]))
@@ -150,7 +167,7 @@ def run_job(lake, file, **options):
 def night(tmp_path_factory):
     """The lake's path, the job's JSON, and the alert that it sent."""
     folder = tmp_path_factory.mktemp("intent")
-    facts = [*FAILING, *OTHER_FAILING, *MATCHING_NOTHING, *HEALTHY, STATIC]
+    facts = [*FAILING, *WITHOUT_A_CHANGE, *OTHER_FAILING, *MATCHING_NOTHING, *HEALTHY, STATIC]
     file = write_file(folder, [json.dumps({"name": fact, "fact": fact}) for fact in facts])
     alert = folder / "alert.json"
     with cw.lake(folder / "lake", create=True) as lake:
@@ -177,6 +194,13 @@ def test_a_failure_names_its_hours_and_the_change(night, fact, cause):
     for row in rows:
         assert (row["since"], row["until"]) == ("2026-03-27 09:00 UTC", "2026-03-27 12:00 UTC")
         assert cause in row["detail"]
+
+
+@pytest.mark.parametrize(("fact", "reason"), WITHOUT_A_CHANGE.items())
+def test_a_failure_that_no_change_caused_blames_none(night, fact, reason):
+    (row,) = gate_of(night, fact)["rows"]
+    assert reason in row["detail"]
+    assert "CLWLWGHT" not in row["detail"]
 
 
 @pytest.mark.core
@@ -227,6 +251,9 @@ PROPOSED = {
     "load(GATE.IN on GATE.LIVE*) <= 30 per hour": "PASSED",
     "load(GATE.IN on GATE.LIVE*) < 30 per hour": "FAILED",
     "load(GATE.GW) <= 60 per hour": "PASSED",
+    "load(LOCAL.DR) <= 6 per hour": "PASSED",
+    "load(LOCAL.DR) < 6 per hour": "FAILED",
+    "standby(LOCAL.IN on LOCAL.DR)": "FAILED",
     "load(GATE.GW) <= 89 per hour when traffic times 1.5": "FAILED",
     "load(channel GATE.LIVE1) <= 59 per hour when any channel down": "FAILED",
     **dict.fromkeys(MATCHING_NOTHING, "ERROR"),
