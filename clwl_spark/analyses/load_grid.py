@@ -30,7 +30,7 @@ from clwl_spark.analyses.load.scenarios import (
     QueueOn,
     loads_during,
 )
-from clwl_spark.analyses.load.traffic import HourlyPuts
+from clwl_spark.analyses.load.traffic import Expired, HourlyPuts
 from clwl_spark.paths.changes.outages import Outage, OutageKind, list_components
 from clwl_spark.paths.engine import Paths
 from clwl_spark.pipeline.counts.dispositions import format_amount
@@ -111,6 +111,7 @@ class LoadGrid:
         peaks: for each failure, the peaks that differ from `usual`.
         limits: the declared ones, by gauge.
         idle_limits: the texts of those for which no message counts, in any failure.
+        expired: as in `HourlyPuts`.
     """
 
     snapshot_id: str
@@ -119,6 +120,7 @@ class LoadGrid:
     peaks: Mapping[Outage, Mapping[Gauge, Peak]]
     limits: Mapping[Gauge, Sequence[LoadLimit]]
     idle_limits: Sequence[str] = ()
+    expired: Expired | None = None
 
     def cell(self, failure: Outage | None, gauge: Gauge) -> Cell:
         usual = self.usual[gauge]
@@ -187,6 +189,12 @@ class LoadGrid:
             if reason in gauges
         ]
 
+    @property
+    def notes(self) -> list[str]:
+        """`estimate_notes`, and a sentence on the hours that are missing."""
+        missing = [f"An earlier hour may have been busier: {self.expired}."] if self.expired else []
+        return [*self.estimate_notes, *missing]
+
 
 def _worst_first(cell: Cell) -> tuple[object, ...]:
     return not cell.is_overloaded, -cell.utilization, -cell.rise, cell.gauge
@@ -215,7 +223,8 @@ def compute_grid(
     usual = {gauge: usual.get(gauge, _IDLE) for gauge in sorted(gauges.keys)}
     used = {limit.text for of_gauge in gauges.limits.values() for limit in of_gauge}
     idle = [limit.text for limit in limits if limit.text not in used]
-    return LoadGrid(paths.network.snapshot_id, factor, usual, peaks, gauges.limits, idle)
+    snapshot_id = paths.network.snapshot_id
+    return LoadGrid(snapshot_id, factor, usual, peaks, gauges.limits, idle, traffic.expired)
 
 
 class _Gauges:

@@ -553,6 +553,10 @@ class SweepResult:
         if self.has_limits and not self.grid:
             text = "cannot check the limits on the load without messages. Load some, or use --put."
             return Assessment(Verdict.UNKNOWN, text)
+        expired = self.grid and self.grid.expired
+        if self.has_limits and expired and expired.is_asked_for:
+            text = f"cannot check the limits in the whole period: {expired}. Use a later --since."
+            return Assessment(Verdict.UNKNOWN, text)
         fits = ", and no failure exceeds a limit" if self.grid and self.grid.limits else ""
         old = ", but some messages already do not arrive" if self.old_problems.messages else ""
         return Assessment(Verdict.OK, f"no single points of failure{fits}{old}.", self.assumption)
@@ -566,6 +570,7 @@ class SweepResult:
     def to_json(self) -> Row:
         """Return the document of `clwl what-if --sweep --json`."""
         waiting, stranded = self.waiting_already
+        expired = self.grid and self.grid.expired
         return {
             **self.assessment.to_json(),
             "snapshot_id": self.snapshot_id,
@@ -579,6 +584,7 @@ class SweepResult:
             "traffic_times": self.grid.factor if self.grid else 1.0,
             "loads": [cell.to_json() for cell in self.grid.cells(None)] if self.grid else [],
             "estimates": self.grid.estimate_notes if self.grid else [],
+            "expired_before": expired.before.isoformat() if expired else None,
             "cases": [case.to_json() for case in self.cases],
         }
 

@@ -59,7 +59,7 @@ class GridChart:
     def to_json(self) -> Row:
         if not self.grid:
             return {"drawing": None, "notes": []}
-        return {"drawing": draw_grid(self.grid, self.zone), "notes": self.grid.estimate_notes}
+        return {"drawing": draw_grid(self.grid, self.zone), "notes": self.grid.notes}
 
 
 def report_grid(context: Context, *, is_asked_for: bool) -> GridChart:

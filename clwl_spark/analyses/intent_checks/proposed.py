@@ -242,6 +242,8 @@ class _TrafficCheck:
         when = f"in the hour from {hour_text(peak.hour, self._zone)}" if peak.hour else "per hour"
         estimates = "; ".join(sorted(peak.estimates))
         caveat = f" (an estimate: {estimates})" if estimates else ""
+        if self._traffic and self._traffic.expired:
+            caveat += f" ({self._traffic.expired})"
         return Measurement(messages, f"{name} gets {messages:,} messages {when}{caveat}")
 
 

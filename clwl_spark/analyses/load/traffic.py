@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -19,17 +19,19 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.queues import maxmsgl_limits
 from clwl_spark.pipeline.counts.recount import length_class
+from clwl_spark.pipeline.ledger.horizon import horizon
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.routing.plans.classes import COUNT, GREATEST
 from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.zone import lake_zone
-from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LENGTH_BOUNDS, WEIGHT
 from clwl_spark.tables.days import round_down_sql
-from clwl_spark.tables.timestamps import HOUR, from_epoch_micros
+from clwl_spark.tables.timestamps import HOUR, format_timestamp, from_epoch_micros
+from clwl_spark.time_options import ALL_TIME
 
 ByHour = NDArray[np.float64]
 """Messages in each hour of some traffic."""
@@ -38,16 +40,32 @@ _RANGE: Final = "length_range"
 _HOUR: Final = "hour"
 
 
+class Expired(NamedTuple):
+    """Hours without their messages, one of which may have been the busiest.
+
+    Attributes:
+        is_asked_for: the user's period starts in them. Otherwise it is whatever the lake has.
+    """
+
+    before: datetime
+    is_asked_for: bool
+
+    def __str__(self) -> str:
+        return f"the messages before {format_timestamp(self.before, 'seconds')} have expired"
+
+
 @dataclass(frozen=True, slots=True)
 class HourlyPuts:
     """The messages of each put in each hour.
 
     Attributes:
         hours: the start of each hour that has puts. Puts that the user states make one hour, None.
+        expired: the part of the period whose messages the lake no longer has; None = it has all.
     """
 
     hours: Sequence[datetime | None]
     messages: Mapping[Put, ByHour]
+    expired: Expired | None = None
 
     def times(self, factor: float) -> "HourlyPuts":
         """Return the traffic with every count multiplied."""
@@ -98,7 +116,16 @@ def hourly_puts(lake: Lake, paths: Paths, puts: Sequence[PutVolume] = ()) -> Hou
         messages[replace(put, persistence=Persistence.of(persistent))] += by_hour
     # Rejected duplicates have a negative weight, and can cancel all messages of a put.
     made = {put: messages[put] for put in sorted(messages) if messages[put].any()}
-    return HourlyPuts([from_epoch_micros(start) for start in starts], made) if made else None
+    hours = [from_epoch_micros(start) for start in starts]
+    return HourlyPuts(hours, made, _expired_part(lake)) if made else None
+
+
+def _expired_part(lake: Lake) -> Expired | None:
+    oldest_kept = horizon(replace(lake, span=ALL_TIME)) if lake.exists(RUNS.name) else None
+    since = lake.span.since
+    if oldest_kept is None or (since and since >= oldest_kept):
+        return None
+    return Expired(oldest_kept, is_asked_for=since is not None)
 
 
 def _stated_puts(paths: Paths, puts: Sequence[PutVolume]) -> HourlyPuts:

@@ -122,6 +122,26 @@ def test_limits_without_messages_are_not_an_all_clear(spark, tmp_path, declare):
     assert cases.attrs["verdict"] == "unknown"
 
 
+def test_expired_hours_are_named_and_clear_no_period_that_has_them(spark, tmp_path, declare):
+    channels = [(name, "K", {}) for name in ("APP", "A", "B")]
+    tables = tables_of(channels, [(host, "Q", "K", {}) for host in "AB"])
+    puts = puts_of({("APP", "Q", 0): 200, ("APP", "Q", 48): 20})
+    first, last = puts["put_time"].min().isoformat(), puts["put_time"].max()
+    horizon = last.floor("D").isoformat()
+    file = declare("load(Q on A) <= 50 per hour")
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        route(lake, tables, puts, "UTC")
+        lake.maintain(expire_before=horizon)
+
+        def swept(**period):
+            result = lake.sweep("channels", assertions=file, **period).attrs
+            return result["verdict"], result["expired_before"]
+
+        assert swept() == ("ok", horizon)
+        assert swept(since=first) == ("unknown", horizon)
+        assert swept(since=horizon) == ("ok", None)
+
+
 @pytest.mark.slow
 def test_a_jobs_report_has_the_grid_only_if_a_limit_assumes_a_failure(spark, tmp_path, declare):
     channels = [(name, "K", {}) for name in ("APP", "A", "B")]
