@@ -55,7 +55,10 @@ _NAME_COLUMNS: Final = {
 _CAUSED_BY_ATTRIBUTES: Final = frozenset({2030, 2031, 2051, 2218, 2268})
 """The reasons for a length limit or PUT(DISABLED). Other harm comes from something that is absent,
 and an absent object has no ALTDATE."""
-_REMEDY: Final = "Add older dumps if you have any. Later puts are not affected"
+_REMEDY: Final = (
+    "Add older dumps if you have any, or specify --valid-from if the definitions held earlier. "
+    "Later puts are not affected"
+)
 
 
 class _Object(NamedTuple):
