@@ -2,7 +2,7 @@
 
 import { use } from "./api.js";
 import { h } from "./dom.js";
-import { NO_SELECTION, href, selectPut } from "./state.js";
+import { href, selectPut } from "./state.js";
 import { count, percent, time } from "./text.js";
 import { DISPOSITIONS, column, command, labelled, link, loaded, notice, numberColumn, operands, putText, reasonText, table } from "./widgets.js";
 
@@ -57,16 +57,13 @@ function foundMessages(found, identifier) {
   ];
 }
 
-export function messagePage(asked) {
+export function messagePanel(asked) {
   const entry = use("where", { message: asked });
   // A rerun gives QM:PUT_SEQ to another message, so that must not stay in a URL that can be copied.
   const [first, ...others] = entry.data ?? [];
   const isByNumber = first?.key && !others.length && asked.startsWith(`${first.qmgr}:`) && /:\d+$/.test(asked);
   const identifier = isByNumber ? first.key : asked;
   if (isByNumber) history.replaceState(null, "", href({ message: identifier }));
-  const body = [
-    loaded(entry, (found) => foundMessages(found, identifier)),
-    h("p.source", {}, link({ ...NO_SELECTION, view: "traffic", message: "" }, "All messages")),
-  ];
+  const body = loaded(entry, (found) => foundMessages(found, identifier));
   return { body, command: command("where", ...operands(identifier)) };
 }

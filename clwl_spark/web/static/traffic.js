@@ -3,7 +3,7 @@
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
 import { loadGrid, mainCharts } from "./hosts.js";
-import { messagePage } from "./message.js";
+import { messagePanel } from "./message.js";
 import { messageList } from "./messages.js";
 import { messagesLink } from "./outages.js";
 import { causesByStatus, currentVerdict } from "./problems.js";
@@ -55,7 +55,8 @@ export function trafficPage(now) {
       : [!lake.has_messages && command("load", "messages.csv"), command("route", "--hops=8")].filter(Boolean);
     return { body: h("div.empty", {}, h("h1", {}, "No messages have been routed yet"), h("p", {}, "Traffic appears here once you run:"), steps.map(codeBlock)), command: command("route", "--hops=8") };
   }
-  if (now.message) return messagePage(now.message);
+  const message = now.message && messagePanel(now.message);
   const body = loaded(use("traffic"), (x) => (now.messages_of ? messageList(x, now.messages_of) : [currentVerdict(x), trafficSummary(x), causesByStatus(x, { most: 3 }), trafficDetails(x)]));
+  if (message) return { body: [message.body, body], command: message.command };
   return { body, command: command("report", ...periodOptions(), "--out", "report") };
 }
