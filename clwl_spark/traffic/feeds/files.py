@@ -47,7 +47,7 @@ from clwl_spark.traffic.loaded.feed_period import FeedPeriod
 from clwl_spark.traffic.loaded.ledger import LoadedContents
 from clwl_spark.traffic.model import FileOptions, LoadFile
 from clwl_spark.traffic.read.put_tables import warn_of_duplicate_put_seq
-from clwl_spark.traffic.remote_puts import puts_of
+from clwl_spark.traffic.remote_puts import FILE_SHIFT, puts_of
 from clwl_spark.traffic.spool import releasing_pages
 from clwl_spark.traffic.summary import LoadSummary
 from clwl_spark.traffic.write.earlier_closes import apply_earlier_closes, with_earlier_closes
@@ -165,7 +165,15 @@ def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOp
         kept_types=check_kept_columns(lake, usable, options),
         rejects=[reject for file in usable for reject in file.rejects],
         doubts=[doubt for file in usable for doubt in file.doubts],
+        files=_number_files(inputs),
     )
+
+
+def _number_files(inputs: Inputs) -> dict[int, LoadFile]:
+    """Return the files by the number that `_all_puts` leaves in the high bits of `line`."""
+    first_remote = 1 << (_PART_SHIFT - FILE_SHIFT)
+    remote = {first_remote + file.remote.position: file for file in inputs.files if file.remote}
+    return dict(zip(range(first_remote), inputs.in_memory, strict=False)) | remote
 
 
 def _require_whole_table(file: LoadFile, period: FeedPeriod) -> None:
@@ -221,9 +229,14 @@ def _all_puts(lake: Lake, inputs: Inputs) -> DataFrame:
 
 def _from_driver(lake: Lake, files: Sequence[LoadFile]) -> DataFrame:
     """Return the puts that the driver has read as a DataFrame, with their order as `line`."""
-    tables = [file.rows[MESSAGES.name] for file in files if MESSAGES.name in file.rows]
-    rows = pa.concat_tables([MESSAGES.arrow(MESSAGES.names).empty_table(), *tables])
-    rows = rows.append_column(LINE, pa.array(np.arange(rows.num_rows)))
+    empty = MESSAGES.arrow(MESSAGES.names).empty_table()
+    tables = [file.rows.get(MESSAGES.name, empty) for file in files] or [empty]
+    # The highest bits belong to the kind of input, so any further files share the last number.
+    last_number = (1 << (_PART_SHIFT - FILE_SHIFT)) - 1
+    numbers = np.minimum(np.arange(len(tables)), last_number)
+    rows = pa.concat_tables([empty, *tables])
+    high_bits = np.repeat(numbers << FILE_SHIFT, [table.num_rows for table in tables])
+    rows = rows.append_column(LINE, pa.array(high_bits + np.arange(rows.num_rows)))
     # Only a lake that Spark writes (`needs_jobs`) has to get a large table in slices.
     if not lake.backend.needs_jobs or rows.num_rows <= SENT_ROWS:
         return frame_from_arrow(lake.spark, rows)

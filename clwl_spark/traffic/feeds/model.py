@@ -8,7 +8,7 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.traffic.kept.columns import KeptColumn
 from clwl_spark.traffic.loaded.feed_period import FeedPeriod
-from clwl_spark.traffic.model import Overlap
+from clwl_spark.traffic.model import LoadFile, Overlap
 from clwl_spark.traffic.tabular.file_table import LoadReject
 
 
@@ -24,6 +24,7 @@ class Delivery:
         rejects: its invalid rows.
         doubts: its puts whose local time occurs twice.
         empty_folders: folders without files, which may be misspelled.
+        files: the files that it was read from, by the bits of `line` above FILE_SHIFT.
         may_have_fewer: the user states that it is right even if it lacks puts that the lake has.
     """
 
@@ -35,4 +36,5 @@ class Delivery:
     rejects: Sequence[LoadReject] = ()
     doubts: Sequence[Overlap] = ()
     empty_folders: Sequence[str] = ()
+    files: Mapping[int, LoadFile] = field(default_factory=dict)
     may_have_fewer: bool = False

@@ -42,7 +42,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
-from clwl_spark.traffic.compare.overlap import IDENTITY, without_repeated_ids
+from clwl_spark.traffic.compare.overlap import IDENTITY, has_message_id, without_repeated_ids
 from clwl_spark.traffic.compare.unclear_puts import describe_doubled_ids
 from clwl_spark.traffic.feeds.losses import describe_loss
 from clwl_spark.traffic.feeds.model import Delivery
@@ -54,6 +54,7 @@ from clwl_spark.traffic.feeds.problems import (
     store_problems,
     store_rejects,
 )
+from clwl_spark.traffic.feeds.second_exports import describe_second_export
 from clwl_spark.traffic.feeds.stored import PUT_TABLES, Difference, StoredPeriod, compare
 from clwl_spark.traffic.inputs.record_sources import NothingLoadedError
 from clwl_spark.traffic.kept.columns import store_types
@@ -78,6 +79,7 @@ class _Survey(NamedTuple):
         outside: puts that are not in the period.
         of_channels: puts that a receiving channel made.
         with_route: puts that have a recorded route.
+        without_id: puts that have no message ID.
     """
 
     senders: Sequence[SenderSurvey]
@@ -87,6 +89,7 @@ class _Survey(NamedTuple):
     outside: int
     of_channels: int
     with_route: int
+    without_id: int
 
     @property
     def has_ids(self) -> bool:
@@ -119,6 +122,10 @@ def replace_period(
     _check_rows(delivery, survey)
     rows = survey.puts
     distinct = without_repeated_ids(delivery.puts) if survey.has_ids and not keep_repeated else None
+    if not keep_repeated and (distinct is not None or survey.without_id):
+        problem = describe_second_export(delivery)
+        if problem:
+            raise NothingLoadedError(problem)
     if distinct is not None:
         problem = describe_doubled_ids(distinct, period.label)
         if problem:
@@ -225,15 +232,14 @@ def _summary(
 def _survey(delivery: Delivery) -> _Survey:
     """Count a delivery's puts, and find their period, in one query."""
     is_inside = F.coalesce(delivery.period.times.condition, F.lit(False))
-    flags = (~is_inside, F.isnotnull(c.INBOUND_CHANNEL), F.isnotnull(c.RECORDED_ROUTE))
+    has_id = F.coalesce(has_message_id(), F.lit(False))
+    flags = (~is_inside, F.isnotnull(c.INBOUND_CHANNEL), F.isnotnull(c.RECORDED_ROUTE), ~has_id)
     senders = survey_senders(delivery.puts, [flag.cast("int") for flag in flags])
     # Each sender's `sums` has the total of each flag, in the same order.
-    outside, of_channels, with_route = (
-        sum(sender.sums[position] for sender in senders) for position in range(len(flags))
-    )
+    totals = [sum(sender.sums[position] for sender in senders) for position in range(len(flags))]
     puts = sum(sender.rows for sender in senders)
     numbered = sum(sender.numbered for sender in senders)
-    return _Survey(senders, _period_of(senders), puts, numbered, outside, of_channels, with_route)
+    return _Survey(senders, _period_of(senders), puts, numbered, *totals)
 
 
 def _period_of(senders: Sequence[SenderSurvey]) -> RecordTimes | None:

@@ -395,6 +395,39 @@ def test_two_exports_with_the_same_ids_but_other_times_are_refused(opened, tmp_p
         opened.load(*files, **options)
 
 
+@pytest.mark.parametrize(
+    ("has_ids", "correction"),
+    [
+        (False, {}),
+        (False, {"object_name": "OTHER"}),
+        (True, {"object_name": "OTHER"}),
+        (True, {"put_time": pd.Timestamp(f"{MONDAY}T09:00Z")}),
+    ],
+)
+def test_a_second_export_that_would_count_twice_is_refused(opened, tmp_path, has_ids, correction):
+    rows = with_ids(1, 2, 3, 4) if has_ids else [put("O", minute) for minute in range(4)]
+    again = [rows[0] | correction, *rows[1:]]
+    files = [write_csv(tmp_path / "old.csv", rows), write_csv(tmp_path / "new.csv", again)]
+    with pytest.raises(InputError, match="two exports"):
+        opened.load(*files, feed="orders", period=MONDAY)
+    assert opened.load(*files, feed="orders", period=MONDAY, keep_repeated=True).feed.puts == 8
+
+
+@pytest.mark.parametrize(
+    "minutes_by_file",
+    [
+        {"one.csv": [1, 2, 3, 4, 5], "other.csv": [1, 2, 3, 3, 6]},
+        {"part-00000-7f3a-c000.csv": [1, 2, 3, 4, 5], "part-00001-7f3a-c000.csv": [1, 2, 3, 4, 5]},
+    ],
+)
+def test_the_parts_of_one_export_may_have_equal_rows(opened, tmp_path, minutes_by_file):
+    files = [
+        write_csv(tmp_path / name, [put("O", minute) for minute in minutes])
+        for name, minutes in minutes_by_file.items()
+    ]
+    assert opened.load(*files, feed="orders", period=MONDAY).feed.puts == 10
+
+
 def test_a_repeated_local_hour_is_a_problem_until_its_offset_is_delivered(opened, deliver):
     options = {"period": "2026-10-25", "time_zone": "Europe/Paris"}
     deliver([put("O1", 0) | {"put_time": "2026-10-25 02:30:00"}], **options)
