@@ -33,9 +33,12 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import DELAYED_UNTIL
 from clwl_spark.tables.days import date_sql
 from clwl_spark.tables.hops import DISPOSITION
-from clwl_spark.tables.loading import FILE, LOAD_ID, UNLOADED_AT
+from clwl_spark.tables.loading import FILE, LOAD_ID, ROWS, UNLOADED_AT
+from clwl_spark.tables.runs import RESTATES
+from clwl_spark.tables.timestamps import HOUR
 from clwl_spark.time_options import ALL_TIME, TimeSpan, start_of_day
 from clwl_spark.traffic.loaded.feed_period import FeedPeriod
+from clwl_spark.traffic.loaded.ledger import RecordTimes
 from clwl_spark.traffic.summary import LoadSummary
 
 _DAY: Final = "day"
@@ -43,6 +46,8 @@ _DELIVERY: Final = "delivery"
 _RESULT: Final = "result"
 _PROBLEM: Final = (_DAY, _DELIVERY, _RESULT)
 _IS_OWN: Final = "is_own"
+_OBJECT_HASHES: Final = 61
+"""Problems are counted by a hash of the object, because dynamic queues can have countless names."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +115,7 @@ def choose_puts(lake: Lake, changes: Changes, given: TimeRanges = NEVER) -> Judg
     """
     # A job without input that repeats the last verdict takes over its feed.
     feed = FeedPeriod.of_load(changes.delivery)
-    own_times = changes.routed_times | given | (feed.times if feed else NEVER)
+    own_times = _times_of_new_puts(lake, changes) | given | (feed.times if feed else NEVER)
     if not own_times:
         # The job has only corrected the lake, so all that it may have changed is its own.
         if changes.changed_since is None:
@@ -140,6 +145,25 @@ def choose_puts(lake: Lake, changes: Changes, given: TimeRanges = NEVER) -> Judg
     times = reduce(or_, [*worse.values(), *(_times_of(lake, key) for key in better)], own_times)
     left_out = checkpoint(_other_puts(lake.during(times.hull), is_own, worse, better))
     return JudgedPuts(times, left_out if has_row(left_out) else None, problems)
+
+
+def _times_of_new_puts(lake: Lake, changes: Changes) -> TimeRanges:
+    """Return the period of the new puts, without the times between a late file and the others."""
+    routed = changes.routed_times
+    if not (routed and changes.changed_since and changes.found_after):
+        return routed
+    rows = lake.in_memory(LOADS.name, c.TABLE, [MESSAGES.name]).to_pylist()
+    loads = [row for row in rows if row[c.LOADED_AT] and row[c.LOADED_AT] > changes.found_after]
+    periods = [RecordTimes.of(load) for load in loads if load[ROWS]]
+    # Another program can write puts too, and then the loads do not show where the new ones are.
+    new_puts = sum(run["messages"] for run in changes.runs if not run[RESTATES])
+    if None in periods or sum(load[ROWS] or 0 for load in loads) != new_puts:
+        return routed
+    loaded = reduce(or_, (TimeRanges.during(TimeSpan.including(*x)) for x in periods if x), NEVER)
+    between = TimeRanges.during(loaded.hull) & ~loaded
+    # Each range is a condition of later queries, so the pauses between small files stay.
+    pauses = TimeRanges.of((start, end) for start, end in between.ranges if end - start > HOUR)
+    return routed & ~pauses
 
 
 def count_problems(lake: Lake, changes: Changes) -> dict[Problem, int]:
@@ -228,7 +252,11 @@ def _results(lake: Lake) -> DataFrame:
     """Return a put's key and a `result` for each of its paths that is late or does not arrive."""
     is_late = F.col(DELAYED_UNTIL).isNotNull()
     is_problem = (F.col(DISPOSITION) != Disposition.DELIVERED.value) | is_late
-    result = F.concat_ws(" ", DISPOSITION, F.col("final_reason").cast("string"))
+    # With the place and the object, a correction cannot hide new failures behind repaired ones. The
+    # put itself is left out, because any late put moves the later ones to other hosts.
+    object_hash = F.crc32(F.col(c.OBJECT_NAME).cast("binary")) % _OBJECT_HASHES
+    parts = (F.col(DISPOSITION), F.col("final_reason"), F.col("final_qmgr"), object_hash)
+    result = F.concat_ws(" ", *(part.cast("string") for part in parts))
     hops = current_hops(lake).where(F.col(DISPOSITION).isNotNull() & is_problem)
     return hops.select(*PERIOD_COLUMNS, result.alias(_RESULT))
 

@@ -113,15 +113,22 @@ def outcome_tables(
         "later_counts": later_counts,
         "forwarded_counts": forwarded,
         "settled_turns": _settled_turns(ordered, candidates),
-        "rejected_counts": _rejected_counts(lake, blank_if_null(c.QMGR)),
-        "rejected_days": _rejected_counts(lake, day_text(c.PUT_TIME, zone)),
-        "message_words": _message_counts(lake, uses_stored_counts=has_valid_counts),
+        **put_tables(lake, uses_stored_counts=has_valid_counts),
         ORDERED_WORDS: count_ordered_messages(lake),
         "plans": _plans_table(lake, plans),
         "candidates": _candidates_table(candidates),
         "message_offences": accounts.offences,
         "binding_offences": accounts.bindings,
         "accounts": frame_from_rows(lake.spark, figures, "figure string, counted bigint"),
+    }
+
+
+def put_tables(lake: TableSource, *, uses_stored_counts: bool = False) -> dict[str, DataFrame]:
+    """Build the summaries of the puts themselves, which do not depend on other puts' turns."""
+    return {
+        "rejected_counts": _rejected_counts(lake, blank_if_null(c.QMGR)),
+        "rejected_days": _rejected_counts(lake, day_text(c.PUT_TIME, lake_zone(lake))),
+        "message_words": _message_counts(lake, uses_stored_counts=uses_stored_counts),
     }
 
 

@@ -54,7 +54,7 @@ class Problem(NamedTuple):
     Attributes:
         day: the date of the puts in the lake's zone, in ISO 8601.
         delivery: the load ID of a feed's period; blank for all other puts.
-        result: the disposition and the reason code.
+        result: the disposition, the reason code, the queue manager and a hash of the object.
     """
 
     day: str
