@@ -1,10 +1,11 @@
 """The captures of a lake, as the coverage of definitions and of status reads them."""
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import zip_longest
-from typing import NamedTuple, cast
+from typing import Final, NamedTuple, cast
 
 import pyarrow.compute as pc
 
@@ -15,6 +16,9 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CAPTURE_LOG, RUNS, SNAPSHOTS, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
+
+_ONE_EXPORT: Final = timedelta(minutes=10)
+"""The tables of one export can be stamped this far apart."""
 
 
 class Capture(NamedTuple):
@@ -44,6 +48,19 @@ def captured_tables(lake: Lake, tables: Sequence[str]) -> dict[str, list[Row]]:
     for row in lake.in_memory(TABLE_CAPTURES.name, c.TABLE, tables).to_pylist():
         rows_by_snapshot[row[c.SNAPSHOT_ID]].append(row)
     return rows_by_snapshot
+
+
+def missed_export(times: Sequence[datetime], others: Sequence[datetime]) -> datetime | None:
+    """Return another table's first export after some `times`, if the two always came together.
+
+    A weekend or a holiday pauses both tables, so it cannot explain that only one is missing.
+    """
+    first = bisect_left(others, times[0] - _ONE_EXPORT)
+    since_then = others[first : first + len(times) + 1]
+    pairs = zip(times, since_then, strict=False)
+    if len(since_then) <= len(times) or any(abs(own - other) > _ONE_EXPORT for own, other in pairs):
+        return None
+    return since_then[-1] if since_then[-1] - times[-1] > _ONE_EXPORT else None
 
 
 def newest_put(lake: Lake) -> datetime | None:

@@ -4,8 +4,9 @@ They cover from their own capture until the next. Dumps, tables and DataFrames a
 `capture_log` what became of each queue manager, so one derivation serves all three.
 """
 
+import json
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise
 from operator import itemgetter
@@ -16,20 +17,21 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.read.records import DISPUTES
-from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.counts.quarantined import quarantined_periods
 from clwl_spark.pipeline.coverage.captures import (
     Capture,
     captured_tables,
+    missed_export,
     newest_put,
     valid_captures,
 )
 from clwl_spark.pipeline.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
 from clwl_spark.pipeline.ingest.archive_index import read_skipped_captures
-from clwl_spark.pipeline.ingest.revisions import start_of
 from clwl_spark.pipeline.ingest.table_states import DEFINITION_TABLES, Absence
 from clwl_spark.pipeline.snapshots.capture_log import GAPS, CaptureState, QmgrCapture
-from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_history import content_digest
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CAPTURE_LOG, INGEST_REJECTS, SNAPSHOTS
@@ -48,7 +50,7 @@ def definition_periods(context: Context) -> Iterator[SourcePeriod]:
     lake = context.lake
     if not lake.exists(SNAPSHOTS.name):
         return
-    yield from quarantined_periods(snapshot_catalog(lake))
+    yield from _quarantined_captures(lake)
     yield from _skipped_captures(lake)
     captures = valid_captures(lake)
     if not captures:
@@ -120,29 +122,14 @@ def _remedy(gap: QmgrCapture) -> str:
     )
 
 
-def quarantined_periods(catalog: SnapshotCatalog) -> Iterator[SourcePeriod]:
-    """Yield a hole for each quarantined capture that no valid one with its start replaces.
-
-    It lasts until the next capture. The hole's subject is the snapshot.
-    """
-    # A snapshot that events gave has `changed_tables`, and only continues an earlier one. A
-    # snapshot is also quarantined while it is being written, which is not a failed validation.
-    heads = [
-        head
-        for head in catalog.ordered
-        if head.changed_tables is None and head.valid_from is not None and not head.being_written
-    ]
-    valid_starts = {head.valid_from for head in heads if head.is_valid}
-    until = None
-    for head in reversed(heads):
-        since = start_of(head)
-        is_replaced = head.valid_from in valid_starts or since == until
-        if head.status == SnapshotStatus.QUARANTINED and not is_replaced:
+def _quarantined_captures(lake: Lake) -> Iterator[SourcePeriod]:
+    """Yield a hole for each quarantined capture that is not replaced. It is the hole's subject."""
+    for head, span in quarantined_periods(snapshot_catalog(lake)):
+        if span.since and span.since != span.until:
             name = head.snapshot_id
             remedy = f"Run `clwl validate --snapshot {name} --explain`, and correct the files"
             hole = Hole(HoleKind.QUARANTINED, f"snapshot {name} is quarantined", remedy, name)
-            yield _period(_ALL_QMGRS, since, until, hole)
-        until = since
+            yield _period(_ALL_QMGRS, span.since, span.until, hole)
 
 
 def _skipped_captures(lake: Lake) -> Iterator[SourcePeriod]:
@@ -181,20 +168,23 @@ def _stopped_exports(
 ) -> Iterator[SourcePeriod]:
     """Yield a hole if dumps or a table used to come on a schedule, and the next export is overdue.
 
-    It is overdue once the lake has a put from after the time when it was due.
+    It is overdue once the lake has a put from after the time when it was due. A table is due at
+    once if the others were exported without it.
     """
     lake = context.lake
     last_put = newest_put(lake)
     if not last_put:
         return
-    all_exports = _table_exports(lake, captures) or {"": _dump_exports(log, captures)}
+    all_exports = table_exports(lake, captures) or {"": _dump_exports(log, captures)}
     for table, exports in all_exports.items():
         times = sorted(exports)[-_RECENT_EXPORTS:]
         if len(times) < _EXPORTS_OF_A_ROUTINE:
             continue
         pauses = [later - earlier for earlier, later in pairwise(times)]
         due = times[-1] + max(context.settings.max_dump_age, 2 * max(pauses))
-        if last_put <= due or not _is_routine(lake, [exports[time] for time in times], pauses):
+        due = min([due, *_exports_without(times, exports, all_exports)])
+        snapshot_ids = [exports[time][c.SNAPSHOT_ID] for time in times]
+        if last_put <= due or not _is_routine(lake, snapshot_ids, pauses):
             continue
         last = format_timestamp(times[-1], "seconds")
         reason = f"table '{table}' has no time after" if table else "no dump has come since"
@@ -203,7 +193,24 @@ def _stopped_exports(
         yield _period(_ALL_QMGRS, due, None, hole)
 
 
-def _dump_exports(log: pa.Table, captures: Sequence[Capture]) -> dict[datetime, str]:
+def _exports_without(
+    times: Sequence[datetime],
+    exports: Mapping[datetime, Row],
+    all_exports: Mapping[str, Mapping[datetime, Row]],
+) -> Iterator[datetime]:
+    """Yield when each other table was first exported without the one that has these `exports`."""
+    for others in all_exports.values():
+        missed = missed_export(times, sorted(others))
+        # Queue managers can be exported in turn, and some have no rows in this table.
+        if missed and _qmgrs_of(others[missed]) & _qmgrs_of(exports[times[-1]]):
+            yield missed
+
+
+def _qmgrs_of(export: Row) -> set[str]:
+    return set(json.loads(export["parts"] or "{}"))
+
+
+def _dump_exports(log: pa.Table, captures: Sequence[Capture]) -> dict[datetime, Row]:
     """Return the first snapshot of each set of dumps, by the time of its newest dump."""
     # `has_footer` is null for definitions that are not from a dump.
     dumps = log.filter(pc.field("has_footer").is_valid() & pc.field("captured_at").is_valid())
@@ -211,22 +218,25 @@ def _dump_exports(log: pa.Table, captures: Sequence[Capture]) -> dict[datetime, 
     rows = newest.to_pylist()
     if not rows or rows[-1]["position"] != len(captures) - 1:
         return {}  # The configuration does not come as dumps, or no longer does.
-    return {row["captured_at_max"]: captures[row["position"]].snapshot_id for row in reversed(rows)}
+    return {
+        row["captured_at_max"]: {c.SNAPSHOT_ID: captures[row["position"]].snapshot_id}
+        for row in reversed(rows)
+    }
 
 
-def _table_exports(lake: Lake, captures: Sequence[Capture]) -> dict[str, dict[datetime, str]]:
-    """Return the first snapshot of each export by table and time, for the tables that can stop."""
+def table_exports(lake: Lake, captures: Sequence[Capture]) -> dict[str, dict[datetime, Row]]:
+    """Return each export's first row of `table_captures`, for the tables that can stop."""
     rows_by_snapshot = captured_tables(lake, DEFINITION_TABLES)
     if captures[-1].snapshot_id not in rows_by_snapshot:
         return {}
-    exports: dict[str, dict[datetime, str]] = defaultdict(dict)
+    exports: dict[str, dict[datetime, Row]] = defaultdict(dict)
     for capture in captures:
         rows = sorted(rows_by_snapshot.get(capture.snapshot_id, ()), key=itemgetter("captured_at"))
         for table, row in {row[c.TABLE]: row for row in rows}.items():
             # A table without a time column shows no schedule. An empty one has no row that could
             # show a newer time, and neither has an unchanged history with an end column.
             if row["fingerprint"] and row["parts"] != "{}" and row["absence"] != Absence.DELETED:
-                exports[table].setdefault(row["captured_at"], capture.snapshot_id)
+                exports[table].setdefault(row["captured_at"], row)
             else:
                 exports[table].clear()
     return exports

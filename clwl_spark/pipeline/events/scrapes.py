@@ -1,6 +1,7 @@
 """Turn the stored scrapes of channel status into the statuses that they show (SEMANTICS S5)."""
 
 from collections import defaultdict
+from datetime import datetime
 from itertools import groupby
 from operator import itemgetter
 from typing import Final
@@ -11,12 +12,23 @@ import pyarrow.compute as pc
 from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, TIER_OF_WAITING
 from clwl_spark.rows import Row
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ORIGIN
 
 IS_SCRAPE: Final = pc.field(ORIGIN).isin([Origin.SCRAPE.value])
 _DOWN: Final = [status for status, tier in STATUS_TIERS.items() if tier >= TIER_OF_WAITING]
 _WORKING: Final = [status for status, tier in STATUS_TIERS.items() if tier == 1]
+
+
+def scrape_times(lake: Lake) -> dict[str, list[datetime]]:
+    """Return the times of each queue manager's stored scrapes, in order."""
+    if not lake.exists(STATUS_EVENTS.name):
+        return {}
+    scrapes = lake.in_memory(STATUS_EVENTS.name).filter(IS_SCRAPE & (pc.field(c.CHANNEL) == ""))
+    rows = scrapes.group_by(c.QMGR).aggregate([(AT, "distinct")]).to_pylist()
+    return {row[c.QMGR]: sorted(row[f"{AT}_distinct"]) for row in rows}
 
 
 def scraped_statuses(events: pa.Table) -> pa.Table:
