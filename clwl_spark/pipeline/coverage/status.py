@@ -21,9 +21,11 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.coverage.captures import (
     Capture,
     captured_tables,
+    missed_export,
     newest_put,
     valid_captures,
 )
+from clwl_spark.pipeline.coverage.definitions import table_exports
 from clwl_spark.pipeline.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
 from clwl_spark.pipeline.ingest.table_states import Absence
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState
@@ -59,9 +61,11 @@ def status_periods(context: Context) -> Iterator[SourcePeriod]:
     whole = [capture for capture in captures if capture.snapshot_id not in histories]
     periods = {*_periods_of_whole_captures(context, whole, rows_by_snapshot)}
     last_put = newest_put(lake) if histories else None
+    exports = table_exports(lake, captures) if histories else {}
+    export_times = [sorted(times) for times in exports.values()]
     for table in STATUS_TABLES:
         history = _History(table, captures, histories)
-        periods.update(history.periods(context.settings, last_put))
+        periods.update(history.periods(context.settings, last_put, export_times))
     yield from periods
 
 
@@ -155,8 +159,13 @@ class _History:
         pairs = (pair for polls in self._polls.values() for pair in pairwise(polls))
         return sorted({(later, earlier) for earlier, later in pairs})
 
-    def periods(self, settings: Settings, last_put: datetime | None) -> Iterator[SourcePeriod]:
-        """Yield each sender's covered periods, and the holes between them."""
+    def periods(
+        self, settings: Settings, last_put: datetime | None, exports: Sequence[Sequence[datetime]]
+    ) -> Iterator[SourcePeriod]:
+        """Yield each sender's covered periods, and the holes between them.
+
+        `exports` has the times of each table of definitions.
+        """
         for qmgr, polls in self._polls.items():
             since = polls[0]
             for position, poll in enumerate(polls):
@@ -167,7 +176,8 @@ class _History:
                 overdue = _overdue(
                     polls, self._digests[qmgr], position, until or last_put, settings
                 )
-                start = min(filter(None, (passed_over, overdue)), default=None)
+                left_out = _left_out(polls, position, until, exports)
+                start = min(filter(None, (passed_over, overdue, left_out)), default=None)
                 if start:
                     yield SourcePeriod(SourceKind.STATUS, qmgr, since, start)
                     yield _hole(qmgr, poll, start, until)
@@ -186,7 +196,7 @@ class _History:
         Its poll at `position` is followed by the next at `until`.
         """
         poll = polls[position]
-        usual = _usual_pause(polls, position)
+        usual = usual_pause(polls, position)
         if until and usual and until - poll <= usual * _SLACK:
             return None
         first = bisect_right(self._repeats, poll, key=itemgetter(0))
@@ -203,7 +213,25 @@ class _History:
         return None
 
 
-def _usual_pause(polls: Sequence[datetime], position: int) -> timedelta | None:
+def _left_out(
+    polls: Sequence[datetime],
+    position: int,
+    until: datetime | None,
+    exports: Sequence[Sequence[datetime]],
+) -> datetime | None:
+    """Return the first export of definitions without a poll, if each recent one had a poll."""
+    recent = polls[max(position + 1 - _RECENT_POLLS, 0) : position + 1]
+    if len(recent) < _POLLS_OF_A_ROUTINE:
+        return None
+    for times in exports:
+        missed = missed_export(recent, times)
+        # A poll that is only somewhat late still belongs to that export.
+        if missed and not (until and until - missed <= (missed - recent[-1]) / 2):
+            return missed
+    return None
+
+
+def usual_pause(polls: Sequence[datetime], position: int) -> timedelta | None:
     """Return a sender's usual pause before a poll, or else after its next one."""
     before = polls[max(position - _RECENT_POLLS, 0) : position + 1]
     nearby = before if position else polls[1 : 1 + _RECENT_POLLS]
