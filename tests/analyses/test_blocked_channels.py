@@ -18,7 +18,7 @@ BREAK = "ALTER QALIAS(BAD) TARGET(GONE) ON EAST"
 def test_puts_on_and_through_a_gateway_wait_behind_a_blocking_one(spark, tmp_path):
     more = {
         "EAST": ON_EAST,
-        "GATE": "DEFINE QALIAS(TO.GOOD) TARGET(GOOD) CLUSTER(FRONT)",
+        "GATE": "DEFINE QALIAS(TO.GOOD) TARGET(GOOD) CLUSTER(FRONT) DEFBIND(NOTFIXED)",
         "WEST": "DEFINE QLOCAL(ELSEWHERE) CLUSTER(BANK)",
     }
     names = [("GATE", "BAD"), ("GATE", "GOOD"), ("DESK", "TO.GOOD"), ("GATE", "ELSEWHERE")]

@@ -140,7 +140,7 @@ def test_a_rehearsal_keeps_its_times_and_has_one_verdict(tutorial, page, capsys)
     page.get_by_label("End (UTC)").fill("14:00")
     page.get_by_role("button", name="Replay the period").click()
     late = rows(page, "Replayed messages").filter(has_text="Arrived late").locator("td").last
-    expect(late).to_have_text("948")
+    expect(late).to_have_text("1,148")  # 200 of them were late on Tuesday.
     expect(page.locator(".verdict")).to_have_count(1)
     expect(page.locator("#canvas h2")).to_contain_text("before your changes")
     rehearsal = shown(page)
@@ -149,7 +149,7 @@ def test_a_rehearsal_keeps_its_times_and_has_one_verdict(tutorial, page, capsys)
     page.go_forward()
     page.reload()
     assert shown(page) == rehearsal
-    assert run_shown_command(page, capsys)["progress"]["after"]["arrived_late"] == 948
+    assert run_shown_command(page, capsys)["progress"]["after"]["arrived_late"] == 1148
 
     page.get_by_label("What if").fill("STOP CHANNEL(FREIGHT.DEPOT2) ON HUB1")
     page.keyboard.press("Enter")
