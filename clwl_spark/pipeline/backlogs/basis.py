@@ -7,6 +7,7 @@ message is *held* if it waited, or if MQ's records correct its path. Times are i
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import NamedTuple
 
 import pyarrow.compute as pc
@@ -19,6 +20,7 @@ from clwl_spark.pipeline.backlogs.corrections.trust import Trust
 from clwl_spark.pipeline.counts.covered_period import CoveredPeriod
 from clwl_spark.pipeline.counts.dispositions import format_seconds
 from clwl_spark.pipeline.counts.held import has_held
+from clwl_spark.pipeline.events.scrapes import scrape_times
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotHead, snapshot_catalog
 from clwl_spark.store.lake import Lake
@@ -145,7 +147,7 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
     last_event = _last_event(lake, catalog, captures[-1].snapshot_id)
     basis = Basis(
         last_put,
-        captured_at=_status_captured_at(lake, captures),
+        captured_at=_status_captured_at(lake, captures) or _last_scrape(lake, period.last_put),
         last_event=last_event,
         trust=trust,
         first_capture=_first_capture_after(catalog, first_put),
@@ -190,6 +192,13 @@ def _status_captured_at(lake: Lake, captures: Sequence[SnapshotHead]) -> int | N
     while capture.base in earlier and _status_sources(lake, capture.base) == sources:
         capture = earlier.pop(capture.base)
     return capture.valid_from
+
+
+def _last_scrape(lake: Lake, last_put: datetime) -> int | None:
+    """Return the time of the last stored scrape of channel status up to a put; None if none is."""
+    times = (time for own in scrape_times(lake).values() for time in own if time <= last_put)
+    last = max(times, default=None)
+    return to_epoch_micros(last) if last else None
 
 
 def _first_capture_after(catalog: SnapshotCatalog, put_time: int) -> int | None:

@@ -8,7 +8,7 @@ from clwl_spark.pipeline.coverage.definitions import definition_periods
 from clwl_spark.pipeline.coverage.feeds import feed_periods
 from clwl_spark.pipeline.coverage.periods import SourcePeriod, join_periods
 from clwl_spark.pipeline.coverage.repeated_hours import repeated_hour_holes
-from clwl_spark.pipeline.coverage.status import status_periods
+from clwl_spark.pipeline.coverage.scrapes import all_status_periods
 
 Deriver = Callable[[Context], Iterable[SourcePeriod]]
 """Yields the periods of one kind of source, for all time. It reads only small tables."""
@@ -16,7 +16,7 @@ Deriver = Callable[[Context], Iterable[SourcePeriod]]
 DERIVERS: Final[tuple[Deriver, ...]] = (
     feed_periods,
     definition_periods,
-    status_periods,
+    all_status_periods,
     repeated_hour_holes,
 )
 

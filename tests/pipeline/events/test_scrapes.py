@@ -103,3 +103,27 @@ def test_messages_wait_while_their_channel_is_down_in_the_scrapes(spark, tmp_pat
         assert lake.daily(exports, records, as_of="at", time_zone="UTC").verdict == "harm"
         waiting = lake.sql("SELECT qmgr, count(*) FROM puts WHERE is_harm GROUP BY 1").collect()
     assert dict(waiting) == {"DOWN": 1, "APP": 1, "TRYING": 2, "NIGHT": 2}
+
+
+@pytest.mark.core
+def test_scrapes_are_a_senders_status_until_they_stop(spark, tmp_path):
+    names = ["WEB", "HUB"]
+    topology = {
+        "queue_managers": [{"qmgr": x} for x in names],
+        "cluster_channels": [{"qmgr": x, "channel": f"PAY.{x}", "cluster": "PAY"} for x in names],
+        "queues": [{"qmgr": "HUB", "queue": "PAY.IN", "qtype": "QLOCAL", "cluster": "PAY"}],
+    }
+
+    def job(hour, **options):
+        puts = tmp_path / f"puts-{hour}.csv"
+        puts.write_text(f"qmgr,object_name,put_time\nWEB,PAY.IN,2026-07-14T{hour:02}:30:00Z\n")
+        metrics = tmp_path / "metrics.txt"
+        metrics.write_text(hourly("WEB", "2026-07-14", *[RUNNING] * 4))
+        return lake.daily(records=[puts, metrics], **options).to_json()
+
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        frames = {name: pd.DataFrame(rows) for name, rows in topology.items()}
+        scraped = job(3, topology=frames, valid_from="2026-07-14T00:00Z")
+        assert (scraped["verdict"], "no channel status" in json.dumps(scraped)) == ("ok", False)
+        assert scraped["basis"]["status_age_seconds"] == 30 * 60
+        assert [(x["kind"], x["qmgr"]) for x in job(9)["doubts"]] == [("STATUS_GAP", "WEB")]
