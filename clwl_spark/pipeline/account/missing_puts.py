@@ -16,6 +16,7 @@ from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import partial
 from typing import Final
 
+import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import first_names
@@ -39,7 +40,14 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.sizing import sized_for_counts
 from clwl_spark.store.zone import lake_zone
-from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, RUNS, SNAPSHOTS
+from clwl_spark.tables import (
+    CAPTURE_LOG,
+    CLUSTER_CHANNELS,
+    QUEUE_MANAGERS,
+    RUNS,
+    SNAPSHOTS,
+    TABLE_CAPTURES,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import PATH_ID, STEP, WEIGHT
 from clwl_spark.tables.days import from_local, local_sql, to_local
@@ -57,8 +65,6 @@ _EPOCH: Final = date(1970, 1, 1)
 _STARTED_AT: Final = "started_at"
 _LIVE_FEED: Final = timedelta(days=2)
 """A feed is live if its puts are routed within this time. Otherwise it is a backfill."""
-_INGEST_TIME: Final = timedelta(minutes=5)
-"""A snapshot that is stored within this time of its start counts as starting at its ingest."""
 
 
 def missing_puts(inquiry: Inquiry) -> list[Doubt]:
@@ -302,8 +308,8 @@ def _current_qmgrs(lake: Lake) -> set[str]:
 def _expected_feed_time(lake: Lake, newest_run: Row) -> datetime:
     """Return the time up to which the lake should have received puts.
 
-    For a live feed that is now. In a backfill of old data, it is the start of the newest snapshot
-    that was ingested after the newest put was routed, or else the time of that put.
+    For a live feed that is now. In a backfill of old data, it is the latest time that is shown by a
+    capture that was ingested after the newest put was routed, or else the time of that put.
 
     `newest_run` is the row of `runs` that routed the lake's newest put.
     """
@@ -312,15 +318,30 @@ def _expected_feed_time(lake: Lake, newest_run: Row) -> datetime:
     # The feed is live if its newest put was routed within two days.
     if routed_at - newest_put < _LIVE_FEED:
         return datetime.now(UTC)
-    snapshots = lake.in_memory(SNAPSHOTS.name, names=[c.VALID_FROM, c.LOADED_AT]).drop_null()
-    # A snapshot that starts when it was ingested, or later, tells nothing about the data's time.
-    captured_since = [
-        snapshot[c.VALID_FROM]
-        for snapshot in snapshots.to_pylist()
-        if snapshot[c.LOADED_AT] > routed_at
-        if snapshot[c.LOADED_AT] - snapshot[c.VALID_FROM] > _INGEST_TIME
+    snapshots = lake.in_memory(SNAPSHOTS.name).filter(pc.field(c.LOADED_AT) > routed_at).to_pylist()
+    times = [newest_put, *_stated_times(lake, [row[c.SNAPSHOT_ID] for row in snapshots])]
+    for snapshot in snapshots:
+        start = snapshot[c.VALID_FROM]
+        if start and start < routed_at:
+            times.append(start)
+        # A later start may only be the time of the ingest, which says nothing about the data's
+        # time. A whole capture still shows how long the jobs have gone on without a newer put.
+        elif start and start <= snapshot[c.LOADED_AT] and not snapshot[c.BASE]:
+            times.append(newest_put + (start - routed_at))
+    return min(max(times), datetime.now(UTC))
+
+
+def _stated_times(lake: Lake, snapshot_ids: Sequence[str]) -> list[datetime]:
+    """Return the times that some snapshots' dumps state in a header, or tables in a column."""
+    if not snapshot_ids:
+        return []
+    log = lake.in_memory(CAPTURE_LOG.name, c.SNAPSHOT_ID, snapshot_ids)
+    dumps = log.filter(pc.field("has_footer").is_valid())
+    tables = lake.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, snapshot_ids)
+    histories = tables.filter(pc.field("fingerprint") != "")
+    return [
+        time for rows in (dumps, histories) for time in rows["captured_at"].drop_null().to_pylist()
     ]
-    return max(captured_since, default=newest_put)
 
 
 def _shortfall_doubt(

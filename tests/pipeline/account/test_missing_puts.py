@@ -1,5 +1,6 @@
 """Jobs report missing puts until they are loaded. `test_volumes.py` has the cases of the rule."""
 
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -41,6 +42,14 @@ def test_a_stopped_feed_leaves_a_missing_day_until_that_is_loaded(lake):
     lake.load(write_puts(2))
     lake.route(hops=8)
     assert [doubt.kind for doubt in lake.table("stored_doubts").collect()] == ["STALE"]
+
+
+def test_a_fresh_dump_after_a_backfill_shows_that_the_feed_has_stopped(lake):
+    write_puts(0)
+    write_puts(1)
+    assert nightly_doubts(lake, write_dumps(0)) == []
+    days_to_now = (datetime.now(UTC) - at(0, 0)) / timedelta(days=1)
+    assert nightly_doubts(lake, write_dumps(days_to_now, hour=0)) == [("FEED_STOPPED", "")]
 
 
 @pytest.mark.core
