@@ -2,15 +2,18 @@
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from zoneinfo import ZoneInfo
 
 import pandas as pd
 import pytest
+from support.estates import nightly
 
 import clwl_spark as cw
 from clwl_spark.commands.daily import DailyOptions
 from clwl_spark.job.topology import ingest_topology
 from clwl_spark.pipeline.coverage.reading import read_coverage
+from clwl_spark.pipeline.migrations.format_11.table_parts import add_parts
 from clwl_spark.snapshots.catalog import snapshot_catalog
 
 pytestmark = pytest.mark.full
@@ -64,12 +67,12 @@ def lake(spark, tmp_path):
         yield opened
 
 
-def ingest(lake, tables, **options):
+def ingest(lake, tables, as_of="at", **options):
     def step(context, options):
         settings = options.job_settings(context)
         return ingest_topology(context, settings.captures, settings.tables).summary
 
-    return lake._run(step, DailyOptions(topology_table=tables, as_of="at", **options))
+    return lake._run(step, DailyOptions(topology_table=tables, as_of=as_of, **options))
 
 
 def holes(lake):
@@ -246,3 +249,118 @@ def test_dumps_that_come_only_after_a_change_are_never_overdue(lake, tmp_path):
         dumps = write_dumps(tmp_path, day, f"MAXDEPTH({5000 + day})", has_status=False)
         lake.ingest(dumps, time_zone="UTC")
     assert lake.daily(records=puts(24 * 20)).verdict == "ok"
+
+
+def whole_status(*senders):
+    """Return a status without times. A sender is (name, status of its channels)."""
+    rows = polls(*((0, *sender) for sender in senders))["channel_status"]
+    return {"channel_status": rows.drop(columns="at")}
+
+
+def progress(lake):
+    return {row.progress for row in lake.view("traffic").collect()}
+
+
+@pytest.mark.parametrize("entrance", ["frames", "job"])
+def test_an_outage_lasts_through_tables_that_lack_its_sender(lake, entrance):
+    def store(day, *senders):
+        tables = estate() | (whole_status(*senders) if senders else {})
+        if entrance == "frames":
+            lake.ingest_frames(tables, f"day-{day}", valid_from=at(24 * day))
+        else:
+            ingest(lake, tables, as_of=None, valid_from=at(24 * day))
+
+    store(0, ("APP", "RETRYING"), ("WEB", "RUNNING"))
+    store(1, ("WEB", "RUNNING"))
+    store(2)
+    assert last_rows(lake, "channel_status") == {"APP"}
+    assert holes(lake) == [("status", "APP", 24, None), ("status", "WEB", 48, None)]
+    assert (lake.daily(records=puts(50)).verdict, progress(lake)) == ("unknown", {"waiting"})
+
+    store(2, ("APP", "RETRYING"), ("WEB", "RUNNING"))
+    assert holes(lake) == [("status", "APP", 24, 48)]
+
+
+@pytest.mark.core
+def test_a_gateways_outage_lasts_through_dumps_without_its_status(lake, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    status = nightly.write_dumps(0) / "HUB.txt"
+    status.write_text(status.read_text().replace("RUNNING", "RETRYING"))
+    lake.ingest(status.parent, time_zone="UTC")
+    tuesday = nightly.write_dumps(1)
+    (tuesday / "HUB.txt").unlink()
+    for _ in range(2):
+        job = lake.daily(tuesday, nightly.write_puts(1))
+        assert (job.verdict, progress(lake)) == ("unknown", {"waiting"})
+
+    assert lake.daily(nightly.write_dumps(1)).verdict == "ok"
+
+
+def test_a_start_event_ends_an_outage_that_later_dumps_keep(lake, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    status = nightly.write_dumps(0) / "SHOP.txt"
+    status.write_text(status.read_text().replace("RUNNING", "RETRYING"))
+    lake.ingest(status.parent, time_zone="UTC")
+    for day in (1, 2):
+        dumps = nightly.write_dumps(day)
+        (dumps / "SHOP.txt").unlink()
+        lake.ingest(dumps)
+    nightly.write_channel_event(nightly.at(0, 12), is_running=True)
+    nightly.write_puts(2)
+    assert (lake.daily(records="records").verdict, progress(lake)) == ("unknown", {"arrived"})
+
+
+def test_the_remedy_for_a_single_status_among_dumps_ends_the_doubt(spark, lake, tmp_path):
+    lake.ingest(write_dumps(tmp_path, 0), time_zone="UTC")
+    tuesday = write_dumps(tmp_path, 1, has_status=False)
+    (doubt,) = lake.daily(tuesday, puts(32)).to_json()["doubts"]
+    assert "status_lists_only_trouble=true" in doubt["remedy"]
+    settings = {"status_lists_only_trouble": True}
+    with cw.lake(tmp_path / "lake", spark=spark, settings=settings) as stated:
+        assert stated.daily(tuesday, puts(32)).verdict == "ok"
+
+
+def test_the_remedy_for_a_log_of_status_changes_fills_the_hole_and_keeps_an_outage(lake):
+    changes = [(1, "WEB", "RETRYING"), (2, "WEB", "RUNNING"), (3, "WEB", "STOPPED")]
+    log = polls((0, "APP", "RETRYING"), *changes, (4, "WEB", "RUNNING"))["channel_status"]
+    ingest(lake, exports({0: estate()}) | {"channel_status": log})
+    periods = lake._run(lambda context, _: read_coverage(context), DailyOptions())
+    (hole,) = (period.hole for period in periods if period.hole)
+    assert "channel_status.valid_to=" in hole.remedy
+
+    log = log.reset_index(drop=True)
+    log["ended"] = log.groupby(["qmgr", "channel"])["at"].shift(-1)
+    fields = {"channel_status.valid_to": "ended"}
+    job = lake.daily({"channel_status": log}, puts(8), as_of="at", topology_fields=fields)
+    assert (holes(lake), job.verdict, progress(lake)) == ([], "harm", {"waiting"})
+
+
+def test_an_upgrade_keeps_the_deletions_of_older_tables_and_raises_no_doubt(lake):
+    """Format 10 took whatever an export or a poll lacked for deleted."""
+    by_hour = {0: estate(), 24: estate(NAMES[:3])}
+    status = polls((0, "WEB", "RETRYING"), *((hour, "APP", "RUNNING") for hour in (0, 12, 24)))
+    tables = exports(by_hour) | status
+    # An end column gives the same snapshots as that format had.
+    ended = {
+        table: rows.assign(valid_to=rows["at"] + timedelta(hours=12 if table in status else 24))
+        for table, rows in tables.items()
+    }
+    for rows in ended.values():
+        rows["valid_to"] = rows["valid_to"].where(rows["at"] < at(24))
+    ingest(lake, ended, topology_map={"valid_to": "valid_to"})
+    stored = lake.tables.in_memory("table_captures")
+    older = [row | {"parts": None, "absence": None} for row in stored.to_pylist()]
+    names = stored["snapshot_id"].unique().to_pylist()
+    lake.tables.replace(
+        "table_captures", stored.from_pylist(older, stored.schema), "snapshot_id", names
+    )
+
+    order = [(column, "ascending") for column in ("snapshot_id", "table", "captured_at")]
+    for _ in range(2):
+        add_parts(SimpleNamespace(lake=lake.tables))
+        assert lake.tables.in_memory("table_captures").sort_by(order) == stored.sort_by(order)
+
+    # The next job has the same history, which has no end column.
+    ingest(lake, tables)
+    assert (holes(lake), lake.tables.count("snapshots")) == ([], len(names))
+    assert (last_rows(lake, "queues"), last_rows(lake, "channel_status")) == ({"H1"}, {"APP"})

@@ -27,6 +27,7 @@ from clwl_spark.pipeline.coverage.captures import (
 )
 from clwl_spark.pipeline.coverage.definitions import table_exports
 from clwl_spark.pipeline.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
+from clwl_spark.pipeline.ingest.stored_status import LAST_KNOWN_STATUS
 from clwl_spark.pipeline.ingest.table_states import Absence
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState
 from clwl_spark.rows import Row
@@ -44,6 +45,20 @@ _SLACK: Final = 1.5
 """A pause can be this many times longer or shorter than another, and still be the same rhythm."""
 _SCHEDULE: Final = timedelta(days=8)
 """The pauses of this time show a schedule, including its nights and its weekend."""
+_SUPPLY: Final = (
+    "Supply it and run the job again. In a table, give an idle channel the status INACTIVE"
+)
+_REMEDY_OF_CAPTURES: Final = (
+    f"{_SUPPLY}. If you capture the status only now and then, or only of channels in trouble, add "
+    "`--set status_lists_only_trouble=true` to every job"
+)
+# With that setting, another sender's change would end an outage in a log of changes.
+_REMEDY_OF_HISTORIES: Final = (
+    f"{_SUPPLY}. If the table has a row only when a status changes, add a column with the time of "
+    "that channel's next row, and pass `--topology-map channel_status.valid_to=COLUMN`. If each "
+    "poll lists all channels in trouble and no others, add `--set status_lists_only_trouble=true` "
+    "to every job"
+)
 
 
 def status_periods(context: Context) -> Iterator[SourcePeriod]:
@@ -69,13 +84,11 @@ def status_periods(context: Context) -> Iterator[SourcePeriod]:
     yield from periods
 
 
-def _hole(qmgr: str, last_poll: datetime, since: datetime, until: datetime | None) -> SourcePeriod:
-    hole = Hole(
-        HoleKind.STATUS_GAP,
-        f"the channel status of {qmgr} stops after {format_timestamp(last_poll, 'seconds')}",
-        "Supply it and run the job again. In a table, give an idle channel the status INACTIVE. If "
-        "you list only channels in trouble, add `--set status_lists_only_trouble=true`",
-    )
+def _hole(
+    qmgr: str, last_poll: datetime, since: datetime, until: datetime | None, remedy: str
+) -> SourcePeriod:
+    reason = f"the channel status of {qmgr} stops after {format_timestamp(last_poll, 'seconds')}"
+    hole = Hole(HoleKind.STATUS_GAP, reason, remedy)
     return SourcePeriod(SourceKind.STATUS, qmgr, since, until, hole)
 
 
@@ -90,8 +103,9 @@ def _periods_of_whole_captures(
     incomplete = {(row[c.SNAPSHOT_ID], row[c.QMGR]): row["captured_at"] for row in log}
     last_polls: dict[str, datetime] = {}
     for capture in captures:
-        last_polls |= dict.fromkeys(polled[capture.snapshot_id], capture.since)
         rows = rows_by_snapshot.get(capture.snapshot_id, ())
+        renewed = polled[capture.snapshot_id] - _senders_of_older_tables(rows)
+        last_polls |= dict.fromkeys(renewed, capture.since)
         is_absence_stated = context.settings.status_lists_only_trouble or any(
             row["absence"] != Absence.UNKNOWN for row in rows
         )
@@ -100,9 +114,16 @@ def _periods_of_whole_captures(
                 yield SourcePeriod(SourceKind.STATUS, qmgr, capture.since, capture.until)
             # One that was not captured has a hole in its definitions, or the user's decision.
             elif (capture.snapshot_id, qmgr) not in incomplete:
-                yield _hole(qmgr, last_poll, capture.since, capture.until)
+                yield _hole(qmgr, last_poll, capture.since, capture.until, _REMEDY_OF_CAPTURES)
             elif incomplete[capture.snapshot_id, qmgr] is None:  # It is retired.
                 del last_polls[qmgr]
+
+
+def _senders_of_older_tables(rows: Sequence[Row]) -> set[str]:
+    """Return the senders that keep an older status, by a snapshot's rows of `table_captures`."""
+    newest = {row[c.TABLE]: row for row in sorted(rows, key=itemgetter("captured_at"))}
+    older = (row for row in rows if row is not newest[row[c.TABLE]])
+    return {qmgr for row in older for qmgr in json.loads(row["parts"])}
 
 
 def _polled_qmgrs(lake: Lake, snapshot_ids: Sequence[str]) -> defaultdict[str, set[str]]:
@@ -111,10 +132,12 @@ def _polled_qmgrs(lake: Lake, snapshot_ids: Sequence[str]) -> defaultdict[str, s
     keys = [c.SNAPSHOT_ID, c.QMGR]
     for table in (*STATUS_TABLES, CAPTURES.name) if snapshot_ids else ():
         is_of_displays = table == CAPTURES.name
-        names = [*keys, c.SUBJECT, c.WHOLE] if is_of_displays else keys
+        names = [*keys, c.SUBJECT, c.WHOLE] if is_of_displays else [*keys, c.SOURCE]
         rows = lake.in_memory(table, c.SNAPSHOT_ID, snapshot_ids, names=names)
         if is_of_displays:
             rows = rows.filter((pc.field(c.SUBJECT) == "CHSTATUS") & pc.field(c.WHOLE))
+        else:
+            rows = rows.filter(~pc.field(c.SOURCE).isin([LAST_KNOWN_STATUS]))
         for row in rows.group_by(keys).aggregate([]).to_pylist():
             polled[row[c.SNAPSHOT_ID]].add(row[c.QMGR])
     return polled
@@ -180,7 +203,7 @@ class _History:
                 start = min(filter(None, (passed_over, overdue, left_out)), default=None)
                 if start:
                     yield SourcePeriod(SourceKind.STATUS, qmgr, since, start)
-                    yield _hole(qmgr, poll, start, until)
+                    yield _hole(qmgr, poll, start, until, _REMEDY_OF_HISTORIES)
                     if not until:
                         break
                     since = until

@@ -82,6 +82,7 @@ class GapPolicy:
         remembered: the decisions in other attempts at this capture.
         lapsed: those whose last dump is in an earlier capture of the archive.
         returning: those that the archive shows to come back after an absence.
+        status_lists_only_trouble: that setting, by which a sender without a status is healthy.
     """
 
     max_lag: timedelta
@@ -91,6 +92,7 @@ class GapPolicy:
     remembered: Decisions = Decisions()
     lapsed: Collection[str] = ()
     returning: Collection[str] = ()
+    status_lists_only_trouble: bool = False
 
     @classmethod
     def of(cls, settings: Settings, accepted: Collection[str], retired: Collection[str]) -> Self:
@@ -104,7 +106,13 @@ class GapPolicy:
                 raise UsageError(
                     f"--retire {qmgr} contradicts the setting rarely_dumped. Remove it from there"
                 )
-        return cls(settings.max_dump_lag, accepted, retired, settings.rarely_dumped)
+        return cls(
+            settings.max_dump_lag,
+            accepted,
+            retired,
+            settings.rarely_dumped,
+            status_lists_only_trouble=settings.status_lists_only_trouble,
+        )
 
 
 @dataclass(frozen=True)

@@ -1,8 +1,8 @@
 """Keep the definitions of queue managers that were not captured, so that a gap deletes nothing.
 
 A full repository that answered knows better than the earlier snapshot. In its clusters, objects
-get the attributes that it shows, and objects that it no longer shows are dropped. Status and the
-queue manager's own view of the cluster are never kept: they are unknown.
+get the attributes that it shows, and objects that it no longer shows are dropped. The queue
+manager's own view of the cluster is never kept, and its status only as in `last_outages`.
 """
 
 import json

@@ -44,7 +44,14 @@ class PartialExport(NamedTuple):
 
 def channels_down_to(status: pa.Table) -> set[str]:
     """Return the queue managers to which some rows of `channel_status` show a channel down."""
-    rows = status.select([c.REMOTE_QMGR, c.STATUS]).to_pylist()
-    return {
-        row[c.REMOTE_QMGR] for row in rows if STATUS_TIERS.get(row[c.STATUS], 1) >= TIER_OF_WAITING
-    }
+    return _of_channels_down(status, c.REMOTE_QMGR)
+
+
+def senders_in_outage(status: pa.Table) -> set[str]:
+    """Return the queue managers on which some rows of a status table show a channel down."""
+    return _of_channels_down(status, c.QMGR)
+
+
+def _of_channels_down(status: pa.Table, column: str) -> set[str]:
+    rows = status.select([column, c.STATUS]).to_pylist()
+    return {row[column] for row in rows if STATUS_TIERS.get(row[c.STATUS], 1) >= TIER_OF_WAITING}

@@ -42,6 +42,8 @@ from clwl_spark.tables.timestamps import to_epoch_micros
 MOMENTARY_TABLES: Final = (*STATUS_TABLES, QUEUE_STATUS.name, APPLICATION_STATUS.name)
 """The tables of status, which is true only at the moment of a capture."""
 MOMENTARY_SUBJECTS: Final = ("CHSTATUS", "QSTATUS", "APSTATUS")
+LAST_KNOWN_STATUS: Final = "the last known status"
+"""The `source` of a channel status that a snapshot keeps from an earlier capture."""
 _SUBJECT_OF_TABLE: Final = {
     **dict.fromkeys(STATUS_TABLES, "CHSTATUS"),
     QUEUE_STATUS.name: "QSTATUS",
@@ -143,7 +145,7 @@ def _displayed_rows(tables: Tables) -> Iterator[tuple[Display, str, Row]]:
     for table in _TABLES:
         for row in tables[table].to_pylist():
             subject = _subject_of(table, row)
-            if subject in _SUBJECT_OF_TABLE.values():
+            if subject in _SUBJECT_OF_TABLE.values() and row.get(c.SOURCE) != LAST_KNOWN_STATUS:
                 yield Display(row_owner(row), subject), table, row
 
 

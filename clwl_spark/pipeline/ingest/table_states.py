@@ -18,7 +18,12 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.pipeline.ingest.gaps import GapPolicy
-from clwl_spark.pipeline.ingest.partial_exports import DEFINING, PartialExport, channels_down_to
+from clwl_spark.pipeline.ingest.partial_exports import (
+    DEFINING,
+    PartialExport,
+    channels_down_to,
+    senders_in_outage,
+)
 from clwl_spark.pipeline.ingest.stored_status import MOMENTARY_TABLES
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.snapshots.comparison import CONTENT
@@ -221,7 +226,14 @@ class Replay:
             qmgr
             for qmgr, earlier in holding.items()
             if qmgr not in poll.parts and (is_whole or earlier.time <= passed_until)
+            if not self._keeps_outage(qmgr, earlier, poll)
         ]
+
+    def _keeps_outage(self, qmgr: str, earlier: TableCapture, poll: TableCapture) -> bool:
+        """Return whether a sender's outage lasts, because a table without times only lacks it."""
+        if poll.absence != Absence.UNKNOWN or poll.fingerprint or earlier.fingerprint:
+            return False
+        return bool(senders_in_outage(self.read(earlier, qmgr)))
 
     def _apply_export(self, export: Sequence[TableCapture], end: datetime) -> bool:
         """Apply an export, and return whether it shows a change without stating its time."""

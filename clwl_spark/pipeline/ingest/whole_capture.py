@@ -26,6 +26,11 @@ from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
 from clwl_spark.pipeline.ingest import ingest
 from clwl_spark.pipeline.ingest.gaps import GapPolicy, GapSearch
 from clwl_spark.pipeline.ingest.last_known import last_known_rows, last_known_scripts
+from clwl_spark.pipeline.ingest.last_outages import (
+    TimedTables,
+    senders_with_kept_status,
+    with_last_outages,
+)
 from clwl_spark.pipeline.ingest.revisions import Revisions, disputed_snapshots, start_of
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture, read_log, write_log
 from clwl_spark.pipeline.snapshots.capture_time import Start, files_time, usable_start
@@ -109,7 +114,7 @@ def ingest_capture(
         return summary
 
     on_progress("writing", 0, 1)
-    stored = _store_parsed(revisions, sources, parsed, options)
+    stored = _store_parsed(revisions, sources, parsed, options, policy)
     on_progress("writing", 1, 1)
     notes = (
         *parsed.notes,
@@ -141,7 +146,7 @@ def _read_capture(
         readings = [*options.kept_status.readings, *readings]
     content = read_snapshot(readings, revisions.name)
     if options.is_named_by_content and not options.valid_from:
-        start = _start_of_repeat(revisions, sources, content, options, start)
+        start = _start_of_repeat(revisions, sources, content, options, start, policy)
 
     # Find the queue managers that are missing, and read again with their last known definitions.
     search = _gap_search(revisions, content.tables, files, start.time, policy)
@@ -185,6 +190,7 @@ def _start_of_repeat(
     content: SnapshotContent,
     options: ingest.IngestSettings,
     start: Start,
+    policy: GapPolicy,
 ) -> Start:
     """Return the files' own time if a snapshot of another name has it, with the same content.
 
@@ -197,22 +203,30 @@ def _start_of_repeat(
     twin = revisions.valid_from(captured.time)
     if twin is None:
         return start
-    tables = ingest.with_empty_captures(content, sources).tables
+    capture = TimedTables(ingest.with_empty_captures(content, sources).tables, FactTimes())
+    tables = with_last_outages(revisions, capture, captured.time, policy).tables
     is_changed = inspect_tables(revisions.lake, twin.snapshot_id, tables).changed_content
     return start if is_changed else captured
 
 
 def _store_parsed(
-    revisions: Revisions, sources: Sources, parsed: _ParsedCapture, options: ingest.IngestSettings
+    revisions: Revisions,
+    sources: Sources,
+    parsed: _ParsedCapture,
+    options: ingest.IngestSettings,
+    policy: GapPolicy,
 ) -> StoredCapture:
     """Store a parsed capture with its rejects, unless the lake has the same snapshot already."""
     start = parsed.start.time
     rejects = reject_rows(revisions.name, [*parsed.content.rejects, *_disputes(sources)])
     tables = {**parsed.content.tables, INGEST_REJECTS.name: rejects}
     times = _fact_times(options, sources, tables, start)
+    capture = with_last_outages(revisions, TimedTables(tables, times), start, policy)
     if options.is_archived and options.is_named_by_content:
         revisions = _revisions_at(revisions, start)
-    return _store(revisions, tables, parsed.captures, start, sources.named, times=times)
+    return _store(
+        revisions, capture.tables, parsed.captures, start, sources.named, times=capture.times
+    )
 
 
 def _fact_times(
@@ -322,7 +336,7 @@ def store_tables(
 
     As in `ingest_capture`, a queue manager that is missing keeps its last known definitions.
     Return None, and store nothing, if the tables can simply replace the rows of a snapshot of that
-    name, because neither lacks a queue manager.
+    name, because neither lacks a queue manager or keeps an earlier status.
     """
     revisions = Revisions(lake, name)
     start = start or _default_start(revisions).time
@@ -332,14 +346,23 @@ def store_tables(
         tables[table] = rows.select(schema.names).cast(schema)
     search = _gap_search(revisions, dict(tables), CaptureFiles(), start, policy)
     captures = search.captures()
-    is_only_revision = revisions.latest is not None and revisions.latest.snapshot_id == name
-    if is_only_revision and not incomplete_captures([*captures, *read_log(lake, name).values()]):
-        return None
     for capture in captures:
         # `kept_from` names the earlier snapshot whose definitions fill this queue manager's gap.
         if capture.kept_from:
             _add_last_known_rows(tables, search, capture.qmgr)
-    return _store(revisions, tables, captures, start, source, times=FactTimes())
+    filled, times = with_last_outages(revisions, TimedTables(tables, FactTimes()), start, policy)
+    if revisions.latest is not None and revisions.latest.snapshot_id == name:
+        incomplete = incomplete_captures([*captures, *read_log(lake, name).values()])
+        if not (incomplete or times.statuses or _kept_senders(lake, name)):
+            return None
+    return _store(revisions, filled, captures, start, source, times=times)
+
+
+def _kept_senders(lake: Lake, snapshot_id: str) -> set[str]:
+    """Return the senders whose status a stored snapshot keeps from an earlier one."""
+    return senders_with_kept_status(
+        lambda table: lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])
+    )
 
 
 def _add_last_known_rows(tables: dict[str, pa.Table], search: GapSearch, qmgr: str) -> None:
@@ -578,8 +601,11 @@ def _has_same_doubts(
 ) -> bool:
     """Return whether a stored snapshot gives rise to the same doubts as a new capture.
 
-    They must have the same gaps. Either both or neither must have files with two interpretations.
+    They must have the same gaps, also in their status. Either both or neither must have files with
+    two interpretations.
     """
+    if _kept_senders(lake, snapshot_id) != senders_with_kept_status(tables.__getitem__):
+        return False
     logged = read_log(lake, snapshot_id).values()
     was_disputed = snapshot_id in disputed_snapshots(lake)
     return _gap_states(logged) == _gap_states(captures) and was_disputed == _is_disputed(tables)
