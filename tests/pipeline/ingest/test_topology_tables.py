@@ -274,13 +274,14 @@ def test_tables_without_times_start_when_stated_or_else_now(lake, ingest):
     ingest(definitions() | {"channel_status": status("RETRYING")}, valid_from=at(0))
     ingest(definitions(), valid_from=at(5))
     ingest(definitions())
-    assert states(lake) == {0: (True, "RETRYING"), 5: (True,)}
+    # Tables that lack the status do not end its outage.
+    assert states(lake) == {0: (True, "RETRYING"), 5: (True, "RETRYING")}
 
     changed = definitions() | {"queues": queues("DISABLED")}
     for _ in range(2):
         ingest(changed)
     *earlier, (hour, state) = states(lake).items()
-    assert (len(earlier), state) == (2, (False,))
+    assert (len(earlier), state) == (2, (False, "RETRYING"))
     assert abs(datetime.now(UTC) - at(hour)) < timedelta(minutes=10)
 
 
