@@ -180,7 +180,7 @@ def _held_on_senders(ends: DispositionCounts) -> defaultdict[tuple[str, str], _W
     stands in for it.
     """
     held: defaultdict[tuple[str, str], _Waiting] = defaultdict(Counter)
-    for snapshot_id, ending, put, messages, _ in ends.counts:
+    for snapshot_id, ending, put, messages, *_ in ends.counts:
         if put and ending.disposition == Disposition.WAITING and ending.qmgr == put.qmgr:
             held[put.qmgr, ending.channel or ending.queue][put, snapshot_id] += round(messages)
     return held
