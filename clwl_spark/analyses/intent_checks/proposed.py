@@ -49,6 +49,7 @@ from clwl_spark.analyses.load.scenarios import (
 )
 from clwl_spark.analyses.load.traffic import HourlyPuts, hourly_puts
 from clwl_spark.analyses.shares.expected import PutVolume
+from clwl_spark.checks.binding_notes import keeps_its_choice
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import first_names
 from clwl_spark.mq.vocabulary import Disposition, reason_text
@@ -184,7 +185,8 @@ class _TrafficCheck:
                     if not sent:
                         continue
                     if isinstance(fact, ShareFact):
-                        yield case, _share(during[outage], sent, target)
+                        for share in _possible_shares(during[outage], sent, target):
+                            yield case, share
                     else:
                         yield case, _is_idle(during[outage], sent, target, self._standbys)
 
@@ -276,7 +278,8 @@ def local_puts_text(standby: Target) -> str:
     )
 
 
-def _share(paths: Paths, mix: _Mix, target: Target) -> Measurement:
+def _possible_shares(paths: Paths, mix: _Mix, target: Target) -> Iterator[Measurement]:
+    """Yield a target's expected share, and the nearest ones that a channel's binding allows."""
     reached = total = 0.0
     for put, messages in mix.items():
         portion = portion_of(paths, put, target, frozenset())
@@ -284,11 +287,31 @@ def _share(paths: Paths, mix: _Mix, target: Target) -> Measurement:
         total += messages * portion.total
     senders = first_names(sorted({put.qmgr for put in mix}))
     if not total:
-        return Measurement(None, f"no message from {senders} reaches {target.queue}")
+        yield Measurement(None, f"no message from {senders} reaches {target.queue}")
+        return
     share = reached / total
-    return Measurement(
-        share, f"the share of {target.text} is {precise_percent(share)} (from {senders})"
-    )
+    name = f"the share of {target.text}"
+    yield Measurement(share, f"{name} is {precise_percent(share)} (from {senders})")
+
+    # The target gets either all of a channel's messages or none. Other channels may even that out.
+    for (sender, gateway), messages in _bound_by_channels(paths, mix, target).items():
+        why = f"{gateway} binds all messages from {sender} to one host, because of DEFBIND(OPEN)"
+        part = min(messages / total, 1.0)
+        for bound in {max(share, part), min(share, 1 - part)} - {share}:
+            yield Measurement(bound, f"{name} can be {precise_percent(bound)}: {why}")
+
+
+def _bound_by_channels(paths: Paths, mix: _Mix, target: Target) -> dict[tuple[str, str], float]:
+    """Count the messages whose binding on a gateway may choose a target, by sender and gateway."""
+    bound: dict[tuple[str, str], float] = defaultdict(float)
+    for put, messages in mix.items():
+        flow = paths.flow(put)
+        for step, visits in zip(flow.steps[1:], flow.visits[1:], strict=True):
+            if keeps_its_choice(step.hop, is_by_channel=True):
+                portion = portion_of(paths, step.hop.place, target, frozenset())
+                if 0 < portion.reached < portion.total:
+                    bound[put.qmgr, step.hop.place.qmgr] += messages * visits * portion.total
+    return bound
 
 
 def _is_idle(paths: Paths, mix: _Mix, standby: Target, standbys: Standbys) -> Measurement:

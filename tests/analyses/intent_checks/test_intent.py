@@ -288,6 +288,24 @@ def test_a_review_fails_if_a_change_overloads_a_host_or_does_so_more(
     assert lake.review(script=script, assertions=file).verdict == verdict
 
 
+def test_a_share_fails_if_a_change_makes_a_gateway_bind_to_one_host(lake, tmp_path):
+    file = write_file(tmp_path, ["share(GATE.IN to GATE.LIVE1) between 45% and 55%"])
+    changes = [
+        "DELETE QALIAS(GATE.ALIAS) ON GATE.GW",
+        "DEFINE QREMOTE(GATE.ANY) CLUSTER(OUT) ON GATE.GW",
+        "DEFINE QREMOTE(GATE.ALIAS) RNAME(GATE.IN) RQMNAME(GATE.ANY) ON GATE.APP",
+    ]
+
+    def failures(*more):
+        puts = {("GATE.APP", "GATE.ALIAS"): 100}
+        result = lake.what_if(*changes, *more, assertions=file, puts=puts).to_json()["assertions"]
+        assert not result["errors"]
+        return result["failed"]
+
+    assert failures() == 0
+    assert failures("ALTER QLOCAL(GATE.IN) DEFBIND(OPEN) ON *") == 1
+
+
 def test_a_stated_put_that_fails_passes_no_limit(lake, tmp_path):
     file = write_file(tmp_path, ["load(FEW.IN on FEW.LIVE1) <= 100 per hour"])
     assert lake.assert_(file, puts={("FEW.APP", "FEW.INN"): 900}).to_json()["errors"] == 1
