@@ -17,7 +17,7 @@ from clwl_spark.mq.vocabulary import (
 from clwl_spark.paths.model import StatusOverrides
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.channel_links import channel_links
-from clwl_spark.snapshots.default_view import SHOWS_IT
+from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS, SHOWS_IT
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TopologyFrames, check_qmgr, read_topology
@@ -326,6 +326,14 @@ class Network:
         tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
         return bool(self.captured(qmgr, "CHSTATUS")) or any(
             self.snapshot.unedited.grouped(table, qmgr, c.CHANNEL) for table in tables
+        )
+
+    def keeps_earlier_status(self, qmgr: str) -> bool:
+        """Return whether a queue manager's channel status is only that of an earlier capture."""
+        return any(
+            row[c.SOURCE] == LAST_KNOWN_STATUS
+            for table in (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
+            for row in self.snapshot.lookup(table, c.QMGR, [qmgr])
         )
 
     def is_ingested(self, qmgr: str) -> bool:

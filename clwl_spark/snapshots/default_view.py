@@ -46,6 +46,8 @@ NOT_PLACED: Final = ", cluster not shown"
 """Ends the source of a definition whose display left the cluster out."""
 OUTSIDE_FILTER: Final = ", outside the filter"
 """Ends the source of a row of the default view that completes a filtered DISPLAY."""
+LAST_KNOWN_STATUS: Final = "the last known status"
+"""The source of a channel status that a snapshot keeps from an earlier capture."""
 CACHED_MARK: Final = ", cached:"
 _CACHED_COLUMNS: Final = re.compile(rf"{CACHED_MARK}((?: \w+)+)")
 """In a definition's source: the columns in which a repository's value replaced MQ's default."""

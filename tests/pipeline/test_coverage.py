@@ -128,6 +128,13 @@ def test_a_host_that_only_some_tables_lack(lake, entrance, lost, status, is_hole
     assert ("H2" in last_rows(lake, "queues")) == is_hole
 
 
+def test_a_retirement_is_reported_although_polls_follow_its_export(lake):
+    status = polls((0, "APP", "RUNNING"), (30, "APP", "RUNNING"))
+    summary = ingest(lake, exports({0: estate(), 24: estate(NAMES[:3])}) | status, retire=["H2"])
+    (note,) = (note for note in summary.notes if "H2" in note)
+    assert "no effect" not in note
+
+
 def test_queue_managers_can_be_exported_in_turn(lake):
     def in_turn(day, names):
         return {24 * day + turn / 2: estate([name]) for turn, name in enumerate(names)}

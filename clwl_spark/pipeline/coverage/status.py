@@ -27,11 +27,11 @@ from clwl_spark.pipeline.coverage.captures import (
 )
 from clwl_spark.pipeline.coverage.definitions import table_exports
 from clwl_spark.pipeline.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
-from clwl_spark.pipeline.ingest.stored_status import LAST_KNOWN_STATUS
 from clwl_spark.pipeline.ingest.table_states import Absence
 from clwl_spark.pipeline.snapshots.capture_log import CaptureState
 from clwl_spark.rows import Row
 from clwl_spark.settings import Settings
+from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CAPTURE_LOG, CAPTURES, STATUS_TABLES
 from clwl_spark.tables import columns as c

@@ -15,8 +15,8 @@ import pyarrow.compute as pc
 from clwl_spark.pipeline.ingest.gaps import GapPolicy
 from clwl_spark.pipeline.ingest.partial_exports import senders_in_outage
 from clwl_spark.pipeline.ingest.revisions import Revisions
-from clwl_spark.pipeline.ingest.stored_status import LAST_KNOWN_STATUS
 from clwl_spark.pipeline.snapshots.fact_times import OTHER_CHANNELS, FactTimes
+from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS
 from clwl_spark.snapshots.losses import ReadTable, defined_qmgrs, distinct
 from clwl_spark.snapshots.reading import Tables, as_table
 from clwl_spark.tables import CAPTURES, STATUS_TABLES

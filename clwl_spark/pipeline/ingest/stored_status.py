@@ -19,6 +19,7 @@ from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.pipeline.snapshots.fact_times import OTHER_CHANNELS, FactTimes
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead
+from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS
 from clwl_spark.snapshots.input_files import Sources, read_with_notes
 from clwl_spark.snapshots.mqsc_writer import capture_comment, display_output
 from clwl_spark.snapshots.qmgr_rows import is_displayed, is_self_display, row_owner
@@ -42,8 +43,6 @@ from clwl_spark.tables.timestamps import to_epoch_micros
 MOMENTARY_TABLES: Final = (*STATUS_TABLES, QUEUE_STATUS.name, APPLICATION_STATUS.name)
 """The tables of status, which is true only at the moment of a capture."""
 MOMENTARY_SUBJECTS: Final = ("CHSTATUS", "QSTATUS", "APSTATUS")
-LAST_KNOWN_STATUS: Final = "the last known status"
-"""The `source` of a channel status that a snapshot keeps from an earlier capture."""
 _SUBJECT_OF_TABLE: Final = {
     **dict.fromkeys(STATUS_TABLES, "CHSTATUS"),
     QUEUE_STATUS.name: "QSTATUS",

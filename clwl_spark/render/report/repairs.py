@@ -78,6 +78,9 @@ def check_repair(
     cause = failed[0].cause
     snapshot_id = network.snapshot_id
     if _is_met_again(network, cause, retried):
+        if cause.kind == "CHANNEL_DOWN" and network.keeps_earlier_status(cause.qmgr):
+            why = f"There is no new channel status of {cause.qmgr} in snapshot {snapshot_id}."
+            return Standing(Status.UNPROVEN, why)
         # An application that used a wrong name may have been corrected since. No snapshot shows
         # that, and its old puts would still fail.
         if has_stopped and _is_misnamed_by_application(failed):

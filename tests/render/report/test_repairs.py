@@ -76,10 +76,8 @@ def test_a_repair_needs_proof(broken, tmp_path, capsys):
     lake = shutil.copytree(broken, tmp_path / "lake")
     ingest(lake, 12, status=None, depth=None)
     document, statuses = report(lake, capsys)
-    assert statuses == dict.fromkeys(OBJECTS, "repaired") | {
-        "TO.QM2": "unproven",
-        "SMALL": "unproven",
-    }
+    # The corrected alias leads over the channel whose last known status is STOPPED.
+    assert statuses == dict.fromkeys(OBJECTS, "unproven") | {"JOBS": "repaired"}
     assert document["history"]["not_arrived"] == 4
 
     # The new snapshot may have released the waiting message, which only the next job determines.
