@@ -70,7 +70,9 @@ def _waiting_at_start(lake: Lake) -> DataFrame | None:
 
 def _sum_earlier(waits: DataFrame, period: TimeSpan) -> dict[tuple[str, str], Row]:
     """Count the rows of the view `waits` that were put before a period, for each outage."""
-    by_outage = waits.where(F.col("first_put") < period.since).groupBy("outage", "outage_start")
+    by_outage = waits.where(F.col("first_put") < F.lit(period.since)).groupBy(
+        "outage", "outage_start"
+    )
     sums = by_outage.agg(
         F.sum("messages").alias("earlier_messages"), F.min("first_put").alias("earlier_from")
     )
