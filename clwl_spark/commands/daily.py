@@ -490,7 +490,8 @@ def _exit_code(result: DailyResult) -> int:
     if not failed:
         for validation in result.validations:
             require_evaluated(validation.results)
-    if result.verdict_fails:
+    # A failed gate has been named above, and raises no doubt about the counts.
+    if result.verdict_fails and not failed:
         note(f"clwl: the verdict is {result.assessment.verdict.value}, so the job fails")
     return int(result.failed)
 

@@ -169,9 +169,10 @@ def test_a_jobs_report_has_the_grid_only_if_a_limit_assumes_a_failure(spark, tmp
 def test_a_catalog_has_the_load_and_its_sweep(spark, tmp_path, declare):
     channels = [(name, "K", {}) for name in ("APP", "A", "B")] + [("DR", "K", {"clwlprty": 0})]
     tables = tables_of(channels, [(host, "Q", "K", {}) for host in ("A", "B", "DR")])
+    settings = {"checkpoints": str(tmp_path / "checkpoints")}
     with (
         temporary_schema(spark, "load_grid", tmp_path / "schema") as schema,
-        cw.lake(catalog=schema, spark=spark, create=True) as stored,
+        cw.lake(catalog=schema, spark=spark, create=True, settings=settings) as stored,
     ):
         puts = puts_of({("APP", "Q", 0): 10, ("APP", "Q", 1): 40})
         route(stored, tables, puts, "Europe/Berlin")
