@@ -20,7 +20,7 @@ from clwl_spark.pipeline.backlogs.corrections.trust import Trust
 from clwl_spark.pipeline.counts.covered_period import CoveredPeriod
 from clwl_spark.pipeline.counts.dispositions import format_seconds
 from clwl_spark.pipeline.counts.held import has_held
-from clwl_spark.pipeline.events.scrapes import scrape_times
+from clwl_spark.pipeline.snapshots.scrapes import scrape_times
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotHead, snapshot_catalog
 from clwl_spark.store.lake import Lake

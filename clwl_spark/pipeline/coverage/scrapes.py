@@ -14,7 +14,7 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.coverage.captures import newest_put
 from clwl_spark.pipeline.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
 from clwl_spark.pipeline.coverage.status import status_periods, usual_pause
-from clwl_spark.pipeline.events.scrapes import scrape_times
+from clwl_spark.pipeline.snapshots.scrapes import scrape_times
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.time_options import TimeSpan

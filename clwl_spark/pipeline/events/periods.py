@@ -20,8 +20,8 @@ from numpy.typing import NDArray
 from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS
 from clwl_spark.pipeline.events.changes import is_status_event
-from clwl_spark.pipeline.events.scrapes import outages_before, scraped_statuses
 from clwl_spark.pipeline.events.start_commands import resolve_starts
+from clwl_spark.pipeline.snapshots.scrapes import outages_before, scraped_statuses
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.spark.materialize import once_per_block

@@ -23,9 +23,9 @@ from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS
 from clwl_spark.paths.network import Network
 from clwl_spark.pipeline.events.periods import Period, snapshot_periods
-from clwl_spark.pipeline.events.scrapes import IS_SCRAPE
 from clwl_spark.pipeline.events.start_commands import resolve_starts
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
+from clwl_spark.pipeline.snapshots.scrapes import IS_SCRAPE
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.store.lake import Lake

@@ -14,7 +14,7 @@ import pandas as pd
 import pyarrow as pa
 
 from clwl_spark.mq.traffic.events import Origin
-from clwl_spark.pipeline.events.scrapes import IS_SCRAPE
+from clwl_spark.pipeline.snapshots.scrapes import IS_SCRAPE
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ORIGIN
 
