@@ -131,6 +131,11 @@ def _empty_days(problems: Sequence[Row], settings: Settings, zone: tzinfo) -> Ti
     return days | TimeRanges.of(long_ones)
 
 
+def is_stated_quiet(context: Context, times: TimeRanges) -> bool:
+    """Return whether some times lie wholly on the days of `volume_quiet_days`."""
+    return not _unless_quiet(times, context.settings, context.zone)
+
+
 def _unless_quiet(times: TimeRanges, settings: Settings, zone: tzinfo) -> TimeRanges:
     quiet = filter(settings.is_quiet_day, _days_in(times, zone))
     return times & ~times_of_days(quiet, zone)
