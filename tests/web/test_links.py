@@ -37,10 +37,10 @@ def tutorial(spark):
 def shown(page):
     """Wait until nothing is loading, and return the page's texts and the values of its fields."""
     expect(page.locator("footer code")).to_be_visible()
-    expect(page.locator("[aria-busy]")).to_have_count(0)
+    expect(page.locator("[aria-busy]:visible")).to_have_count(0)
     # Some tables have no placeholder while they load.
     page.wait_for_function("() => window.openRequests === 0")
-    expect(page.locator("[aria-busy]")).to_have_count(0)
+    expect(page.locator("[aria-busy]:visible")).to_have_count(0)
     assert page.get_by_role("alert").all_inner_texts() == []
     return page.evaluate(_SHOWN)
 

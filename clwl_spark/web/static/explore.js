@@ -68,7 +68,8 @@ function answer(now, snapshot) {
   // A replay of the period has no single changed estate to show, and a code's page shows no objects.
   const effect = isHistory ? historyPanel(now, snapshot, hasEffect) : loaded(check, () => (hasEffect ? effectPanel(now, snapshot) : historyPanel(now, snapshot)));
   const showsSubject = hasSubject(now) && (isHistory || check.data);
-  const [panel, selection] = showsSubject ? underSnapshot({ ...now, change: [] }, snapshot) : [null, hasRouted(now, snapshot) ? routedSelection(now) : {}];
+  const unchanged = !(now.from && now.object) && (hasRouted(now, snapshot) ? routedSelection(now) : {});
+  const [panel, selection] = showsSubject ? underSnapshot({ ...now, change: [] }, snapshot) : [null, unchanged];
   return [[h("h1", {}, "What if?"), effect, beforeChanges(panel)], selection && { ...selection, isUnchanged: true }];
 }
 
