@@ -33,6 +33,7 @@ from clwl_spark.job.verdict import with_failed_steps
 from clwl_spark.pipeline.account.model import Account
 from clwl_spark.pipeline.account.tolerance import read_tolerance
 from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.coverage.feeds import is_stated_quiet
 from clwl_spark.pipeline.ledger.journal import Changes, record_reported, unreported_changes
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
@@ -127,9 +128,11 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         problems = judged.problems
         if problems is None and changes.since and summary.has_problems:
             problems = count_problems(current.lake, changes)
+    delivery = result.load.summary.feed if result.load else None
+    is_quiet = delivery and not delivery.puts and is_stated_quiet(context, delivery.period.times)
     result = replace(
         result,
-        puts=summary.account,
+        puts=replace(summary.account, may_be_empty=bool(is_quiet)),
         causes=summary.causes,
         outages=summary.outages,
         failures=summary.failures,

@@ -32,6 +32,11 @@ FIRST_HOP_ONLY: Final = Assessment(
 """The verdict of a run that has not counted final dispositions."""
 
 
+_QUIET_PERIOD: Final = Assessment(
+    Verdict.OK, "the feed has no puts for this period, which volume_quiet_days allows."
+)
+
+
 class _FailedGate(Assessment):
     """The verdict of a job whose messages arrive, but whose gates did not pass."""
 
@@ -62,6 +67,7 @@ class Account:
         new_causes: the keys of the root causes that the previous job did not report.
         guessed_harm: the failures that `count_guessed_harm` finds.
         failed_gates: a job's validations that did not pass. They cast no doubt on the counts.
+        may_be_empty: a feed has delivered no puts, for days that the user has stated to be quiet.
     """
 
     period: CoveredPeriod = field(default_factory=CoveredPeriod)
@@ -75,6 +81,7 @@ class Account:
     new_causes: Collection[str] = ()
     guessed_harm: float = 0.0
     failed_gates: Sequence[Doubt] = ()
+    may_be_empty: bool = False
 
     @property
     def assessment(self) -> Assessment:
@@ -130,7 +137,9 @@ class Account:
         if self.failed:
             text = f"{self.failed:,} of {self.outcomes:,} puts fail, and {FIRST_HOP_ONLY.summary}"
             return Assessment(Verdict.HARM, text)
-        return FIRST_HOP_ONLY if self.outcomes else None
+        if self.outcomes:
+            return FIRST_HOP_ONLY
+        return _QUIET_PERIOD if self.may_be_empty else None
 
     def _apart_from_accepted(self) -> Assessment:
         """Return the verdict without the failures that --accept covers, and state their number."""

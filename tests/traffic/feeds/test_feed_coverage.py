@@ -96,7 +96,9 @@ def test_a_stated_weekday_may_be_empty(spark, lake, tmp_path):
     settings = {"volume_quiet_days": ["sat", "Sunday"]}
     with cw.lake(tmp_path / "lake", spark=spark, settings=settings) as stated:
         assert not stated.daily(**empty).failed
+        assert stated.daily(**empty | {"period": march(8)}).verdict == "ok"
         assert night(stated, 9).verdict == "ok"
+        assert stated.daily(**empty | {"period": march(10)}).verdict == "unknown"
 
 
 @pytest.mark.full
