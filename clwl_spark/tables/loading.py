@@ -178,7 +178,7 @@ _RECORDED_PUT: Final = tuple(
 )
 REPEATED_PUTS: Final = Table(
     "repeated_puts",
-    "One row per put that a load skipped, because an earlier load had supplied it",
+    "One row per put that a load skipped, because an earlier load or row had supplied it",
     (
         *(replace(column, key=False, on_request=False) for column in MESSAGES.columns),
         Column(COPIES, "bigint", "Number of rows of this load that are the same put"),
