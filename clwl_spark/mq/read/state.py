@@ -666,6 +666,8 @@ def _apply_section(section: Section, states: dict[str, FileState], source: str) 
                 name = event.attributes["QMNAME"]
                 member = states.setdefault(name, FileState(name, source))
                 _add_local_definition(member, replace(event, kind="qmgr"))
+            elif event is section.events[-1] and _lacks_status(event):
+                raise StatementError(_CUT_BEFORE_STATUS)  # noqa: TRY301
             else:
                 _add_displayed(state, event)
         except StatementError as error:
@@ -673,6 +675,16 @@ def _apply_section(section: Section, states: dict[str, FileState], source: str) 
             if isinstance(event, DisplayObject):
                 # The file's list of this kind of object can no longer count as complete.
                 state.unread.add(event.kind)
+
+
+_CUT_BEFORE_STATUS: Final = "the output ends before this channel's STATUS, so it was cut short"
+
+
+def _lacks_status(record: DisplayObject) -> bool:
+    """Return whether a sending channel's current status lacks STATUS, which MQ always shows."""
+    is_sender = record.attributes.get("CHLTYPE") in ("CLUSSDR", "SDR", "SVR")
+    has_none = record.attributes.keys().isdisjoint({"STATUS", "SAVED"})
+    return record.kind == "status" and is_sender and has_none
 
 
 def _record_captures(state: FileState, events: Iterable[Event]) -> None:
