@@ -142,7 +142,8 @@ def write_records(folder, cases):
 
 
 def store_days(lake, folder, cases):
-    lake.load(write_records(folder / "records", cases))
+    # The traced put of CROSSED is not among those of the table.
+    lake.load(write_records(folder / "records", cases), keep_repeated=True)
     for day in (0, 1):
         dumps = write_capture(folder / f"dumps{day}", cases, day)
         lake.ingest(dumps, f"day{day}", valid_from="captured", time_zone=ZONE.key)
