@@ -1,6 +1,6 @@
 """Doubt the local put times that occur twice, if the configuration changed in between."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from zoneinfo import ZoneInfo
 
@@ -8,19 +8,23 @@ from pyspark.sql import functions as F
 
 from clwl_spark.routing.intake.conversion import LATER_TIME
 from clwl_spark.routing.intake.entrance import accept_messages
-from clwl_spark.routing.router import Snapshots
+from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.diff import diff_frame
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.user_frames import Frame
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import HOUR, format_timestamp, from_epoch_micros
 
 
 def repeated_hour_doubts(
-    snapshots: Snapshots, messages: Frame, fields: Mapping[str, str], zone: ZoneInfo
+    source: TableSource,
+    refs: Sequence[SnapshotRef],
+    messages: Frame,
+    fields: Mapping[str, str],
+    zone: ZoneInfo,
 ) -> tuple[str, ...]:
     """Describe the first change that some puts may have been made before or after."""
-    source = snapshots.source
-    for before, after in pairwise(snapshots.refs):
+    for before, after in pairwise(refs):
         change = after.valid_from
         if not _clocks_change_near(change, zone):
             continue
