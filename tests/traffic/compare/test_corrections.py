@@ -52,6 +52,18 @@ def test_another_application_does_not_correct_a_damaged_export(lake):
 
 
 @core
+def test_a_copy_within_another_export_does_not_make_it_a_correction(lake):
+    def export(*rows):
+        lines = (f"{puts([hour]).strip()},{number:048x}\n" for hour, number in rows)
+        return f"{HEADER.strip()},message_id\n{''.join(lines)}"
+
+    for text in (export((2, 1), (4, 2)) + "SHOP,never,ORDERS,\n", export((1, 3), (1, 3), (5, 4))):
+        Path("records/puts.csv").write_text(text)
+        lake.load("records")
+    assert (hours(lake), problems(lake)) == ([1, 2, 4, 5], ["INVALID"])
+
+
+@core
 @pytest.mark.parametrize("name", ["puts.csv", "again.csv"])
 def test_a_corrected_export_is_refused_until_the_earlier_one_is_unloaded(lake, name):
     load(lake, puts(range(1, 7)))
