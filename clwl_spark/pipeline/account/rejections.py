@@ -137,7 +137,7 @@ def _rejected_rows(inquiry: Inquiry) -> Iterator[DataFrame]:
     lake = inquiry.whole_lake
     # An account of only some runs ignores other runs' rejects, so it has only the second frame.
     period = NEVER if inquiry.only_runs else TimeRanges.during(inquiry.span)
-    in_period = lake.read_times(REJECTED_MESSAGES.name, period)
+    in_period = inquiry.lake.read_times(REJECTED_MESSAGES.name, period)
     if not is_known_empty(in_period):
         yield in_period
 

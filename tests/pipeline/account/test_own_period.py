@@ -95,6 +95,35 @@ def test_one_feeds_rejected_rows_stay_out_of_another_feeds_job(lake):
     assert result(deliver(lake, 0, write_puts(0))) == ("ok", 20, 0)
 
 
+def test_one_feeds_unroutable_puts_do_not_fail_a_gate_of_another_feed(lake):
+    lake.ingest(write_dumps(0), "stated", valid_from=at(0, 6), time_zone="UTC")
+    day = f"{at(0, 0):%F}"
+    before_the_capture = lake.daily(records=write_puts(0, 2, count=30), feed="probes", period=day)
+    assert before_the_capture.to_json()["rejections"] == {"NO_SNAPSHOT": 30}
+    healthy = lake.daily(records=write_puts(0), feed="orders", period=day)
+    assert (result(healthy), healthy.failed) == (("ok", 20, 0), False)
+
+
+def test_a_late_file_does_not_bring_back_the_failures_of_the_days_in_between(lake):
+    lake.daily(write_dumps(0), write_puts(0), time_zone="UTC")
+    assert lake.daily(records=write_puts(1, count=3, queue="TYPO")).verdict == "harm"
+    for _ in range(2):
+        job = lake.daily(records=[write_puts(0, 15, count=2), write_puts(2)])
+        assert result(job) == ("ok", 22, 0)
+
+
+def test_a_correction_that_makes_other_messages_fail_is_reported(lake):
+    dumps = write_dumps(0)
+    hub = dumps / "HUB.mqsc"
+    definitions = hub.read_text() + "DEFINE QLOCAL({}) CLUSTER(OUTER) DEFBIND(NOTFIXED)\n"
+    hub.write_text(definitions.format("LEFT"))
+    deliver(lake, 0, write_puts(0), topology=dumps)
+    tuesday = write_puts(1, 9, count=3, queue="LEFT"), write_puts(1, 10, count=3, queue="RIGHT")
+    assert result(deliver(lake, 1, *tuesday, topology=dumps)) == ("harm", 3, 3)
+    hub.write_text(definitions.format("RIGHT"))
+    assert result(deliver(lake, 0, write_puts(0), topology=dumps)) == ("harm", 20, 3)
+
+
 def test_the_next_job_reports_the_failures_of_a_job_that_gave_no_verdict(lake, monkeypatch):
     deliver(lake, 0, write_puts(0))
     with monkeypatch.context() as killed:
