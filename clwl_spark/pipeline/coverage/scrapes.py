@@ -40,7 +40,7 @@ def all_status_periods(context: Context) -> Iterator[SourcePeriod]:
 
 
 def _covered_times(periods: Iterable[SourcePeriod]) -> defaultdict[str, TimeRanges]:
-    ranges = defaultdict(list)
+    ranges: dict[str, list[tuple[int, int]]] = defaultdict(list)
     for period in periods:
         if not period.hole:
             ranges[period.source] += TimeRanges.during(period.span).ranges
