@@ -88,7 +88,9 @@ def assert_chart(chart, traffic):
 def assert_agrees(page, view, traffic):
     own = rows_of(view, traffic)
     assert not re.search(r"Estimate(d|:| under| for a)", page.locator("main").inner_text())
-    if "messages_of" in view:
+    if view.get("messages_of") == "late":
+        assert len(downloaded(page, "Messages")) == sums(own, "progress")["arrived_late",]
+    elif "messages_of" in view:
         assert len(downloaded(page, "Messages")) == sums(own, "disposition")["dead-lettered",]
     elif "view" in view:
         totals = page.locator(".figures.totals")
