@@ -2,6 +2,7 @@
 
 import { use } from "./api.js";
 import { h } from "./dom.js";
+import { causeName } from "./problems.js";
 import { href, selectPut } from "./state.js";
 import { count, percent, time } from "./text.js";
 import { DISPOSITIONS, column, command, labelled, link, loaded, notice, numberColumn, operands, putText, reasonText, table } from "./widgets.js";
@@ -20,7 +21,7 @@ function endsTable({ dispositions: ends }) {
     column("Result", (end) => DISPOSITIONS[end.disposition]), column("On", "qmgr"),
     ...ifAny("queue", column("Queue", "queue")),
     ...ifAny("reason", column("Reason", (end) => (end.reason ? reasonText(end.reason) : ""))),
-    ...ifAny("object", column("Cause", (end) => end.object && `${end.object} on ${end.owner || end.qmgr}`)),
+    ...ifAny("object", column("Cause", (end) => end.object && causeName({ object: end.object, qmgr: end.owner || end.qmgr }))),
     ...(ends.length > 1 ? ifAny("detail", column("Why", "detail")) : []),
     ...(ends.some((end) => end.share < 1) ? [numberColumn("Chance", "share", percent)] : []),
   ], ends);
