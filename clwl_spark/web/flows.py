@@ -24,16 +24,17 @@ from clwl_spark.commands.trace import TraceOptions
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.paths.changes.apply import NO_EFFECT
-from clwl_spark.paths.changes.blocks import with_blocked_channels
+from clwl_spark.paths.changes.blocks import behind_blocks, blocked_links, with_blocked_channels
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.operations import NothingHitError
 from clwl_spark.paths.changes.outages import Outage, OutageKind, list_components, paths_during
+from clwl_spark.paths.channels import Link
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.findings import Finding
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import ARRIVED, Put, rank_endings
+from clwl_spark.paths.model import ARRIVED, Ending, Put, rank_endings
 from clwl_spark.paths.verdicts import assess
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.render.diagrams import MAX_NODES, ending_state, path_diagram
@@ -114,6 +115,17 @@ def put_path(context: Context, options: TraceOptions, changes: Sequence[str] = (
     paths = snapshot_paths(context, options.snapshot, changes) if changes else unchanged_paths
     check_qmgr(put.qmgr, paths.network.defined, paths.network.snapshot_id)
     flows = paths.flows([put, *_recorded_variants(context, put)])
+    before = None
+    blocked: Mapping[Link, Ending] = {}
+    if changes:
+        # As in the effect on all traffic, which the same page shows, the put waits at a channel
+        # that a recorded one blocks.
+        effect, traffic = _effect_and_traffic(context, options.snapshot, changes)
+        recorded = effect.comparison(traffic).changes
+        blocked_before = blocked_links(change.before for change in recorded)
+        [before] = behind_blocks(unchanged_paths, [unchanged_paths.flow(put)], blocked_before)
+        blocked = blocked_links(change.after for change in recorded)
+        flows = {held.put: held for held in behind_blocks(paths, [*flows.values()], blocked)}
     flow = flows[put]
     reply_queues = _reply_queues(context, unchanged_paths, put.qmgr, flow)
     # The same put can fail with another length or bind option. Keep the variants that have a
@@ -121,11 +133,25 @@ def put_path(context: Context, options: TraceOptions, changes: Sequence[str] = (
     failing = [
         variant for variant in flows.values() if variant.problems.keys() - flow.problems.keys()
     ]
-    before = unchanged_paths.flow(put) if changes else None
     replies: Sequence[tuple[Flow, float]] = []
     if options.reply_to:
         replies = paths.replies(flow, options.reply_to, options.reply_to_qmgr)
+        held_replies = behind_blocks(paths, [reply for reply, _ in replies], blocked)
+        replies = [(held, share) for held, (_, share) in zip(held_replies, replies, strict=True)]
     return PutPath(paths, flow, before, replies, reply_queues, failing_variants=failing)
+
+
+def _effect_and_traffic(
+    context: Context, snapshot: str | None, changes: Sequence[str]
+) -> tuple[Effect, Mapping[Put, float]]:
+    """Apply changes to a snapshot, and count the messages of each recorded put."""
+    paths = snapshot_paths(context, snapshot)
+    _, effect = apply_proposal(context, Proposal(changes, snapshot=snapshot))
+    # To follow fewer puts, merge those that are routed alike, such as the puts to dynamic queues.
+    # Names that the changed snapshot treats differently stay apart.
+    named = recorded_puts(context, by_persistence=True)
+    by_class = merged_by_class(named, paths, effect.changed.snapshot)
+    return effect, paths.merged_by_persistence(by_class, effect.changed)
 
 
 def _recorded_variants(context: Context, put: Put) -> list[Put]:
@@ -409,12 +435,7 @@ def _draw_change(context: Context, request: _MapRequest, change: Sequence[str]) 
     the flows that the change alters.
     """
     paths = snapshot_paths(context, request.snapshot_id)
-    _, effect = apply_proposal(context, Proposal(change, snapshot=request.snapshot_id))
-    # To follow fewer puts, merge those that are routed alike, such as the puts to dynamic queues.
-    # Names that the changed snapshot treats differently stay apart.
-    named = recorded_puts(context, by_persistence=True)
-    by_class = merged_by_class(named, paths, effect.changed.snapshot)
-    traffic = paths.merged_by_persistence(by_class, effect.changed)
+    effect, traffic = _effect_and_traffic(context, request.snapshot_id, change)
 
     if request.kind:
         selection = _select_flows(context, paths, traffic, request.kind, request.name)
@@ -448,10 +469,9 @@ def _compare(
     effect: Effect, weights: Mapping[Put, float], traffic: Mapping[Put, float]
 ) -> Sequence[FlowChange]:
     """Compare the flows of some puts. Any of the recorded `traffic` can block their channels."""
-    if not weights.keys() & traffic.keys():
-        return effect.comparison(weights).changes
-    compared = with_blocked_channels(effect, effect.comparison(traffic))
-    return [change for change in compared.changes if change.put in weights]
+    recorded = effect.comparison(traffic)
+    compared = recorded if weights is traffic else effect.comparison(weights)
+    return with_blocked_channels(effect, compared, recorded).changes
 
 
 def _select_flows(

@@ -7,8 +7,9 @@ from support.lakes.replayed_days import fill
 import clwl_spark as cw
 from clwl_spark.commands import what_if
 from clwl_spark.commands.base.session import open_context
+from clwl_spark.commands.trace import TraceOptions
 from clwl_spark.settings import read_settings
-from clwl_spark.web.flows import draw_flows
+from clwl_spark.web.flows import draw_flows, put_path
 
 pytestmark = pytest.mark.core
 ON_EAST = "DEFINE QLOCAL(GOOD) CLUSTER(BANK)\nDEFINE QALIAS(BAD) TARGET(GOOD) CLUSTER(BANK)"
@@ -17,8 +18,9 @@ BREAK = "ALTER QALIAS(BAD) TARGET(GONE) ON EAST"
 
 def test_puts_on_and_through_a_gateway_wait_behind_a_blocking_one(spark, tmp_path):
     more = {
-        "EAST": ON_EAST,
-        "GATE": "DEFINE QALIAS(TO.GOOD) TARGET(GOOD) CLUSTER(FRONT) DEFBIND(NOTFIXED)",
+        "EAST": f"{ON_EAST}\nDEFINE QLOCAL(UNUSED) CLUSTER(BANK)",
+        "GATE": "DEFINE QALIAS(TO.GOOD) TARGET(GOOD) CLUSTER(FRONT) DEFBIND(NOTFIXED)\n"
+        "DEFINE QLOCAL(OWN)",
         "WEST": "DEFINE QLOCAL(ELSEWHERE) CLUSTER(BANK)",
     }
     names = [("GATE", "BAD"), ("GATE", "GOOD"), ("DESK", "TO.GOOD"), ("GATE", "ELSEWHERE")]
@@ -34,3 +36,23 @@ def test_puts_on_and_through_a_gateway_wait_behind_a_blocking_one(spark, tmp_pat
         assert draw_flows(context, change=[BREAK]).to_json()["effect"]["stopped"] == 3
         totals = draw_flows(context, "queue", "TO.GOOD", change=[BREAK]).to_json()["totals"]
         assert [row["disposition"] for row in totals] == ["waiting"]
+
+        # One put's page agrees, also if the put was never recorded, or only its reply is held.
+        for options, verdict, ending in (
+            (TraceOptions("GATE", "BAD"), "harm", "blocking"),
+            (TraceOptions("GATE", "GOOD"), "harm", "waiting"),
+            (TraceOptions("DESK", "TO.GOOD"), "harm", "waiting"),
+            (TraceOptions("GATE", "UNUSED"), "harm", "waiting"),
+            (TraceOptions("GATE", "ELSEWHERE"), "ok", "delivered"),
+            (
+                TraceOptions("GATE", "OWN", reply_to="GOOD", reply_to_qmgr="EAST"),
+                "harm",
+                "delivered",
+            ),
+        ):
+            path = put_path(context, options, [BREAK]).to_json()
+            assert path["verdict"] == verdict
+            assert [row["disposition"] for row in path["dispositions"]] == [ending]
+            assert [row["disposition"] for row in path["before"]] == ["delivered"]
+        totals = draw_flows(context, "queue", "UNUSED", change=[BREAK]).to_json()["totals"]
+        assert "waiting" in [row["disposition"] for row in totals]

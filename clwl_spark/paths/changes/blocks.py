@@ -6,7 +6,7 @@ Source: SEMANTICS 11.
 """
 
 from collections import ChainMap
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from clwl_spark.mq.vocabulary import Disposition
@@ -19,10 +19,16 @@ from clwl_spark.paths.model import MAX_HOPS, Ending
 from clwl_spark.paths.steps import Step
 
 
-def with_blocked_channels(effect: Effect, compared: FlowComparison) -> FlowComparison:
-    """Return a comparison of real traffic, in which nothing passes a channel that it blocks."""
-    before = _behind_blocks(effect.before, [change.before for change in compared.changes])
-    after = _behind_blocks(effect.after, [change.after for change in compared.changes])
+def with_blocked_channels(
+    effect: Effect, compared: FlowComparison, traffic: FlowComparison
+) -> FlowComparison:
+    """Return `compared`, with nothing passing a channel that the real `traffic` blocks."""
+    blocked_before = blocked_links(change.before for change in traffic.changes)
+    blocked_after = blocked_links(change.after for change in traffic.changes)
+    old_flows = [change.before for change in compared.changes]
+    new_flows = [change.after for change in compared.changes]
+    before = behind_blocks(effect.before, old_flows, blocked_before)
+    after = behind_blocks(effect.after, new_flows, blocked_after)
     changes = [
         change
         if old is change.before and new is change.after
@@ -32,15 +38,16 @@ def with_blocked_channels(effect: Effect, compared: FlowComparison) -> FlowCompa
     return replace(compared, changes=changes)
 
 
-def _behind_blocks(paths: Paths, flows: Sequence[Flow]) -> list[Flow]:
-    """Return the flows, each waiting at the channels that one of the others blocks."""
-    blocked_by_flow = [_blocked_links(flow) for flow in flows]
-    blocked = {link: wait for links in blocked_by_flow for link, wait in links.items()}
+def behind_blocks(
+    paths: Paths, flows: Sequence[Flow], blocked: Mapping[Link, Ending]
+) -> list[Flow]:
+    """Return the flows, each waiting at the `blocked` channels that it does not block itself."""
     if not blocked:
         return list(flows)
     paths.explore(flow.put for flow in flows if flow.steps)
     held = []
-    for flow, own in zip(flows, blocked_by_flow, strict=True):
+    for flow in flows:
+        own = blocked_links([flow])
         links = {crossing.link for crossing in flow.crossings}
         waits = {link: blocked[link] for link in links if link in blocked and link not in own}
         if not waits:
@@ -52,17 +59,18 @@ def _behind_blocks(paths: Paths, flows: Sequence[Flow]) -> list[Flow]:
     return held
 
 
-def _blocked_links(flow: Flow) -> dict[Link, Ending]:
-    """Return the channels that a flow blocks, each with the ending of the messages behind."""
+def blocked_links(flows: Iterable[Flow]) -> dict[Link, Ending]:
+    """Return the channels that the flows block, each with the ending of the messages behind."""
     waits = {}
-    for ending in flow.endings:
-        if ending.disposition != Disposition.BLOCKING:
-            continue
-        for link in (crossing.link for crossing in flow.crossings):
-            if (link.dest, link.channel) == (ending.qmgr, ending.channel):
-                text = f"another message blocks channel {link.channel}: {ending.detail}"
-                diagnosis = (text, ending.fix)
-                waits[link] = link.waiting(ending.cause, ending.object, ending.owner, diagnosis)
+    for flow in flows:
+        for ending in flow.endings:
+            if ending.disposition != Disposition.BLOCKING:
+                continue
+            for link in (crossing.link for crossing in flow.crossings):
+                if (link.dest, link.channel) == (ending.qmgr, ending.channel):
+                    text = f"another message blocks channel {link.channel}: {ending.detail}"
+                    diagnosis = (text, ending.fix)
+                    waits[link] = link.waiting(ending.cause, ending.object, ending.owner, diagnosis)
     return waits
 
 

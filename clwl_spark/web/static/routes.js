@@ -7,7 +7,7 @@ import { findingsPanel } from "./findings.js";
 import { definitions, useObjects } from "./objects.js";
 import { amount, pathDrawing } from "./path.js";
 import { causesOf, estimateButton, estimateNotice, hasPeriod, hasRouted, routedSummary } from "./routed.js";
-import { go, selectPut, show } from "./state.js";
+import { go, period, selectPut, show } from "./state.js";
 import { count, percent } from "./text.js";
 import { effectPanel } from "./what_if.js";
 import { DISPOSITIONS, bar, beforeChanges, codeBlock, column, firstRows, labelled, link, loaded, notice, numberColumn, objectLink, putText, qmgrColumn, section, statusTag, table, verdict } from "./widgets.js";
@@ -137,10 +137,12 @@ export function routesPanel(now, snapshot) {
     h("span.muted", {}, options(now) && ` (${options(now)})`, change.length > 0 && `, in snapshot ${snapshot} after your changes`));
   const showsRouted = hasRouted(now, snapshot) && !change.length && !now.estimate;
   if (showsRouted && hasPeriod(now)) return [title, routedSummary(now, subject), problems(), estimateButton(`Estimate its path under snapshot ${snapshot}`)];
+  // With a change, the period's traffic can block this put's channels.
+  const changed = change.length > 0 && { change, ...period() };
   return [
     title,
     showsRouted ? [routedSummary(now, subject), h("p.as-of", {}, `Estimate for a new put under snapshot ${snapshot}`)] : estimateNotice(now, snapshot),
-    loaded(use("path", { ...put, length, reply_to, reply_to_qmgr, change }), (path) => [
+    loaded(use("path", { ...put, length, reply_to, reply_to_qmgr, ...changed }), (path) => [
       verdict(path, endingsOf(path).some((x) => x.state === "warn") || path.failing_variants.length > 0),
       path.failing_variants.map((x) => notice(x.verdict, h("p", {}, link(selectPut(x), `Recorded puts with ${options(x)}`), `: ${x.verdict_text}`))),
       pathDrawing("Path of the put", path.request),
