@@ -172,7 +172,7 @@ def test_views_have_the_lakes_days_also_after_its_zone_is_corrected(lake, tmp_pa
     assert min(lake.tables.in_memory("path_counts")["put_date"].to_pylist()) == date(2026, 3, 8)
     assert queues(lake) == {"FAR": 23 + 25}
     late = hourly("2026-11-01", queue="Q")
-    lake.daily(records=late)
+    lake.daily(records=late, keep_repeated=True)
     assert by_date(lake, "traffic") == {"2026-03-08": 23, "2026-11-01": 50}
 
 

@@ -291,7 +291,8 @@ def puts_with_same_id(puts: DataFrame, stored: DataFrame) -> list[SharedPuts]:
 def _with_changed_ids(puts: DataFrame, stored: DataFrame) -> list[SharedPuts]:
     """Count the new puts that have a stored put's ID, but either another time or another object.
 
-    If both differ, an application has passed the ID on to another message.
+    If both differ, an application has passed the ID on to another message. Outside the time that
+    the stored load covers, the IDs may have started again, as order numbers do each day.
     """
     others = _with_single_ids(stored).toDF(
         c.QMGR, c.MESSAGE_ID, "other_id", "other_time", "other_object"
@@ -300,7 +301,12 @@ def _with_changed_ids(puts: DataFrame, stored: DataFrame) -> list[SharedPuts]:
     shift = F.abs(F.unix_micros(c.PUT_TIME) - F.unix_micros("other_time"))
     is_same_object = F.col(c.OBJECT_NAME) == F.col("other_object")
     is_changed = F.when(is_same_object, shift >= SECOND).otherwise(shift == 0)
-    return _count_pairs(pairs.where(is_changed))
+    covered = stored.groupBy(c.QMGR, F.col(LOAD_ID).alias("other_id")).agg(
+        F.min(c.PUT_TIME).alias("first_put"), F.max(c.PUT_TIME).alias("last_put")
+    )
+    changed = pairs.where(is_changed).join(covered, [c.QMGR, "other_id"])
+    is_covered = F.col(c.PUT_TIME).between(F.col("first_put"), F.col("last_put"))
+    return _count_pairs(changed.where(is_covered))
 
 
 def _with_single_ids(puts: DataFrame) -> DataFrame:

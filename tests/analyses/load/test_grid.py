@@ -179,5 +179,7 @@ def test_a_catalog_has_the_load_and_its_sweep(spark, tmp_path, declare):
         stored.create_views()
         next_day = spark.table(f"{schema}.host_load").where("put_date = '2026-12-09'")
         assert dict(next_day.select("host", "messages").collect()) == {"A": 20, "B": 20, "DR": 0}
+        covered = spark.table(f"{schema}.coverage").where("kind = 'definitions' AND is_covered")
+        assert {row.source for row in covered.collect()} == {"APP", "A", "B", "DR"}
         cases = stored.sweep(assertions=declare("load(Q on B) <= 30 per hour"))
     assert cases.query("verdict == 'harm'")["name"].tolist() == ["K.A"]

@@ -51,6 +51,19 @@ def test_another_application_does_not_correct_a_damaged_export(lake):
     assert (len(hours(lake)), problems(lake)) == (10, ["INVALID"])
 
 
+@full
+def test_ids_that_start_again_after_a_senders_last_put_are_new_puts(lake):
+    def export(*rows):
+        lines = (f"{qmgr},{at(1, hour)},ORDERS,{number:048x}\n" for qmgr, hour, number in rows)
+        return f"{HEADER.strip()},message_id\n{''.join(lines)}"
+
+    Path("first.csv").write_text(export(("SHOP", 1, 1), ("SHOP", 2, 2), ("HUB", 9, 3)))
+    Path("second.csv").write_text(export(("SHOP", 7, 1), ("SHOP", 8, 2)))
+    lake.load("first.csv")
+    lake.load("second.csv")
+    assert hours(lake) == [1, 2, 7, 8, 9]
+
+
 @core
 def test_a_copy_within_another_export_does_not_make_it_a_correction(lake):
     def export(*rows):
