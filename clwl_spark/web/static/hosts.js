@@ -52,7 +52,7 @@ const grid = ({ drawing, notes }) =>
 function sweep(now) {
   const snapshot = currentSnapshot(now);
   return [sweepForm(now), now.swept && [
-    h("p.source", {}, `Estimate under snapshot ${snapshot}.`),
+    h("p.source", {}, `Estimate under snapshot ${snapshot}${now.change.length ? ", before your changes" : ""}.`),
     loaded(use("traffic/grid", { swept: now.swept, traffic_times: now.traffic_times, snapshot }), grid, "Trying each failure…"),
   ]];
 }
