@@ -197,6 +197,18 @@ def test_with_a_change_the_lists_show_the_changed_estate(tutorial, page):
     assert {row["channel"] for row in retrying if row["qmgr"] == "SHOP1"} == {"RETAIL.HUB1"}
 
 
+def test_a_put_is_not_green_next_to_a_change_that_blocks_it_or_is_not_simulated(tutorial, page):
+    view = {"from": "SHOP1", "object": "PARCEL.IN"}
+    changes = ["ALTER QMGR DEADQ(' ') ON HUB1"]
+    visit(page, tutorial, view | {"change": changes})
+    expect(page.locator(".verdict.unknown")).to_have_count(2)
+
+    changes.append("ALTER QALIAS(LABEL.IN) TARGET(GONE) ON HUB1")
+    visit(page, tutorial, TUESDAY | view | {"change": changes})
+    expect(page.locator(".verdict strong")).to_have_text(["HARM", "HARM"])
+    expect(region(page, "Where the messages end")).to_contain_text("waiting")
+
+
 def test_a_period_decides_the_snapshot_on_every_tab(tutorial, page):
     for view in ({"map": "estate"}, {"view": "review"}, {"view": "findings"}, {"qmgr": "DEPOT2"}):
         _, text, *_ = visit(page, tutorial, TUESDAY | view | {"snapshot": "wednesday"})

@@ -28,6 +28,12 @@ function replyControls(now, path) {
 
 const endingsOf = (path) => [path.request, path.reply].flatMap((x) => x?.nodes ?? []).flatMap((x) => x.endings);
 
+/** A path shows only what is simulated, so it cannot be green next to a change that is not. */
+function withUnsimulated(path, { change }, snapshot) {
+  const isPartial = path.verdict === "ok" && change.length > 0 && use("what-if", { change, snapshot }).data?.not_simulated.length > 0;
+  return isPartial ? { ...path, assumption: `This assumes that what is not simulated has no effect. ${path.assumption}`.trim() } : path;
+}
+
 function causes(path) {
   const byText = new Map([...endingsOf(path), ...path.doubts].filter((x) => x.detail).map((x) => [x.detail, x]));
   return [...byText.values()].map((x) => notice(x.state ?? "unknown", labelled("Cause", x.detail), labelled("Fix", x.fix)));
@@ -143,7 +149,7 @@ export function routesPanel(now, snapshot) {
     title,
     showsRouted ? [routedSummary(now, subject), h("p.as-of", {}, `Estimate for a new put under snapshot ${snapshot}`)] : estimateNotice(now, snapshot),
     loaded(use("path", { ...put, length, reply_to, reply_to_qmgr, ...changed }), (path) => [
-      verdict(path, endingsOf(path).some((x) => x.state === "warn") || path.failing_variants.length > 0),
+      verdict(withUnsimulated(path, now, snapshot), endingsOf(path).some((x) => x.state === "warn") || path.failing_variants.length > 0),
       path.failing_variants.map((x) => notice(x.verdict, h("p", {}, link(selectPut(x), `Recorded puts with ${options(x)}`), `: ${x.verdict_text}`))),
       pathDrawing("Path of the put", path.request),
       !path.request.is_publication && replyControls(now, path),
