@@ -68,7 +68,7 @@ def test_a_stopped_channel_moves_puts_and_strands_those_without_another_route(co
     assert files_of(context.lake) == files
 
 
-def test_only_the_messages_that_exceed_a_new_maxmsgl_are_harmed(spark, tmp_path):
+def test_the_messages_that_exceed_a_new_maxmsgl_fail_and_block_the_others(spark, tmp_path):
     lake = new_lake(spark, tmp_path)
     context = Context(lake, read_settings())
     change = ["ALTER QLOCAL(AUDIT) MAXMSGL(1000)"]
@@ -82,5 +82,6 @@ def test_only_the_messages_that_exceed_a_new_maxmsgl_are_harmed(spark, tmp_path)
     result = what_if.run(context, WhatIfOptions(change, method="plans")).to_json()
     assert (result["verdict"], result["not_simulated"]) == ("harm", [])
     assert [(x["qmgr"], x["reason"], x["messages"]) for x in result["new_harm"]] == [
-        ("QM1", 2030, 2)
+        ("GATE", 0, 3),
+        ("QM1", 2030, 2),
     ]

@@ -109,4 +109,4 @@ def test_rerunning_a_killed_unload_completes_it(spark, lake, opened, write):
         copy.unload(file)
         assert minutes(copy.tables) == [2]
         copy.load(file)
-        assert sorted(minutes(copy.tables)) == [1, 2, 2]
+        assert sorted(minutes(copy.tables)) == [1, 2]  # The file's copy of a put counts once.

@@ -170,7 +170,7 @@ def test_a_saved_mapping_can_be_read_back(load, tmp_path):
     document, _ = load([PUTS], "--map", f"@{kept}")
     assert document["rows"] == {"messages": 3}
     others = ["qmgr,time,queue\nQM1,2026-09-14T08:00:00Z,A\n", "qm,time,q name\nQM1,now,A\n"]
-    _, said = load(others, "--save-map", kept)
+    _, said = load(others, "--save-map", kept, "--keep-repeated")
     assert f"--save-map {kept}: not saved, because the files have different mappings" in said
     _, said = load([PUTS], "--map", "@/nowhere/at/all", code=2)
     assert "cannot read the mapping file" in said
