@@ -84,7 +84,9 @@ def test_a_late_file_is_still_put_in_order_after_missing_hops_were_added(spark, 
 
 
 def reported_puts(week, day, loaded, new):
-    """Return the puts of a job's verdict: all from its first new one on, and the changed ones.
+    """Return the puts of a job's verdict: those at the times of its new ones, and the changed ones.
+
+    The times between a late file and the day's own files are not among them.
 
     A change is found by counting the puts of a day that are late or end alike.
     """
@@ -94,15 +96,20 @@ def reported_puts(week, day, loaded, new):
 
     today = week.days[day].date
     yesterday = today - timedelta(days=1)
-    since = min(put.time for put in new)
-    earlier = [put for put in loaded if put.time < since]
+    late = [put.time for put in new if put.time.date() < yesterday]
+    since = min(put.time for put in new if put.time.date() >= yesterday)
+
+    def is_own(put):
+        return put.time >= since or (late and min(late) <= put.time <= max(late))
+
+    earlier = [put for put in loaded if not is_own(put)]
     changed = {
         kind(put.known_at(today))
         for put in earlier
         if put.known_at(yesterday) != put.known_at(today)
     }
     puts = [put.known_at(today) for put in loaded]
-    return [put for put in puts if put.time >= since or kind(put) in changed]
+    return [put for put in puts if is_own(put) or kind(put) in changed]
 
 
 def run_week(folder, capsys):
