@@ -75,8 +75,6 @@ class VolumeRule:
 
     def count_quiet_days(self, since: int, until: int) -> int:
         """Count the quiet days that the hours from `since` to the start of `until` touch."""
-        if not self.quiet_days:
-            return 0
         days = range(since // HOURS, (until - 1) // HOURS + 1)
         return sum(day in self.quiet_days for day in days)
 
