@@ -162,7 +162,7 @@ class HourlyCheck:
             found = self._skews(fact, targets.of_share(fact), required)
         if self._lacks_hops:
             raise NotEvaluatedError(
-                "some messages were routed without their later hops. Run `clwl route --hops 50`"
+                "some messages were routed without their later hops. Run `clwl route --hops 8`"
             )
         return list(found)
 

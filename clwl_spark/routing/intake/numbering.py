@@ -4,7 +4,7 @@ A *copy* has the sender, message ID, object, object queue manager and time of an
 with more than two times there belongs to an application that never resets it. It identifies
 nothing, so its rows are separate puts, like rows without an ID. Loads use the same rule.
 
-Source: CONTRACT, "Numbering".
+Source: CONTRACT, "Messages and outcomes".
 """
 
 from functools import reduce

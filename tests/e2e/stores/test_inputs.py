@@ -77,6 +77,10 @@ def test_an_object_is_fetched_again_only_if_it_is_corrected_or_unloaded(lake, la
     assert lake.tables.count("load_problems") == 1
 
     landing.put(name, monday)
+    with pytest.raises(cw.InputError, match="unload"):  # Its puts have no IDs.
+        lake.load(landing.uri)
+    assert landing.fetched() == {name}
+    lake.unload(uri)
     lake.load(landing.uri)
     assert landing.fetched() == {name}
     assert (lake.tables.count("messages"), lake.tables.count("load_problems")) == (40, 0)
