@@ -38,20 +38,28 @@ def test_share_per_hour_is_what_outcomes_count(named, outcomes):
     assert {tuple(x[k] for k in keys): x["share"] for x in found} == pytest.approx(expected)
 
 
+def outside_the_quarantine(answered, outcomes):
+    """The puts of the quarantined snapshot's period have no known end."""
+    _, refused, second = answered["snapshots"]
+    return [
+        x for x in outcomes if not refused["valid_from"] <= x["put_time"] < second["valid_from"]
+    ]
+
+
 def test_failures_are_counted_with_their_first_moment(answered, outcomes):
-    failed = [x for x in outcomes if x["reason"]]
+    failed = [x for x in outside_the_quarantine(answered, outcomes) if x["reason"]]
     assert {x["object_name"] for x in failed} == {MISSPELLED}
     row, waiting = answered["failures"]
     assert (waiting["object_name"], waiting["disposition"]) == ("LONELY", "waiting")
     assert (waiting["reason"], waiting["reason_name"]) == (0, "MQRC_NONE")
     assert (row["object_name"], row["reason"]) == (MISSPELLED, 2085)
     assert row["reason_name"] == "MQRC_UNKNOWN_OBJECT_NAME"
-    assert row["failed"] == len(failed) == 50
+    assert row["failed"] == len(failed) == 40
     assert (row["first_put"], row["last_put"]) == (
         min(x["put_time"] for x in failed),
         max(x["put_time"] for x in failed),
     )
-    assert (row["failed_share"], row["last_good_put"]) == (1.0, None)
+    assert (row["failed_share"], row["last_good_put"]) == (0.8, None)  # Ten are unknown.
 
 
 def test_channels_carry_what_outcomes_and_messages_say(answered, outcomes, sizes):
@@ -155,7 +163,8 @@ def test_what_waits_and_what_was_set_aside(answered, outcomes):
 
 
 def test_snapshots_follow_one_another_but_for_quarantined_ones(answered, outcomes):
-    failed = Counter(x["snapshot_id"] for x in outcomes if x["reason"] or x["channel"] == "TO.E")
+    known = outside_the_quarantine(answered, outcomes)
+    failed = Counter(x["snapshot_id"] for x in known if x["reason"] or x["channel"] == "TO.E")
     first, refused, second = answered["snapshots"]
     assert (first["snapshot_id"], first["valid_until"]) == ("S1", second["valid_from"])
     assert (refused["status"], refused["messages"], refused["valid_until"]) == (
