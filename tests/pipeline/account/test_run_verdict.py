@@ -27,7 +27,7 @@ def put(lake, tmp_path):
         lines = "".join(f"QM,2026-03-0{x}T12:00:00Z,{queue}\n" for x in days)
         file = tmp_path / f"{queue}{days[0]}.csv"
         file.write_text(f"qmgr,put_time,object_name\n{lines}")
-        lake.load(file)
+        lake.load(file, keep_repeated=True)  # Each file has another queue.
 
     return load
 
