@@ -325,7 +325,7 @@ def _expected_feed_time(lake: Lake, newest_run: Row) -> datetime:
         if start and start < routed_at:
             times.append(start)
         # A later start may only be the time of the ingest, which says nothing about the data's
-        # time. A whole capture still shows how long the jobs have gone on without a newer put.
+        # time. For a full capture, add the time that has passed since the last put was routed.
         elif start and start <= snapshot[c.LOADED_AT] and not snapshot[c.BASE]:
             times.append(newest_put + (start - routed_at))
     return min(max(times), datetime.now(UTC))

@@ -24,7 +24,7 @@ WHOLE = HEADER + QUEUE + CHANNEL + FOOTER
     ("dump", "day", "verdict"),
     [
         (WHOLE, "2026-12-07", "ok"),
-        (HEADER + QUEUE, "2026-12-07", "unknown"),
+        pytest.param(HEADER + QUEUE, "2026-12-07", "unknown", marks=pytest.mark.core),
         (WHOLE, "2026-11-07", "unknown"),
         (WHOLE.replace("DEFBIND", "PUT(DISABLE) DEFBIND"), "2026-12-07", "unknown"),
     ],
