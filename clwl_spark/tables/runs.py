@@ -16,6 +16,9 @@ MESSAGES_EXPECTED: Final = "messages_expected"
 DYNAMIC_PREFIXES: Final = "dynamic_prefixes"
 HOP_LIMIT: Final = "hop_limit"
 CUT_OFF_PATHS: Final = "cut_off"
+NEW_MESSAGES: Final = "new_messages"
+FIRST_NEW_PUT: Final = "first_new_put_time"
+LAST_NEW_PUT: Final = "last_new_put_time"
 AFTER_SEQ: Final = "after_seq"
 FIRST_PUT_TIME: Final = "first_put_time"
 NEXT_PUT_TIME: Final = "next_put_time"
@@ -162,7 +165,7 @@ RUNS: Final = Table(
         ),
         text(
             RESTATES,
-            "JSON: the period whose results the run replaced; null = it routed new messages",
+            "JSON: the period whose results the run replaced; null = it only added results",
             optional=True,
         ),
         text(
@@ -206,6 +209,14 @@ RUNS: Final = Table(
             "The run's binding_source setting; null = unknown",
             optional=True,
         ),
+        Column(
+            NEW_MESSAGES,
+            "bigint",
+            "With restates: how many of its messages no earlier run had routed; null = none",
+            optional=True,
+        ),
+        Column(FIRST_NEW_PUT, "timestamp", "Earliest put_time of new_messages", optional=True),
+        Column(LAST_NEW_PUT, "timestamp", "Latest put_time of new_messages", optional=True),
     ),
 )
 ROUTER_MEMORY: Final = Table(
