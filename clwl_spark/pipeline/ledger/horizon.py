@@ -9,11 +9,11 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.ledger.intake.pending import count_backlog
+from clwl_spark.pipeline.ledger.runs import count_new
 from clwl_spark.pipeline.ledger.staleness import recorded_changes
 from clwl_spark.pipeline.ledger.state import Chain, state_chains
 from clwl_spark.routing.state import Span
@@ -21,7 +21,7 @@ from clwl_spark.spark.frames import where_in
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.runs import RESTATES, ChangeKind
+from clwl_spark.tables.runs import NEW_MESSAGES, RESTATES, ChangeKind
 from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
@@ -180,9 +180,7 @@ def _are_intact(lake: Lake, table: str = MESSAGES.name) -> bool:
     result is false.
     """
     # `runs` counts the rows of each of these tables in a column of the table's name.
-    runs = lake.in_memory(RUNS.name, names=[table, RESTATES])
-    # A restatement counts its messages a second time, so it is left out.
-    first_routings = runs.filter(runs[RESTATES].is_null())
-    routed = pc.sum(first_routings[table]).as_py() or 0
+    runs = lake.in_memory(RUNS.name, names=[table, RESTATES, NEW_MESSAGES])
+    routed = sum(count_new(run, table) for run in runs.to_pylist())
     waiting = count_backlog(lake) if table == MESSAGES.name else 0
     return waiting is not None and lake.count(table) == routed + waiting

@@ -28,7 +28,14 @@ from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import JOB_JOURNAL, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_ID
-from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME, RESTATES
+from clwl_spark.tables.runs import (
+    FIRST_NEW_PUT,
+    LAST_NEW_PUT,
+    NEW_MESSAGES,
+    NEWEST_PUT_TIME,
+    OLDEST_PUT_TIME,
+    RESTATES,
+)
 from clwl_spark.tables.timestamps import FIRST, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -45,6 +52,9 @@ _RUN_COLUMNS: Final = (
     "messages",
     "outcomes",
     "rejected",
+    NEW_MESSAGES,
+    FIRST_NEW_PUT,
+    LAST_NEW_PUT,
 )
 
 
@@ -261,9 +271,27 @@ def _first_puts(runs: Sequence[Row]) -> list[datetime]:
 
 
 def _finished_runs(lake: Lake) -> list[Row]:
-    """Return the rows of the finished runs that had any messages, oldest first."""
+    """Return the rows of the finished runs that had any messages, oldest first.
+
+    The new messages of a restatement get a row of their own, because all of them need a verdict.
+    """
     runs = lake.in_memory(RUNS.name, names=_RUN_COLUMNS).sort_by(BATCH).to_pylist()
-    return [run for run in runs if run[c.STATUS] == DONE and run["messages"]]
+    parts = (part for run in runs if run[c.STATUS] == DONE for part in (_new_part(run), run))
+    return [run for run in parts if run["messages"]]
+
+
+def _new_part(run: Row) -> Row:
+    """Return a row like that of an ordinary run, for the new messages of a restatement."""
+    return {
+        **run,
+        RESTATES: None,
+        OLDEST_PUT_TIME: run[FIRST_NEW_PUT],
+        # The run's own time leaves out the puts that were rejected, or are dated far ahead.
+        NEWEST_PUT_TIME: min(filter(None, (run[LAST_NEW_PUT], run[NEWEST_PUT_TIME])), default=None),
+        "messages": run[NEW_MESSAGES],
+        "outcomes": min(run[NEW_MESSAGES] or 0, run["outcomes"] or 0),
+        "rejected": 0,
+    }
 
 
 def _entries(lake: Lake) -> list[Row]:
