@@ -114,7 +114,7 @@ class WalkedBlock:
         Args:
             passed: the columns of the payload or of `user_columns` to add to PER_HOP.
             user_columns: the Arrow stream that bypassed the walk, if any.
-            shared: the columns of the answers.
+            shared: the columns of the answers. Without CLASS_ID, a class keeps its placeholders.
         """
         answer_index, answers = self._hop_answers(shared)
 
@@ -137,7 +137,7 @@ class WalkedBlock:
         answer_index, pairs = pd.factorize(first_leg[self._row] * code_count + self._code)
 
         names = None
-        if self._has_classes:
+        if self._has_classes and CLASS_ID in shared:
             answer_index, class_answer, names = split_by_name(answer_index, self._keys, self._row)
             pairs = pairs[class_answer]
         step_codes = pairs % code_count
