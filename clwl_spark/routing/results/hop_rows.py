@@ -21,6 +21,10 @@ from clwl_spark.tables import hops as hop_columns
 KIND_WALKED: Final = "WALKED"
 CODE: Final = "code"
 STEPS: Final = "steps"
+CUT_OFF: Final = "cut_off"
+"""In a walked block's statistics, the number of paths that the hop limit ended."""
+ENDINGS: Final = "endings"
+"""In a walked block's statistics, the IDs of its endings that no earlier block of its task had."""
 PER_HOP: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, hop_columns.AT_SEQ)
 """The columns of `hops` that differ between the messages on one leg."""
 HOP_ANSWERS: Final = (

@@ -71,6 +71,8 @@ START: Final = "start"
 """The key with each message's first node, in a batch that is walked."""
 TRAITS: Final = "traits"
 """The key with `Walkers.traits`, if the walk was planned ahead."""
+SLICE: Final = "slice"
+"""The number of a message's slice of time, which then takes the place of its sender's bucket."""
 ROW: Final = "row"
 AddKeys = Callable[[pa.Table], pa.Table]
 """Adds key columns to valid messages before they are packed."""

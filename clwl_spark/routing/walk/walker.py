@@ -61,7 +61,7 @@ from clwl_spark.routing.choice.recorded import RecordedPut
 from clwl_spark.routing.links.channel_handles import OpenHandles
 from clwl_spark.routing.links.hops import UNKNOWN_ROUTE
 from clwl_spark.routing.links.transitions import Transitions
-from clwl_spark.routing.results.hop_rows import CODE, KIND_WALKED, STEPS
+from clwl_spark.routing.results.hop_rows import CODE, CUT_OFF, ENDINGS, KIND_WALKED, STEPS
 from clwl_spark.routing.results.output import RoutedBlock, count_by_reason
 from clwl_spark.routing.state import RoutingState, Span, serialize_state
 from clwl_spark.routing.stored_bindings import Route
@@ -83,10 +83,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_SEQ
 from clwl_spark.tables.timestamps import DAY, FIRST, LAST
 
-CUT_OFF: Final = "cut_off"
-"""In a walked block's statistics, the number of paths that the hop limit ended."""
-ENDINGS: Final = "endings"
-"""In a walked block's statistics, the IDs of its endings that no earlier block had."""
 _ID_HASH: Final = "id_hash"
 _WINDOW_COLUMNS: Final = [field.name for field in fields(Window) if field.name != "key"]
 _USUAL_STEPS: Final = 8
