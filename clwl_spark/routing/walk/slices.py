@@ -24,9 +24,9 @@ from clwl_spark.routing.transport.blocks import (
     equal_runs,
 )
 from clwl_spark.spark.frames import to_arrow
+from clwl_spark.spark.parallel import task_count
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.portable import make_valid_utf8
-from clwl_spark.tables.timestamps import FIRST, LAST
 
 SAMPLED_MESSAGES: Final = 20_000
 SAMPLE_COLUMNS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME)
@@ -46,9 +46,9 @@ class Slices:
     cuts: Mapping[str, NDArray[np.int64]] = field(default_factory=dict)
 
     @classmethod
-    def of_sample(cls, count: int, sample: pa.Table) -> Self:
+    def of_sample(cls, count: int, sample: pa.Table | None) -> Self:
         """Cut slices of about equal size, given the SAMPLE_COLUMNS of some of the messages."""
-        if not sample.num_rows:
+        if sample is None or not sample.num_rows:
             return cls(count)
         put_seq = sample[c.PUT_SEQ].to_numpy()
         put_time = sample[c.PUT_TIME].to_numpy()
@@ -61,21 +61,6 @@ class Slices:
             ascending = np.append(np.sort(put_seq[rows]), np.iinfo(np.int64).max)
             cuts[qmgr] = ascending[earlier_puts]
         return cls(count, cuts)
-
-    @classmethod
-    def of_batch(cls, count: int, messages: DataFrame, size: int) -> Self:
-        """Cut slices from a sample of about `size` messages. One slice needs no job."""
-        if count == 1:
-            return cls()
-        every = 1 + size // SAMPLED_MESSAGES
-        put_time = F.unix_micros(c.PUT_TIME)
-        is_sampled = F.xxhash64(c.PUT_SEQ, put_time) % every == 0
-        sample = messages.where(is_sampled & put_time.between(FIRST, LAST)).select(
-            make_valid_utf8(c.QMGR).alias(c.QMGR), c.PUT_SEQ, put_time.alias(c.PUT_TIME)
-        )
-        # Invalid messages are not counted, and copies of a message are all sampled with it.
-        bounded = sample.dropna().limit(2 * SAMPLED_MESSAGES)
-        return cls.of_sample(count, to_arrow(bounded))
 
     def add_after(self, add_keys: AddKeys, messages: pa.Table) -> pa.Table:
         """Add some other keys to valid messages, and then the column SLICE."""
@@ -93,6 +78,20 @@ class Slices:
 def message_count(puts: pa.Table) -> int:
     """Return how many messages the rows of `DistinctPuts` stand for."""
     return pc.sum(puts[COUNT]).as_py() or 0
+
+
+def sample_batch(messages: DataFrame, puts: pa.Table) -> pa.Table | None:
+    """Collect a sample of a batch with these `DistinctPuts.rows`; None if one task is enough."""
+    size = message_count(puts)
+    if task_count(messages.sparkSession, size, usual=size + 1) == 1:
+        return None
+    put_time = F.unix_micros(c.PUT_TIME)
+    is_sampled = F.xxhash64(c.PUT_SEQ, put_time) % (1 + size // SAMPLED_MESSAGES) == 0
+    sample = messages.where(is_sampled).select(
+        make_valid_utf8(c.QMGR).alias(c.QMGR), c.PUT_SEQ, put_time.alias(c.PUT_TIME)
+    )
+    # Invalid messages are not counted, and all copies of a message are sampled together.
+    return to_arrow(sample.dropna().limit(2 * SAMPLED_MESSAGES))
 
 
 def _rows_by_sender(messages: pa.Table) -> dict[str, NDArray[np.int64]]:
