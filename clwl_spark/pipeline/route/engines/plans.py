@@ -46,11 +46,13 @@ from clwl_spark.routing.plans.plan_cache import PlanFacts, PlanScope, gather_fac
 from clwl_spark.routing.plans.plan_maker import (
     PlanMaker,
 )
+from clwl_spark.routing.walk.slices import Slices, message_count, sample_batch
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.conf import INTERPRETED_REQUESTS, in_few_tasks, interpreting
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.internals import has_jvm
+from clwl_spark.spark.parallel import task_count
 from clwl_spark.spark.streams import batches_run_in_process, run_batches
 from clwl_spark.store.history import Versions, table_versions
 from clwl_spark.store.lake import Lake
@@ -177,6 +179,7 @@ class PlanProvider:
         # The results of the survey.
         self._clean_columns: frozenset[str] = frozenset()
         self.surveyed_upto: IntakeMark | None = None
+        self._sample: pa.Table | None = None
 
         # Micro-batches may run in another process, and report back through these files.
         number_columns = self._no_puts.column_names[len(REQUEST) :]
@@ -239,7 +242,7 @@ class PlanProvider:
         """
         spark = frame.typed.sparkSession
         with in_few_tasks(spark):
-            return survey_batch(
+            surveyed, puts = survey_batch(
                 frame,
                 self._run.refs,
                 self._lake,
@@ -248,6 +251,9 @@ class PlanProvider:
                 # Caching the distinct puts saves a second scan if there are many.
                 may_cache=has_jvm(spark),
             )
+        if self._run.hop_limit:
+            self._sample = sample_batch(surveyed.messages, puts.rows)
+        return surveyed, puts
 
     def _new_puts(self) -> DistinctPuts:
         """Return the distinct puts of the unrouted messages, and note which columns are clean.
@@ -334,6 +340,11 @@ class PlanProvider:
         return self._facts_cache.walks.plan(
             self._lake, self._run, self._rule_set, puts, bound, is_private=True
         )
+
+    def slices(self, partitions: int) -> Slices:
+        """Cut a walk into slices of time. A large one gets `partitions`, or one for each core."""
+        messages = sum(map(message_count, self._puts))
+        return Slices.of_sample(task_count(self._lake.spark, messages, partitions), self._sample)
 
     def facts(self) -> DataFrame:
         """Return each sending queue manager's possible routes and other routing data, as JSON.
