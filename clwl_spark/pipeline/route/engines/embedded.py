@@ -359,7 +359,6 @@ class _EmbeddedBatch:
         requests = dict(sorted(puts.requests.items()))
         if not self.run.hop_limit:
             return None, self._plan_and_gather_facts(requests, maker)
-        maker.make_in_parts(requests)
         # A message may follow a route that its handle was bound to in an earlier batch.
         routes_of_bindings = bound_routes(states.items())
         planner = self.engine.facts_cache.walks
@@ -375,9 +374,9 @@ class _EmbeddedBatch:
             not in_process and len(tasks) > 1 and self.engine.workers.start_loading()
         )
         packed = [pack(tasks[0])] if workers_are_loading else []
-        first_puts = self._distinct_puts(packed, rule_set)  # There are none if nothing is packed.
-        # `maker` stores these plans in the lake, and skips them when it is asked again.
-        maker.make_in_parts(first_puts.requests)
+        if not self.run.hop_limit:  # A walk plans all of its hops together.
+            # `maker` stores these plans in the lake, and skips them when it is asked again.
+            maker.make_in_parts(self._distinct_puts(packed, rule_set).requests)
 
         remaining_tasks = tasks[len(packed) :]
         packed += self.engine.workers.do(pack, remaining_tasks, here=in_process)
