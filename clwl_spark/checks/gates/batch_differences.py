@@ -80,13 +80,14 @@ class BatchComparison:
         """Return the first rows that fail each batch gate: (gate, qmgr, put_seq, detail)."""
         batch = self.batch
         examples_by_gate = {CHOICES_GATE: batch.other_choices}
+        if batch.has_hops:
+            examples_by_gate[FOLLOWED_GATE] = self._doubts()
         if not batch.equals_replay:
             examples_by_gate[PUTS_GATE] = first_examples(self._other_puts())
             examples_by_gate[ROUTES_GATE] = first_examples(self._impossible_routes())
-        if batch.has_hops:
+        if batch.has_hops and not batch.equals_replay:
             examples_by_gate[PATHS_GATE] = first_examples(self._broken_paths())
-            examples_by_gate[FOLLOWED_GATE] = self._doubts()
-            if not (batch.equals_replay or batch.may_lack_rows) and batch.is_determined:
+            if not batch.may_lack_rows and batch.is_determined:
                 examples_by_gate[PATHS_GATE] += first_examples(self._lost_copies())
 
         rows = [
