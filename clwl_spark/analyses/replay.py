@@ -4,7 +4,8 @@ No formula gives the shares of real traffic. Objects share their channels' count
 of the puts matters, and so do bindings and the puts that a queue manager forwards.
 """
 
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
@@ -28,12 +29,14 @@ from clwl_spark.paths.network import open_network
 from clwl_spark.pipeline.counts.dispositions import DispositionCounts, EndingCount, stored_ending
 from clwl_spark.pipeline.route.hops.coverage import hop_limit
 from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.routing.intake.survey import survey_batch
 from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.plans.class_counts import added_names, with_names
 from clwl_spark.routing.plans.classes import COUNT
 from clwl_spark.routing.results.hop_counts import COUNTED
 from clwl_spark.routing.router import Snapshots
-from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import releasing
@@ -64,9 +67,39 @@ def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str 
     nothing. Duplicates are rejected if the lake rejected any. If `sender` is not blank, only the
     messages that were put on that queue manager are routed.
     """
+    messages = lake.read(MESSAGES.name)
+    if sender:
+        messages = messages.where(F.col(c.QMGR) == sender)
+    (replayed,) = replay_sides(lake, messages, [paths], options)
+    return replayed
+
+
+def replay_sides(
+    lake: Lake, messages: DataFrame, sides: Sequence[Paths], options: RouteOptions
+) -> Iterator[Replay]:
+    """Yield the `replay_traffic` of some messages before a change, and after it if there is one.
+
+    The messages are surveyed once, so that both sides merge the same names into a class.
+    """
+    before = sides[0].network.snapshot
+    names = with_names(before, added_names(before, sides[-1].network.snapshot))
+    refs = [SnapshotRef(before.snapshot_id, 0)]
+    frame, puts = survey_batch(UserFrame.of(messages), refs, names, sides[0].rule_set, _HOPS)
+    for paths in sides:
+        down = sorted(paths.network.down)
+        sent = messages.where(~F.col(c.QMGR).isin(down)) if down else messages
+        rows = puts.rows.filter(~pc.field(c.QMGR).isin(pa.array(down, pa.string())))
+        snapshot_ids = pa.repeat(paths.network.snapshot_id, rows.num_rows)
+        rows = rows.set_column(rows.column_names.index(c.SNAPSHOT_ID), c.SNAPSHOT_ID, snapshot_ids)
+        replayer = Replayer.on_snapshot(paths, options, puts._replace(rows=rows)).like(lake)
+        yield _replay(lake, paths, replayer, sent, frame.clean)
+
+
+def _replay(
+    lake: Lake, paths: Paths, replayer: Replayer, messages: DataFrame, clean: frozenset[str]
+) -> Replay:
+    """Route and count one side's messages, whose columns `clean` need no normalization."""
     snapshot = paths.network.snapshot
-    messages = _messages_to_replay(lake, paths, sender)
-    replayer = Replayer.on_snapshot(paths, options).like(lake)
     hops = max(_HOPS, hop_limit(lake))
     with releasing():
         # A message can carry the route that MQ really chose, which routing then follows. Where this
@@ -74,7 +107,8 @@ def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str 
         if paths.rule_set.semantics.follows_records:
             queues = snapshot.names(QUEUES.name, c.QUEUE)
             messages = without_outdated_records(messages, _real_periods(lake, paths), queues)
-        counts = replayer.route(UserFrame.of(messages), hops, only_counts=True)
+        frame = replace(UserFrame.of(messages), clean=clean)
+        counts = replayer.route(frame, hops, only_counts=True)
         sums = to_arrow(counts.groupBy(*COUNTED, c.ERROR).agg(F.sum(COUNT).alias(COUNT)))
         total = messages.count()
     # HAPPENS is false for a hop that only shows where a stopped message's route leads.
@@ -86,17 +120,6 @@ def replay_traffic(lake: Lake, paths: Paths, options: RouteOptions, sender: str 
         _as_routes(routed, snapshot),
         _dispositions(routed, replayer.router.snapshots),
     )
-
-
-def _messages_to_replay(lake: Lake, paths: Paths, sender: str) -> DataFrame:
-    """Return the messages of `sender`, or of all if it is blank, unless their sender is down."""
-    messages = lake.read(MESSAGES.name)
-    if sender:
-        messages = messages.where(F.col(c.QMGR) == sender)
-    down = paths.network.down
-    if down:
-        messages = messages.where(~F.col(c.QMGR).isin(sorted(down)))
-    return messages
 
 
 def _real_periods(lake: Lake, replayed: Paths) -> list[Period]:

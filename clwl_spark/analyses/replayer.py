@@ -15,6 +15,7 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.links.transitions import WalkPlan
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.plans.classes import DistinctPuts
 from clwl_spark.routing.router import Router, Snapshots
 from clwl_spark.routing.state import SENDER_STATE_VERSION
 from clwl_spark.routing.state_frames import StateFrame
@@ -35,14 +36,18 @@ class Replayer:
     state: DataFrame | None = None
 
     @classmethod
-    def on_snapshot(cls, paths: Paths, options: RouteOptions) -> Self:
+    def on_snapshot(
+        cls, paths: Paths, options: RouteOptions, puts: DistinctPuts | None = None
+    ) -> Self:
         """Create a replayer that routes every message under the snapshot of `paths`.
 
         The plans that `paths` already has are copied to the router, so they are not computed again.
+        `puts` are those of the messages, if they have been surveyed.
         """
         snapshot = paths.network.snapshot
         snapshots = Snapshots(snapshot, (SnapshotRef(snapshot.snapshot_id, 0),), is_complete=True)
-        router = Router(snapshots, options, paths.rule_set.semantics, open_paths=lambda _: paths)
+        semantics = paths.rule_set.semantics
+        router = Router(snapshots, options, semantics, open_paths=lambda _: paths, surveyed=puts)
 
         # The router's cache must not get the publications that name the queue manager they came
         # from. Their plan depends on whether they are a first or a later hop (`RuleSet.is_onward`).

@@ -11,13 +11,15 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import islice
-from typing import Any, Final, NamedTuple, Self
+from typing import Final, NamedTuple, Self
+
+import pyarrow as pa
 
 from clwl_spark.mq.algorithm.authority import profile_matches
 from clwl_spark.mq.algorithm.resolution import Request, dynamic_pattern
 from clwl_spark.mq.vocabulary import ObjectType, WildcardSchema
 from clwl_spark.planning.topic_strings import first_positions, positions_after, topic_matches
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.tables import (
     AUTHORITIES,
     CLUSTER_CHANNELS,
@@ -44,6 +46,16 @@ _Matches = tuple[_State, frozenset[str]]
 """All that decides a publication: its last state, and the WSCHEMA(CHAR) patterns that match it."""
 _MAX_PREFIXES: Final = 50_000
 _OTHER_CHARACTER: Final = "\N{REPLACEMENT CHARACTER}"
+NAMING_COLUMNS: Final = {
+    QUEUE_MANAGERS.name: (c.QMGR, c.QSGNAME),
+    QUEUES.name: (c.QMGR, c.QUEUE),
+    QUEUE_STATUS.name: (c.QUEUE,),
+    TOPICS.name: (c.QMGR, c.TOPICSTR),
+    SUBSCRIPTIONS.name: (c.QMGR, c.TOPICSTR, c.WSCHEMA),
+    CLUSTER_CHANNELS.name: (c.QMGR,),
+    AUTHORITIES.name: (c.PROFILE,),
+}
+"""By table, all that decides the classes."""
 
 
 class _Prefix(NamedTuple):
@@ -250,18 +262,17 @@ class NameClasses:
     def read(cls, source: TableSource, snapshots: Collection[str], prefixes: Sequence[str]) -> Self:
         """Read the names that some snapshots mention. `prefixes` are those of dynamic queues."""
 
-        def distinct(table: Table, *names: str) -> list[tuple[Any, ...]]:
-            rows = source.in_memory(table.name, c.SNAPSHOT_ID, sorted(snapshots), names=names)
-            rows = rows.group_by(names).aggregate([])
-            columns = [rows[name].fill_null("").to_pylist() for name in names]
-            return list(zip(*columns, strict=True))
+        def distinct(table: Table) -> list[tuple[str, ...]]:
+            return column_tuples(
+                mentioned_names(source, snapshots, table.name), *NAMING_COLUMNS[table.name]
+            )
 
-        managers = distinct(QUEUE_MANAGERS, c.QMGR, c.QSGNAME)
-        queues = distinct(QUEUES, c.QMGR, c.QUEUE)
-        topics = distinct(TOPICS, c.QMGR, c.TOPICSTR)
-        subscriptions = distinct(SUBSCRIPTIONS, c.QMGR, c.TOPICSTR, c.WSCHEMA)
-        channels = distinct(CLUSTER_CHANNELS, c.QMGR)
-        profiles = [profile for (profile,) in distinct(AUTHORITIES, c.PROFILE)]
+        managers = distinct(QUEUE_MANAGERS)
+        queues = distinct(QUEUES)
+        topics = distinct(TOPICS)
+        subscriptions = distinct(SUBSCRIPTIONS)
+        channels = distinct(CLUSTER_CHANNELS)
+        profiles = [profile for (profile,) in distinct(AUTHORITIES)]
 
         qmgrs = frozenset(
             row[0] for row in (*managers, *queues, *topics, *subscriptions, *channels)
@@ -269,7 +280,7 @@ class NameClasses:
         listed = {"", *qmgrs, *profiles}
         listed.update(group for _, group in managers)
         listed.update(queue for _, queue in queues)
-        listed.update(queue for (queue,) in distinct(QUEUE_STATUS, c.QUEUE))
+        listed.update(queue for (queue,) in distinct(QUEUE_STATUS))
 
         char_patterns = {text for _, text, schema in subscriptions if schema == WildcardSchema.CHAR}
         level_patterns = {
@@ -349,6 +360,15 @@ class NameClasses:
             if topic_matches(pattern, schema, topic) != topic_matches(pattern, schema, placeholder):
                 return topic
         return placeholder
+
+
+def mentioned_names(source: TableSource, snapshots: Collection[str], table: str) -> pa.Table:
+    """Return the distinct NAMING_COLUMNS of a table in some snapshots, with blanks for nulls."""
+    names = NAMING_COLUMNS[table]
+    rows = source.in_memory(table, c.SNAPSHOT_ID, sorted(snapshots), names=names)
+    return (
+        pa.table({name: rows[name].fill_null("") for name in names}).group_by(names).aggregate([])
+    )
 
 
 def _matching_patterns(char_patterns: Iterable[str], topic: str) -> frozenset[str]:

@@ -30,6 +30,8 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Put
+from clwl_spark.routing.plans.class_counts import Collect
+from clwl_spark.routing.plans.classes import COUNT, GREATEST
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow
@@ -84,7 +86,9 @@ class Workload:
         return dict(counts)
 
 
-def count_lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dict[Put, float]:
+def count_lake_puts(
+    lake: TableSource, snapshot_id: str, limits: Sequence[int], collect: Collect = to_arrow
+) -> dict[Put, float]:
     """Count the lake's routable messages by put, bind option, persistence and range of length.
 
     `limits` separate the ranges. The longest message in each range stands for all of them.
@@ -98,17 +102,17 @@ def count_lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) 
         routable_messages(lake, snapshot_id)
         .withColumns({"range": length_range, c.BIND: bind})
         .groupBy(*REQUEST, c.BIND, "range", c.PERSISTENT)
-        .agg(F.count(F.lit(1)).alias("count"), F.max(length).alias(c.MSG_LENGTH))
+        .agg(F.count(F.lit(1)).alias(COUNT), F.max(length).alias(GREATEST))
     )
-    rows = to_arrow(counts).to_pylist()
+    rows = collect(counts).to_pylist()
     longest: dict[int, int] = defaultdict(int)
     for row in rows:
-        longest[row["range"]] = max(longest[row["range"]], row[c.MSG_LENGTH])
+        longest[row["range"]] = max(longest[row["range"]], row[GREATEST])
     puts: dict[Put, float] = defaultdict(float)
     for row in rows:
         request = Request(*(row[column] for column in REQUEST))
         put = Put.of(request, row[c.BIND], longest[row["range"]])
-        puts[replace(put, persistence=Persistence.of(row[c.PERSISTENT]))] += row["count"]
+        puts[replace(put, persistence=Persistence.of(row[c.PERSISTENT]))] += row[COUNT]
     return dict(sorted(puts.items()))
 
 

@@ -14,11 +14,12 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
-from clwl_spark.planning.name_classes import NameClasses
+from clwl_spark.planning.name_classes import NAMING_COLUMNS, NameClasses, mentioned_names
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.plans.classes import FEW_NAMES, collect_puts
 from clwl_spark.routing.transport.blocks import NAMES
 from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.tables import columns as c
 
 Collect = Callable[[DataFrame], pa.Table]
@@ -43,6 +44,31 @@ def by_class(snapshot: Snapshot, rules: RuleSet) -> Collect:
         return puts.rows.select(renamed).rename_columns(groups.columns)
 
     return collect
+
+
+def added_names(snapshot: Snapshot, changed: Snapshot) -> dict[str, pa.Table]:
+    """Return, by table, the `mentioned_names` that a change adds to a snapshot."""
+    added = {}
+    for table, columns in NAMING_COLUMNS.items():
+        old = mentioned_names(snapshot, [snapshot.snapshot_id], table)
+        new = mentioned_names(changed, [changed.snapshot_id], table)
+        rows = new.join(old, list(columns), join_type="left anti", use_threads=False)
+        if rows.num_rows:
+            added[table] = rows
+    return added
+
+
+def with_names(snapshot: Snapshot, added: Mapping[str, pa.Table]) -> TableSource:
+    """Return the source of the classes that hold in a snapshot, and with some `added_names` too.
+
+    Both sides of a change can be compared under those. It serves only to read `NameClasses`.
+    """
+    tables = {}
+    for table, rows in added.items():
+        both = pa.concat_tables([mentioned_names(snapshot, [snapshot.snapshot_id], table), rows])
+        snapshot_ids = pa.repeat(snapshot.snapshot_id, both.num_rows)
+        tables[table] = both.append_column(c.SNAPSHOT_ID, snapshot_ids)
+    return MemoryTables.over(snapshot, tables)
 
 
 def merged_by_class(

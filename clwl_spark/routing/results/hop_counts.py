@@ -24,7 +24,7 @@ HOP_COUNTS: Final = pa.schema(
         (COUNT, pa.int64()),
     ]
 )
-"""Hops that are alike, or messages that were rejected with the same `error`."""
+"""Hops that are alike, by class of names, or messages that were rejected with the same `error`."""
 
 
 def count_hops(legs: pa.Table, blocks: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
