@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import DataFrame
+from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
@@ -18,15 +18,15 @@ from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.plans.classes import (
     MEMBER_SCHEMA,
     collect_puts,
-    copy_for_members,
     new_members,
     requests_in,
+    with_copies,
 )
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.routing.router import Router
 from clwl_spark.routing.transport.blocks import CLASS_ID, NAMES
-from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.tables import ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
@@ -72,11 +72,14 @@ def plan_rows(router: Router, table: str) -> pa.Table:
     return pa.concat_tables([first_hop.in_memory(table), only_later])
 
 
-def with_members(rows: DataFrame, plans: DataFrame, members: DataFrame | None) -> DataFrame:
+def with_members(
+    spark: SparkSession, rows: pa.Table, plans: pa.Table, members: DataFrame | None
+) -> DataFrame:
     """Return plans or candidates, with copies for the names that were planned by class."""
     if members is None:
-        return rows
-    return rows.union(copy_for_members(rows, plans, new_members(members, plans)))
+        return frame_from_arrow(spark, rows)
+    plan_ids = frame_from_arrow(spark, plans.select([c.PLAN_ID]))
+    return with_copies(rows, rows, plans, new_members(members, plan_ids))
 
 
 def _used_requests(router: Router, results: DataFrame) -> DataFrame:

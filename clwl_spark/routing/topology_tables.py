@@ -14,7 +14,7 @@ from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.replan import plan_again, plan_rows, with_members
 from clwl_spark.routing.router import Router
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
+from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import from_epoch_micros
@@ -53,8 +53,7 @@ def candidates_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
 def _with_class_members(router: Router, rows: pa.Table, members: DataFrame | None) -> DataFrame:
     """Repeat the rows of a class of names for each put that was routed by the class's plan."""
     spark = router.snapshots.source.spark
-    plans = frame_from_arrow(spark, plan_rows(router, ROUTE_PLANS.name))
-    return with_members(frame_from_arrow(spark, rows), plans, members)
+    return with_members(spark, rows, plan_rows(router, ROUTE_PLANS.name), members)
 
 
 def _make_plans(router: Router, outcomes: DataFrame | None) -> DataFrame | None:

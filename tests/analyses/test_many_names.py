@@ -50,6 +50,19 @@ def test_a_review_finds_harm_to_a_class_and_to_one_of_its_names(lake, tmp_path, 
     assert review["findings"][0]["messages"] == lost
 
 
+def test_a_what_if_lists_a_class_once_and_the_name_that_it_defines_apart(lake):
+    defined = f"AMQ.{7:016X}"
+    result = lake.what_if(f"DEFINE QLOCAL({defined}) PUT(DISABLED) ON B").to_json()
+    sent = {
+        row["object_name"]: (row["before"], row["after"])
+        for row in result["by_object"]
+        if row["qmgr"] == "A" and row["object_type"] == "QUEUE"
+    }
+    assert sent == {"AMQ.*": (NAMES - 1, NAMES - 1), defined: (1, 1)}
+    assert result["verdict"] == "harm"
+    assert result["failed"]["after"] - result["failed"]["before"] == 1
+
+
 def test_unread_queues_are_not_ruled_out_without_queue_status(lake):
     assert str(2 * NAMES) in lake.ask("unread-queues").attrs["note"]
 

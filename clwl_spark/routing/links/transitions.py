@@ -45,7 +45,7 @@ from clwl_spark.routing.links.starts import (
     StartMap,
 )
 from clwl_spark.routing.plans.classes import DistinctPuts, requests_in
-from clwl_spark.routing.plans.plan_cache import InMemoryPlans
+from clwl_spark.routing.plans.plan_cache import InMemoryPlans, UnstoredPlans
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.results.answers import dictionary_encode
 from clwl_spark.routing.state import parse_state
@@ -104,7 +104,7 @@ class WalkPlan:
         legs: for the tasks that build rows: each leg's hop, request, answer and LEG_RESULT.
         endings: the rows of `hop_endings` that the legs refer to, whether or not any is taken.
         requests: the puts whose facts the walk needs.
-        plans: the legs' rows of `route_plans` and `route_candidates`, if a lake is to store them.
+        plans: those of the legs, if a lake is to store them.
     """
 
     starts: StartMap
@@ -112,7 +112,7 @@ class WalkPlan:
     legs: pa.Table
     endings: Sequence[Row]
     requests: Mapping[int, Request]
-    plans: Mapping[str, pa.Table] | None = None
+    plans: UnstoredPlans | None = None
 
 
 def bound_routes(states: Iterable[tuple[str, bytes]]) -> pa.Table:

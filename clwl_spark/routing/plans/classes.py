@@ -17,7 +17,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import xxhash
 from numpy.typing import NDArray
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 from pyspark.sql.types import StringType, StructField, StructType
 
@@ -38,10 +38,11 @@ from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.transport.blocks import CLASS_ID, NAMES, REQUESTED, ROW
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.spark.frames import distinct_rows, to_arrow
+from clwl_spark.spark.frames import distinct_rows, frame_from_arrow, to_arrow
 from clwl_spark.spark.materialize import persisted
 from clwl_spark.tables import ROUTE_PLANS
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.hops import ENDING_COLUMNS
 
 FEW_NAMES: Final = 100
@@ -63,6 +64,9 @@ RENAMED: Final = {
     c.OBJECT_QMGR: (c.OBJECT_QMGR, c.DEST_QMGR, ENDING_COLUMNS["object"], ENDING_COLUMNS["qmgr"]),
 }
 """For each name of a first put, the columns of its results that can repeat it."""
+
+_MAY_BE_PLACEHOLDER: Final = {c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.FAILED_OBJECT, c.DEST_OBJECT}
+"""The columns of a class's plan and candidates that can repeat one of its NAMES."""
 
 ROWS_AT_ONCE: Final = 50_000
 _PLACEHOLDER: Final = "placeholder"
@@ -450,65 +454,64 @@ def class_members(answers: pa.Table) -> pa.Table:
     return members.cast(MEMBER_SCHEMA)
 
 
-def distinct_members(members: DataFrame) -> DataFrame:
-    """Keep one row of MEMBER_SCHEMA for each member, even if several classes have routed it."""
-    return members.groupBy(c.PLAN_ID, *NAMES).agg(F.min(CLASS_ID).alias(CLASS_ID))
-
-
 def new_members(members: DataFrame, plans: DataFrame) -> DataFrame:
-    """Return the distinct members that have no plan of their own."""
-    return distinct_members(members).join(plans.select(c.PLAN_ID), c.PLAN_ID, "left_anti")
+    """Return the members without a plan of their own, once even if several classes routed them."""
+    distinct = members.groupBy(c.PLAN_ID, *NAMES).agg(F.min(CLASS_ID).alias(CLASS_ID))
+    return distinct.join(plans.select(c.PLAN_ID), c.PLAN_ID, "left_anti")
 
 
-def copy_for_members(rows: DataFrame, plans: DataFrame, members: DataFrame) -> DataFrame:
+def copy_for_members(rows: pa.Table, plans: pa.Table, members: pa.Table) -> pa.Table:
     """Copy the classes' rows of `route_plans` or `route_candidates` for each distinct member."""
-    classes = plans.select(c.PLAN_ID, *(F.col(name).alias(f"class_{name}") for name in NAMES))
-    members = members.select(*(F.col(name).alias(f"real_{name}") for name in MEMBER_SCHEMA.names))
-    class_rows = rows.join(classes, c.PLAN_ID)
-    copies = members.join(class_rows, _of_member(CLASS_ID) == F.col(c.PLAN_ID))
+    member_index = pa.table({CLASS_ID: members[CLASS_ID], "member": np.arange(len(members))})
+    row_index = pa.table({CLASS_ID: rows[c.PLAN_ID], ROW: np.arange(len(rows))})
+    pairs = member_index.join(row_index, CLASS_ID, join_type="inner", use_threads=False)
+    real = members.take(pairs["member"])
+    copies = rows.take(pairs[ROW])
+    classes = plans.select(NAMES).take(pc.index_in(pairs[CLASS_ID], plans[c.PLAN_ID]))
 
-    columns = {name: F.col(name) for name in rows.columns}
-    for name in (c.PLAN_ID, *NAMES):
-        columns[name] = _of_member(name)
-    for name in (c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.FAILED_OBJECT, c.DEST_OBJECT):
-        columns[name] = _name_for_member(F.col(name))
-    columns[c.RESOLUTION_PATH] = _path_for_member()
-    return copies.select(*(columns[name].alias(name) for name in rows.columns))
-
-
-def _of_class(name: str) -> Column:
-    """Return one of the NAMES of a class, in the join of `copy_for_members`."""
-    return F.col(f"class_{name}")
-
-
-def _of_member(name: str) -> Column:
-    """Return a column of MEMBER_SCHEMA, in the join of `copy_for_members`."""
-    return F.col(f"real_{name}")
+    columns = {name: copies[name] for name in rows.column_names}
+    for name in columns.keys() & {c.PLAN_ID, *NAMES}:
+        columns[name] = real[name]
+    for name in columns.keys() & _MAY_BE_PLACEHOLDER:
+        is_name = pc.equal(copies[name], classes[c.OBJECT_NAME])
+        is_qmgr = pc.equal(copies[name], OTHER_QMGR)
+        with_qmgr = pc.if_else(is_qmgr, real[c.OBJECT_QMGR], copies[name])
+        columns[name] = pc.if_else(is_name, real[c.OBJECT_NAME], with_qmgr)
+    if c.RESOLUTION_PATH in columns:
+        puts = as_tuples(copies.select([c.OBJECT_TYPE, c.RESOLUTION_PATH, *NAMES]))
+        paths = map(_path_for_member, puts, as_tuples(real.select(NAMES)))
+        columns[c.RESOLUTION_PATH] = list(paths)
+    return pa.table(columns, rows.schema)
 
 
-def _name_for_member(name: Column) -> Column:
-    """Return the member's own name where `name` is a placeholder of its class."""
-    return (
-        F.when(name == _of_class(c.OBJECT_NAME), _of_member(c.OBJECT_NAME))
-        .when(name == OTHER_QMGR, _of_member(c.OBJECT_QMGR))
-        .otherwise(name)
-    )
+def _path_for_member(plan: tuple[Any, ...], names: tuple[str, ...]) -> list[str] | None:
+    """Return a class's `resolution_path`, with a member's NAMES for the placeholders."""
+    object_type, path, class_name, class_qmgr = plan
+    object_name, object_qmgr = names
+    if object_type == ObjectType.TOPIC:
+        return [object_name]
+    # A step is NAME or NAME@QMGR.
+    return path and [
+        (
+            object_name + step.removeprefix(class_name) if step.startswith(class_name) else step
+        ).replace(class_qmgr, object_qmgr)
+        for step in path
+    ]
 
 
-def _path_for_member() -> Column:
-    """Return a class's `resolution_path`, with the member's names for the placeholders."""
-    # The steps are edited as lines of one text. An object's name always begins a line.
-    newline = F.lit("\n")
-    text = F.concat(newline, F.array_join(c.RESOLUTION_PATH, "\n"))
-    class_start = F.concat(newline, _of_class(c.OBJECT_NAME))
-    member_start = F.concat(newline, _of_member(c.OBJECT_NAME))
-    text = F.replace(text, class_start, member_start)
-    text = F.replace(text, _of_class(c.OBJECT_QMGR), _of_member(c.OBJECT_QMGR))
-    path = F.split(F.substr(text, F.lit(2)), "\n")
+def with_copies(
+    rows: pa.Table, class_rows: pa.Table, plans: pa.Table, members: DataFrame
+) -> DataFrame:
+    """Return some `rows`, and the `copy_for_members` of `class_rows` that tasks make."""
 
-    # Only a topic string can contain a line break, and its path has one step.
-    is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
-    return F.when(is_topic, F.array(_of_member(c.OBJECT_NAME))).otherwise(path)
+    def copy(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        for batch in batches:
+            distinct = pa.table(batch).select(MEMBER_SCHEMA.names).cast(MEMBER_SCHEMA)
+            yield from copy_for_members(class_rows, plans, distinct).to_batches()
+
+    spark = members.sparkSession
+    copies = members.mapInArrow(copy, from_arrow_schema(class_rows.schema))
+    return frame_from_arrow(spark, rows).union(copies)
 
 
 def counted_requests(requests: Collection[Request]) -> pa.Table:

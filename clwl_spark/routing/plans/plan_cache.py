@@ -27,7 +27,7 @@ from clwl_spark.planning.facts import (
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.arrow_rows import table_from_tuples
-from clwl_spark.routing.plans.plan_maker import PlanMaker
+from clwl_spark.routing.plans.plan_maker import PlanMaker, SnapshotVersions
 from clwl_spark.routing.plans.plan_timelines import (
     PlanStep,
     PlanTimelines,
@@ -213,6 +213,20 @@ class CachedPlans(NamedTuple):
     available: Availability
 
 
+class UnstoredPlans(NamedTuple):
+    """The plans of a walk, of which a lake stores some when it commits the results.
+
+    Attributes:
+        rows: of `route_plans` and `route_candidates`, by table name.
+        first_ids: the plans of the first hops, under each channel status of their timelines.
+        versions: those of the snapshots before they were read for planning.
+    """
+
+    rows: Mapping[str, pa.Table]
+    first_ids: set[int]
+    versions: SnapshotVersions
+
+
 class InMemoryPlans:
     """The plans of one rule set, made on demand and kept on the driver. It is thread-safe.
 
@@ -255,6 +269,13 @@ class InMemoryPlans:
         ):
             maker.make_in_parts(requests)
         return maker
+
+    def with_replacements(self, requests: Mapping[int, Request]) -> set[int]:
+        """Return the IDs of some made plans, and of those that replace them along timelines."""
+        if not self._timelines.by_head:
+            return set(requests)
+        steps = self._timelines.steps(requests, candidate_channels(self.tables, requests))
+        return {*requests, *(step.to for step in steps)}
 
     def unplanned(self, requests: Iterable[Request]) -> list[Request]:
         """Return the requests that have no plan yet."""

@@ -17,6 +17,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, OtherWriterError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.planning.plans import (
     STATUS_EDITS,
@@ -461,6 +462,15 @@ def index_by_plan_id(pairs: Iterable[tuple[int, Request]]) -> dict[int, Request]
         if requests.setdefault(plan_id, request) != request:
             raise id_collision_error(plan_id)
     return requests
+
+
+def received_publications(requests: Mapping[int, Request]) -> dict[int, Request]:
+    """Select the only first puts whose plan differs on a later hop (`RuleSet.is_onward`)."""
+    return {
+        plan_id: put
+        for plan_id, put in requests.items()
+        if put.object_type == ObjectType.TOPIC and put.via == Via.CLUSTER and put.object_qmgr
+    }
 
 
 def index_requests(requests: Iterable[Request]) -> dict[int, Request]:

@@ -199,7 +199,7 @@ class PlanProvider:
     def plan_new_messages(self) -> None:
         """Compute and store the possible routes of the new messages, unless they are cached."""
         requests = self._add_puts(self._new_puts())
-        # A resumed run's survey may have skipped messages, and a walk gathers facts of its own.
+        # A resumed run's survey may have skipped messages, and a walk makes plans of its own.
         if not (self._run.resumed or self._run.hop_limit):
             self._cached = self._facts_cache.facts_for(self._lake, self._run, requests, DataFrame)
         # `_cached` has the last run's facts, but only if they include every plan that is needed.
@@ -319,7 +319,7 @@ class PlanProvider:
 
     def _plan(self, requests: Mapping[int, Request]) -> None:
         """Store the possible routes of puts that have none yet; mark all as used by this run."""
-        if not requests:
+        if not requests or self._run.hop_limit:  # `walk` plans all hops together.
             return
         self._has_few_requests = len(requests) <= INTERPRETED_REQUESTS
         self._used_plan_ids |= frozenset(requests)

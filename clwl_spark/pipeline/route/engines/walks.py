@@ -22,7 +22,8 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.links.transitions import WalkPlan, plan_walk
 from clwl_spark.routing.plans.classes import DistinctPuts
-from clwl_spark.routing.plans.plan_cache import CachedPlans, InMemoryPlans
+from clwl_spark.routing.plans.plan_cache import CachedPlans, InMemoryPlans, UnstoredPlans
+from clwl_spark.routing.plans.plan_maker import PlanMaker, read_versions, received_publications
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.private_source import run_privately
 from clwl_spark.snapshots.table_source import TableSource
@@ -56,20 +57,27 @@ class WalkPlanner:
         *,
         is_private: bool = False,
     ) -> PlannedWalk:
-        """Plan all later hops of a batch's puts, and store the history resets that this finds.
+        """Plan all hops of a batch's puts together, and store the history resets that this finds.
+
+        The commit stores the plans, because only routing shows which later hops are taken.
 
         Args:
-            puts: the batch's distinct puts. The plans of their first hops must be in the lake.
+            puts: the batch's distinct puts.
             bound: the routes that the starting state has bound, from `bound_routes`.
             is_private: plan outside the lake's Spark session, in which it would take dozens of
                 jobs.
         """
+        requests = puts.requests
+        versions = read_versions(lake, {request.snapshot_id for request in requests.values()})
+        # The cache has the rules of later hops, so it takes these plans from the lake.
+        PlanMaker(lake, run.refs, rule_set).make_in_parts(received_publications(requests))
+
         # Give the cache the lake's resets and stored plans, so that neither is worked out again.
         plan_cache = self._cached_plans(lake, run, rule_set)
         resets_table = SNAPSHOT_RESETS.name
         stored_resets = lake.in_memory(resets_table).cast(lake.arrow_schema(resets_table))
         plan_cache.tables.tables[resets_table] = stored_resets
-        plan_cache.adopt(lake, [*puts.requests, *_plan_ids_of_stored_paths(lake, puts)])
+        plan_cache.adopt(lake, [*requests, *_plan_ids_of_stored_paths(lake, puts)])
 
         # Planning may run in another session, so it works on a copy, which replaces the cache.
         plan_from = partial(
@@ -77,15 +85,22 @@ class WalkPlanner:
         )
         # An exit may need the session, and so stays in it.
         if not is_private or rule_set.exit_function:
-            walk, extended_plans = plan_from(lake)
+            walk, first_ids, extended_plans = plan_from(lake)
         else:
-            walk, extended_plans = run_privately(plan_from, lake, may_embed=True)
+            walk, first_ids, extended_plans = run_privately(plan_from, lake, may_embed=True)
         plan_cache.restore(extended_plans)
 
         # Planning only appends resets, so the new ones follow those that were stored.
         new_resets = plan_cache.tables.in_memory(resets_table).slice(stored_resets.num_rows)
         lake.append(resets_table, new_resets)
-        return _with_plan_rows(walk, plan_cache)
+
+        plan_ids = list(first_ids.union(walk.plan.legs[c.PLAN_ID].unique().to_pylist()))
+        rows = {
+            table: plan_cache.tables.in_memory(table, c.PLAN_ID, plan_ids)
+            for table in (ROUTE_CANDIDATES.name, ROUTE_PLANS.name)
+        }
+        unstored = UnstoredPlans(rows, first_ids, versions)
+        return walk._replace(plan=replace(walk.plan, plans=unstored))
 
     def _cached_plans(self, lake: Lake, run: Run, rule_set: RuleSet) -> InMemoryPlans:
         """Return the plans of earlier walks, or an empty cache if snapshots or rules changed."""
@@ -108,19 +123,6 @@ def _plan_ids_of_stored_paths(lake: Lake, puts: DistinctPuts) -> list[int]:
     return plan_ids
 
 
-def _with_plan_rows(walk: PlannedWalk, plans: InMemoryPlans) -> PlannedWalk:
-    """Add to a walk the rows of `route_candidates` and `route_plans` that its legs use.
-
-    The commit takes the plans of later hops from these rows, to store them in the lake.
-    """
-    plan_ids = walk.plan.legs[c.PLAN_ID].unique().to_pylist()
-    rows_by_table = {
-        table: plans.tables.in_memory(table, c.PLAN_ID, plan_ids)
-        for table in (ROUTE_CANDIDATES.name, ROUTE_PLANS.name)
-    }
-    return PlannedWalk(replace(walk.plan, plans=rows_by_table), walk.facts)
-
-
 def _plan_on_copy(  # noqa: PLR0913, PLR0917
     cached: CachedPlans,
     rule_set: RuleSet,
@@ -129,8 +131,10 @@ def _plan_on_copy(  # noqa: PLR0913, PLR0917
     puts: DistinctPuts,
     bound: pa.Table,
     source: TableSource,
-) -> tuple[PlannedWalk, CachedPlans]:
-    """Plan a walk on a copy of the cached plans; return it, and the copy with the new plans.
+) -> tuple[PlannedWalk, set[int], CachedPlans]:
+    """Plan a walk on a copy of the cached plans.
+
+    Return the walk, the plan IDs of its first hops, and the copy with the new plans.
 
     Args:
         refs: the run's snapshots, in order.
@@ -148,4 +152,4 @@ def _plan_on_copy(  # noqa: PLR0913, PLR0917
         # Routing continues from a stored state, and `refs` has every snapshot that this has seen.
         rows = plans.facts(walk.requests, refs, has_state=True, is_complete=True)
         facts = {row[c.QMGR]: row[FACTS] for row in rows.to_pylist()}
-    return PlannedWalk(walk, facts), plans.export()
+    return PlannedWalk(walk, facts), plans.with_replacements(puts.requests), plans.export()
