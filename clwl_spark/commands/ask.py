@@ -160,7 +160,7 @@ def _show_page(_context: Context, _options: AskOptions, written: AnswerPage) -> 
 
 def require_catalog(settings: Settings) -> None:
     """Raise `FolderLakeError` unless the lake is in a catalog, which permanent views need."""
-    from clwl_spark.pipeline.views.frames import FolderLakeError
+    from clwl_spark.pipeline.views.stored import FolderLakeError
 
     if not settings.catalog:
         raise FolderLakeError(settings.lake)
@@ -184,25 +184,29 @@ def list_views() -> ViewList:
 
 def sql_script(settings: Settings, options: AskOptions) -> str:
     """Return a DuckDB script that runs the named query, or without a name defines all views."""
-    from clwl_spark.pipeline.views.kept_columns import kept_types_in_folder
+    from clwl_spark.pipeline.migrations.runner import current_ledger
+    from clwl_spark.pipeline.views.kept_columns import kept_types_in
     from clwl_spark.render.questions.sql import question_script, views_script
-    from clwl_spark.store.zone import zone_in_folder
+    from clwl_spark.store.zone import zone_in_ledger
+    from clwl_spark.tables import KEPT_COLUMNS
 
     zone = ZoneInfo(settings.time_zone or "UTC")
+    ledger = None
     kept = {}
     remark = ""
     try:
         if settings.lake:
-            zone = zone_in_folder(settings.lake)
-            kept = kept_types_in_folder(settings.lake)
+            ledger = current_ledger(settings.lake)
+            zone = zone_in_ledger(ledger)
+            kept = kept_types_in(ledger.rows(KEPT_COLUMNS.name))
     except StorageError:
         # The script may be for another machine, which does have access to the store.
         remark = f"-- The lake cannot be read from here. Its time zone is assumed to be {zone}.\n"
         remark += _UNKNOWN_KEPT_COLUMNS if options.name is None else ""
     span = options.span_in(zone)
     if options.name is None:
-        return remark + views_script(settings.lake, span, kept, zone)
-    return remark + question_script(options.question(zone), settings.lake, span, zone)
+        return remark + views_script(settings.lake, span, kept, zone, ledger)
+    return remark + question_script(options.question(zone), settings.lake, span, zone, ledger)
 
 
 def main(common: Common, options: AskOptions) -> int:
@@ -246,7 +250,7 @@ def main(common: Common, options: AskOptions) -> int:
 
 def _create_views(common: Common, options: AskOptions) -> None:
     """Create the built-in SQL views in the lake's catalog schema, and print their names."""
-    from clwl_spark.pipeline.views.frames import create_views
+    from clwl_spark.pipeline.views.stored import create_views
 
     require_catalog(load_settings(common))
     with open_lake(common, options) as (context, screen):

@@ -51,10 +51,12 @@ class DdlScript:
     @property
     def sql(self) -> str:
         """The SQL script that creates the lake's schema, tables and views, in the order to run."""
+        from clwl_spark.pipeline.views.stored import new_names_check
         from clwl_spark.store.spark_tables import name_in_catalog
 
+        check = [new_names_check(self.lake)] if self.views else []
         use = [self.schema, f"USE {name_in_catalog(*self.lake.split('.'))}"] if self.schema else []
-        statements = (*use, *self.ddl.values(), *self.alter, *self.views.values())
+        statements = (*use, *self.ddl.values(), *self.alter, *check, *self.views.values())
         return "".join(f"{x};\n\n" for x in statements)
 
     def to_json(self) -> dict[str, Any]:
@@ -67,7 +69,7 @@ def run(settings: Settings, options: DdlOptions) -> DdlScript:
     """Generate the SQL statements that create the lake's tables, without running them."""
     from clwl_spark.commands.base.session import check_lake_location
     from clwl_spark.pipeline.maintenance.creation import create_statements
-    from clwl_spark.pipeline.views.frames import view_statements
+    from clwl_spark.pipeline.views.stored import view_statements
     from clwl_spark.store.spark_tables import create_schema_statement
 
     check_lake_location(settings)

@@ -62,7 +62,7 @@ def run_daily_job(context: Context, settings: JobSettings) -> DailyResult:
 
 def _run_steps(context: Context, settings: JobSettings) -> DailyResult:
     # Within a step, each table's log is looked up only once in an object store.
-    with context.lake.remembering_looks():
+    with context.lake.remembering_looks(), context.lake.deferring_commits():
         result = _store_input(context, settings)
         if context.lake.exists(MESSAGES.name):
             result = _update_results(context, settings, result)

@@ -199,7 +199,7 @@ class Context:
 
         A warning is logged if that run used another cluster workload exit.
         """
-        last = newest_run(self.lake) if self.source.exists(RUNS.name) else None
+        last = newest_run(self.lake)
         routed_exit = (last or {}).get("exit_function")
         configured_exit = self.settings.exit
         # None means that no run has recorded its exit. A run without an exit has a blank.

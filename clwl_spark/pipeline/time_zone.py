@@ -16,11 +16,10 @@ from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
-from clwl_spark.pipeline.views.frames import update_stored_views
+from clwl_spark.pipeline.views.stored import update_stored_views
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import Mark, current_versions, read_mark, write_mark
-from clwl_spark.store.properties import read_property, write_property
 from clwl_spark.store.time_ranges import ALWAYS
 from clwl_spark.store.zone import TIME_ZONE, lake_zone
 from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS, Table
@@ -44,8 +43,10 @@ class CallZones:
     def of(cls, context: Context, option: str | None = None) -> Self:
         """Combine --time-zone, the setting and the lake's zone."""
         # A lake that has been open for long may have been given another zone since.
-        context.lake.known_properties.pop(TIME_ZONE, None)
-        return cls(context.settings.stated_zone(option), read_property(context.lake, TIME_ZONE))
+        return cls(
+            context.settings.stated_zone(option),
+            context.lake.read_property(TIME_ZONE, is_fresh=True),
+        )
 
     @property
     def of_input(self) -> str | None:
@@ -69,7 +70,7 @@ class CallZones:
 def set_zone(lake: Lake, name: str) -> None:
     """Make a zone the lake's, and correct the dates that it has stored. No put changes."""
     if lake_zone(lake) == ZoneInfo(name):
-        write_property(lake, TIME_ZONE, name)
+        lake.write_property(TIME_ZONE, name)
         return
     with exclusively(lake, PATIENCE), releasing():
         dated = [table for table in _DATED if lake.exists(table.name) and lake.count(table.name)]
@@ -78,7 +79,7 @@ def set_zone(lake: Lake, name: str) -> None:
             date = F.expr(date_sql(c.PUT_TIME, ZoneInfo(name)))
             rows = checkpoint(lake.read(table.name).withColumn(PUT_DATE, date), on_disk=True)
             lake.replace_times(table.name, rows.orderBy(c.PUT_TIME), ALWAYS)
-        write_property(lake, TIME_ZONE, name)
+        lake.write_property(TIME_ZONE, name)
         # The marks come last. After a kill they show the counts as changed, which are then made
         # again in whichever zone the lake has.
         for mark_table, mark, covered in marks:

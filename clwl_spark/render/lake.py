@@ -9,7 +9,7 @@ from rich.text import Text
 from clwl_spark.pipeline.maintenance.compaction import Upkeep
 from clwl_spark.pipeline.route.state_export import QmgrStateSummary
 from clwl_spark.render.terminal import Listing
-from clwl_spark.store.lake import Creation
+from clwl_spark.store.delta_tables import Creation
 from clwl_spark.store.maintenance import TableUpkeep
 from clwl_spark.tables import TABLES
 

@@ -7,10 +7,11 @@ needs no Spark job, and otherwise Spark. Read `lake.py` first, and then `backend
 Opening a lake:
 
 - `lake`: the class `Lake`, through which other packages read and write.
+- `delta_tables`: its base class, which reads and writes each Delta table.
+- `ledger` and `ledger_rows`: the one Delta table that holds the small bookkeeping tables.
 - `backends`: the operations that differ between delta-rs and Spark.
 - `sessions`: chooses the engine, and starts its session.
 - `creation`: creates tables, and keeps their CHECK constraints current.
-- `properties`: facts about the whole lake, such as its format.
 
 With delta-rs:
 

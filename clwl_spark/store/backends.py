@@ -11,15 +11,12 @@ driver's copy of a table's log (`mirror`). A copy holds what Spark has read (`ta
 from dataclasses import dataclass
 from typing import ClassVar, Final, NamedTuple
 
-import pyarrow as pa
-import pyarrow.compute as pc
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 from pyspark.sql import SparkSession
 
 from clwl_spark.filesystem.locations import is_store, is_uri
 from clwl_spark.spark.embedded import is_embedded
-from clwl_spark.spark.frames import where_greatest
 from clwl_spark.store import local_reads
 from clwl_spark.store.commits import mark_transaction, why_unwritable
 from clwl_spark.store.creation import delta_table, has_log
@@ -124,25 +121,6 @@ class SparkBackend:
             return copy.version.table_id, copy.version.number
         detail = table_detail(self.lake.spark, self.lake.sql_name(table))
         return detail.id, self.lake.version(table)
-
-    def greatest_rows(self, table: str, column: str) -> pa.Table | None:
-        """Return the rows with a column's maximum; None if that would take a Spark query."""
-        mirror = self.mirror(table)
-        if not mirror:
-            return None
-        # Only the files whose statistics allow the maximum are read.
-        files = mirror.files()
-        statistic = f"max.{column}"
-        if statistic in files.column_names:
-            file_maximums = files[statistic]
-            # A file without the statistic may have the maximum too.
-            may_have_maximum = pc.equal(file_maximums, pc.max(file_maximums)).fill_null(True)
-            files = files.filter(may_have_maximum)
-        rows = mirror.rows(TABLES[table], files)
-        # The mirror gives None if the files are too large for the driver.
-        if rows is None:
-            return None
-        return where_greatest(rows, column)
 
     def streams_from_start(self, table: str, *, is_early: bool) -> bool:
         """Return whether a stream can read the table commit by commit, from version 0.
@@ -257,10 +235,6 @@ class DeltaRsBackend(SparkBackend):
             return identity_of(self.lake.path(table))
         except (DeltaError, OSError):
             return None
-
-    def greatest_rows(self, table: str, column: str) -> pa.Table | None:
-        """Return the rows with the greatest number in a column, using the files' statistics."""
-        return local_reads.greatest_rows(self.lake.path(table), column)
 
     def streams_from_start(self, table: str, *, is_early: bool) -> bool:
         """Return whether the log has only appends, so that a stream can start at version 0.

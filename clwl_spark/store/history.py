@@ -132,7 +132,7 @@ def table_versions(lake: TableSource, tables: Iterable[str]) -> Versions | None:
     if not lake.uses_delta_rs:
         return None
     try:
-        return tuple(identity_of(lake.path(table)) for table in tables)
+        return tuple(identity_of(lake.path(lake.holder_of(table))) for table in tables)
     except (DeltaError, OSError):
         return None
 
@@ -161,5 +161,7 @@ def _table_state(
     """Add the log's fingerprint to a table's ID and version. A missing table stays None."""
     if identity is None:
         return None
+    if lake.is_in_ledger(table):
+        return lake.ledger_state(table)
     table_id, version = identity
     return (table_id, version, *log_state(lake.path(table), version))

@@ -35,7 +35,7 @@ from clwl_spark.filesystem.files import parquet_file, parquet_source
 from clwl_spark.filesystem.locations import base_name, is_store, is_uri, join_path
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import escape_glob
-from clwl_spark.spark.frames import frame_from_arrow, where_greatest
+from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.store.creation import LOG, has_log
 from clwl_spark.store.delta_log import classify_actions, parse_commit
@@ -273,32 +273,6 @@ def _without_files(source: FileSystemDataset, names: AbstractSet[str]) -> Datase
     """Return an Arrow dataset without the Parquet files that have these paths."""
     fragments = [fragment for fragment in source.get_fragments() if fragment.path not in names]
     return FileSystemDataset(fragments, source.schema, source.format, source.filesystem)
-
-
-def greatest_rows(folder: str, column: str) -> pa.Table | None:
-    """Return the rows with the greatest integer in a column; None if that needs Spark.
-
-    Only the files whose statistics allow that value are opened.
-    """
-    note_read(folder)
-    table = open_table(folder)
-    if table is None:
-        return None
-
-    try:
-        # A small table is in memory already. For a large one this is None.
-        rows = cached_rows(table)
-        if rows is not None and column in rows.column_names:
-            return where_greatest(rows, column)
-
-        files = add_actions(table)
-        statistic = f"max.{column}"
-        if statistic not in files.column_names or files[statistic].null_count:
-            return None  # A file without the statistic may hold the greatest value.
-        greatest = pc.max(files[statistic])
-        return arrow_dataset(table).to_table(filter=pc.field(column) == greatest)
-    except (DeltaError, OSError, pa.ArrowException):
-        return None
 
 
 def is_absent(folder: str) -> bool:

@@ -331,12 +331,11 @@ def _count_rows(rows: pa.Table | Dataset) -> int:
 
 
 def merge_rows(
-    folder: str, table: Table, rows: pa.Table, once: tuple[str, int] | None = None, within: str = ""
+    folder: str, table: Table, rows: pa.Table, once: tuple[str, int] | None = None
 ) -> bool:
     """Upsert rows into a Delta table by key with delta-rs; return False if Spark must write.
 
-    A repeated key is left to Spark, which rejects it. `within` names a non-null column whose value
-    never changes for a key, so that files without those values are skipped.
+    A repeated key is left to Spark, which rejects it.
     """
     if not all(column.required for column in table.columns if column.key):
         return False  # `=` never matches a null key.
@@ -346,8 +345,6 @@ def merge_rows(
 
     def merge(delta: DeltaTable, options: CommitOptions) -> None:
         on = _same_key(table)
-        if within:
-            on += " AND " + one_of(f"t.{within}", rows[within].to_pylist())
         merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
         merging.when_matched_update_all().when_not_matched_insert_all().execute()
 
@@ -363,7 +360,7 @@ def replace_rows(
     folder: str,
     table: Table,
     rows: pa.Table | Dataset,
-    condition: str,
+    condition: str | None,
     once: tuple[str, int] | None = None,
 ) -> bool:
     """Replace the rows that meet a SQL condition, with delta-rs; False if Spark must write."""

@@ -25,14 +25,14 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.filesystem.locations import join_path
-from clwl_spark.rows import Row
 from clwl_spark.spark.conf import ONE_JOB_ROWS, tuned_for
+from clwl_spark.spark.frames import where_greatest
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.creation import LOG
 from clwl_spark.store.delta_log import Actions, Commit
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.local_reads import commit_actions, greatest_rows
+from clwl_spark.store.local_reads import commit_actions
 from clwl_spark.store.looks import seen_text
 from clwl_spark.store.protocol import add_actions, open_table, query_version, unreadable_features
 from clwl_spark.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
@@ -78,14 +78,12 @@ class Mark:
     def outdated(self, lake: Lake) -> TimeRanges:
         """Return the put times that the result does not cover now."""
         if lake.uses_delta_rs:
-            return self.outdated_in_folder(lake.root)
+            return self.outdated_in_folders(lake.path)
         return self._with_changes(lambda table, old: _changes_by_spark(lake, table, old))
 
-    def outdated_in_folder(self, root: str) -> TimeRanges:
-        """Return the put times that are not covered, from the logs under `root`, without Spark."""
-        return self._with_changes(
-            lambda table, old: _logged_changes(join_path(root, table), table, old)
-        )
+    def outdated_in_folders(self, folder_of: Callable[[str], str]) -> TimeRanges:
+        """Return the put times that are not covered, from the tables' logs, without Spark."""
+        return self._with_changes(lambda table, old: _logged_changes(folder_of(table), table, old))
 
     def _with_changes(self, changes: Callable[[str, Version], TimeRanges]) -> TimeRanges:
         """Return the pending times, and those that `changes` finds for each table and version."""
@@ -100,18 +98,12 @@ class Mark:
 
 def read_mark(lake: Lake, table: Table) -> Mark:
     """Return the newest mark in a table. Without one, nothing is covered."""
-    is_stored = lake.memory is None and lake.exists(table.name)
-    return _parse_mark(lake.greatest(table.name, MARK_ID) if is_stored else [])
+    return newest_mark_in(lake.in_memory(table.name))
 
 
-def read_mark_in_folder(root: str, table: str) -> Mark:
-    """Return the newest mark in a table of the lake at `root`. This needs no session."""
-    rows = greatest_rows(join_path(root, table), MARK_ID)
-    return _parse_mark([] if rows is None else rows.to_pylist())
-
-
-def _parse_mark(rows: Sequence[Row]) -> Mark:
-    """Return the mark in the first row. A missing or unreadable mark covers nothing."""
+def newest_mark_in(marks: pa.Table) -> Mark:
+    """Return the newest of a table's marks. A missing or unreadable mark covers nothing."""
+    rows = where_greatest(marks, MARK_ID).to_pylist()
     if not rows:
         return Mark()
     row = rows[0]
@@ -125,10 +117,11 @@ def _parse_mark(rows: Sequence[Row]) -> Mark:
 
 
 def write_mark(lake: Lake, table: Table, mark: Mark) -> None:
-    """Append a mark to its table. Each mark adds a file, so the table is compacted now and then."""
+    """Store a mark in place of the previous one."""
     text = json.dumps([mark.versions, mark.pending.ranges, mark.digests])
-    lake.append(table.name, lake.arrow_rows(table.name, [(mark.number, text)]))
-    lake.backend.compact_small_files(table.name)
+    row = lake.arrow_rows(table.name, [(mark.number, text)])
+    stored = lake.in_memory(table.name)[MARK_ID].to_pylist()
+    lake.replace(table.name, row, MARK_ID, [number for number in stored if number < mark.number])
 
 
 def current_versions(lake: Lake, tables: Iterable[Table]) -> dict[str, Version]:

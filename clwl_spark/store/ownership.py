@@ -18,7 +18,7 @@ from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.backends import SparkBackend
 from clwl_spark.store.creation import LOG
 from clwl_spark.store.spark_tables import TableNames, load_if_exists
-from clwl_spark.tables import LOADS, MESSAGES, OUTCOMES, SNAPSHOTS, TABLES, Table
+from clwl_spark.tables import DELTA_TABLES, LOADS, MESSAGES, OUTCOMES, SNAPSHOTS, TABLES, Table
 
 _ACCEPTED: Final[WeakKeyDictionary[SparkSession, set[str]]] = WeakKeyDictionary()
 """The tables that only Spark reaches and that passed, so that each write need not load them."""
@@ -41,6 +41,8 @@ class _Lake(TableNames, Protocol):
 
     def exists(self, table: str) -> bool: ...
 
+    def is_in_ledger(self, table: str) -> bool: ...
+
 
 class ForeignTableError(UsageError):
     """The lake's folder or schema has something of the user's under a name that clwl needs."""
@@ -58,6 +60,8 @@ def require_own(lake: _Lake, tables: Iterable[Table]) -> None:
     if not lake.is_stored:
         return
     for table in tables:
+        if lake.is_in_ledger(table.name):
+            continue
         if lake.uses_delta_rs:
             _check_table(lake, table)
             continue
@@ -116,8 +120,8 @@ def _possibly_present(lake: _Lake) -> list[Table]:
     elif lake.uses_delta_rs:
         names = {base_name(folder).lower() for folder in list_folders(lake.root)}
     else:
-        return list(TABLES.values())
-    return [table for table in TABLES.values() if table.name in names]
+        return list(DELTA_TABLES)
+    return [table for table in DELTA_TABLES if lake.name_of(table.name) in names]
 
 
 def _check_table(lake: _Lake, table: Table) -> bool:

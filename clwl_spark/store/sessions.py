@@ -15,7 +15,7 @@ from deltalake import DeltaTable
 from pyspark.sql import SparkSession
 
 from clwl_spark.filesystem.access import spark_settings
-from clwl_spark.filesystem.locations import absolute, base_name, is_store, is_uri, join_path
+from clwl_spark.filesystem.locations import absolute, is_store, is_uri, join_path
 from clwl_spark.settings import SERVERLESS, Settings
 from clwl_spark.spark.conf import limit_to_serverless
 from clwl_spark.spark.embedded import is_embedded
@@ -33,9 +33,10 @@ from clwl_spark.spark.stored_rows import store_rows_under
 from clwl_spark.spark.supported import require_delta, require_session
 from clwl_spark.store.creation import has_log
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.ledger import Ledger
 from clwl_spark.store.local_reads import count_rows
 from clwl_spark.store.local_writes import needs_spark_writer
-from clwl_spark.store.marks import read_mark_in_folder
+from clwl_spark.store.marks import newest_mark_in
 from clwl_spark.store.periods import TIMED_TABLES, file_bounds
 from clwl_spark.store.protocol import (
     describe_unsafe_name,
@@ -51,6 +52,8 @@ from clwl_spark.store.time_ranges import ALWAYS, NEVER, TimeRanges
 from clwl_spark.tables import (
     COUNT_MARKS,
     GATE_MARKS,
+    IN_LEDGER,
+    LEDGER,
     OBSERVED_ROUTES,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
@@ -146,10 +149,16 @@ def _try_embedded(
     return EngineChoice(Engine.EMBEDDED, reason, survey.rows)
 
 
+def _folders(settings: Settings, ledger: Ledger, tables: Iterable[str]) -> dict[str, str]:
+    """Return the folders of the Delta tables that hold some tables' rows, by name."""
+    holders = (LEDGER.name if name in IN_LEDGER else name for name in tables)
+    return {name: join_path(settings.lake, ledger.stored_name(name)) for name in holders}
+
+
 def _why_cannot_write(settings: Settings, tables: Iterable[str]) -> str:
     """Return why the embedded engine cannot write the tables; '' if it can."""
-    for name in tables:
-        if needs_spark_writer(join_path(settings.lake, name), TABLES[name]):
+    for name, folder in _folders(settings, Ledger.in_folder(settings.lake), tables).items():
+        if needs_spark_writer(folder, TABLES[name]):
             return f"table '{name}' has columns, properties or features that only Spark writes"
     return ""
 
@@ -256,13 +265,16 @@ def _survey_tables(
 
     Work that reads a table of marks needs only the traffic that those marks do not cover.
     """
-    names = list(dict.fromkeys(tables))
-    unmarked_times = _times_not_covered_by_marks(settings.lake, names)
+    asked = list(tables)
+    ledger = Ledger.in_folder(settings.lake)
+    names = _folders(settings, ledger, asked)
+    folders = _folders(settings, ledger, TABLES)
+    unmarked_times = _times_not_covered_by_marks(ledger, folders, asked)
 
     def survey_one(name: str) -> _TableSurvey:
         # Marks do not limit what is read of the observed routes.
         times = ALWAYS if name == OBSERVED_ROUTES.name else unmarked_times
-        survey = _survey_table(join_path(settings.lake, name), times & TimeRanges.during(span))
+        survey = _survey_table(name, folders[name], times & TimeRanges.during(span))
         # If only part of the traffic is read, only the plans of that part are looked up. The size
         # of the plan tables then does not count.
         is_looked_up = unmarked_times != ALWAYS and name in _PLAN_TABLES
@@ -275,7 +287,9 @@ def _survey_tables(
     return _TableSurvey(total_rows, first_reason)
 
 
-def _times_not_covered_by_marks(lake_folder: str, tables: Sequence[str]) -> TimeRanges:
+def _times_not_covered_by_marks(
+    ledger: Ledger, folders: Mapping[str, str], tables: Sequence[str]
+) -> TimeRanges:
     """Return the put times for which a command that uses these `tables` must read traffic.
 
     If `tables` has marks, stored results serve for the times that those cover, and only the other
@@ -286,12 +300,11 @@ def _times_not_covered_by_marks(lake_folder: str, tables: Sequence[str]) -> Time
         return ALWAYS
     times = NEVER
     for name in mark_tables:
-        mark = read_mark_in_folder(lake_folder, name)
-        times |= mark.outdated_in_folder(lake_folder)
+        times |= newest_mark_in(ledger.rows(name)).outdated_in_folders(folders.__getitem__)
     return times
 
 
-def _survey_table(folder: str, times: TimeRanges) -> _TableSurvey:
+def _survey_table(name: str, folder: str, times: TimeRanges) -> _TableSurvey:
     """Count a table's rows from its log, or say why only Spark can read it.
 
     In a table of traffic, only the files that may have puts at these `times` are counted.
@@ -299,7 +312,6 @@ def _survey_table(folder: str, times: TimeRanges) -> _TableSurvey:
     if not has_log(folder):
         return _TableSurvey()
 
-    name = base_name(folder)
     table = open_table(folder)
     if table is None and has_unsafe_name(folder):
         return _TableSurvey(reason=describe_unsafe_name(folder))
@@ -312,13 +324,12 @@ def _survey_table(folder: str, times: TimeRanges) -> _TableSurvey:
             f"({', '.join(features)})"
         )
 
-    rows = _count_rows_to_read(folder, table, times)
+    rows = _count_rows_to_read(name, folder, table, times)
     return _TableSurvey(rows, why_files_elsewhere(folder))
 
 
-def _count_rows_to_read(folder: str, table: DeltaTable, times: TimeRanges) -> int:
+def _count_rows_to_read(name: str, folder: str, table: DeltaTable, times: TimeRanges) -> int:
     """Count the rows in the files that the embedded engine reads to find the puts at `times`."""
-    name = base_name(folder)
     all_rows = count_rows(folder, table)
     is_filtered = times != ALWAYS and name in TIMED_TABLES
     # The embedded engine loads a partitioned table whole, whatever the period.

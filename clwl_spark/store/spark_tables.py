@@ -37,7 +37,7 @@ from clwl_spark.store.table_copies import (
     table_history,
     writing_through,
 )
-from clwl_spark.tables import Table
+from clwl_spark.tables import INTERNAL, Table
 from clwl_spark.tables.portable import error_condition
 
 
@@ -441,8 +441,8 @@ _WITHOUT_DELTA_ERRORS: Final = ("EXTERNAL_METADATA_UNSUPPORTED", "DELTA_CONFIGUR
 def explaining_ddl_errors(schema: str, table: str, name: str) -> Iterator[None]:
     """If a catalog rejects creating or changing a table, say who can do it, and with which SQL.
 
-    `name` is the stored name of `table`. They differ for later hops, which `clwl ddl` does not
-    list.
+    `name` is the stored name of `table`. `clwl ddl` does not know the names in an upgraded
+    lake.
     """
     try:
         yield
@@ -452,7 +452,7 @@ def explaining_ddl_errors(schema: str, table: str, name: str) -> Iterator[None]:
             raise LakeStateError(
                 f"table {schema}.{name} cannot be created or changed: {CONFIGURE_DELTA}"
             ) from error
-        renamed = "" if name == table else f" for table {table}, with the name {name}"
+        renamed = f" for table {table}, with the name {name}" if name in INTERNAL else ""
         raise LakeStateError(
             f"table {schema}.{name} cannot be created or changed ({_error_summary(error)}). "
             f"Ask an administrator to run the SQL that `clwl ddl --catalog {schema}` "

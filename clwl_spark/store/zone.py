@@ -3,12 +3,9 @@
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from clwl_spark.filesystem.locations import join_path
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.properties import read_property
-from clwl_spark.store.protocol import arrow_dataset, open_table
-from clwl_spark.tables import LAKE_PROPERTIES
+from clwl_spark.store.ledger import Ledger
 
 TIME_ZONE: Final = "time_zone"
 """The name of the lake's property."""
@@ -16,12 +13,9 @@ TIME_ZONE: Final = "time_zone"
 
 def lake_zone(lake: TableSource) -> ZoneInfo:
     """Return the zone of a lake's dates, which is UTC until it is given one."""
-    return ZoneInfo(read_property(Lake.of(lake), TIME_ZONE) or "UTC")
+    return ZoneInfo(Lake.of(lake).read_property(TIME_ZONE) or "UTC")
 
 
-def zone_in_folder(root: str) -> ZoneInfo:
-    """Do what `lake_zone` does without a session, for a lake in a folder or a store."""
-    table = open_table(join_path(root, LAKE_PROPERTIES.name))
-    rows = [] if table is None else arrow_dataset(table).to_table().to_pylist()
-    properties = {row["name"]: row["value"] for row in rows}
-    return ZoneInfo(properties.get(TIME_ZONE, "UTC"))
+def zone_in_ledger(ledger: Ledger) -> ZoneInfo:
+    """Do what `lake_zone` does without a session."""
+    return ZoneInfo(ledger.property(TIME_ZONE) or "UTC")

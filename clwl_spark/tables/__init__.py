@@ -17,7 +17,7 @@ from clwl_spark.tables.administration import (
     MESSAGE_CHANNELS,
     QUEUE_STATUS,
 )
-from clwl_spark.tables.backlogs import HELD_TABLES
+from clwl_spark.tables.backlogs import HELD_MARKS, HELD_TABLES
 from clwl_spark.tables.counts import COUNT_MARKS, GATE_MARKS, PATH_COUNTS, PATHS
 from clwl_spark.tables.declare import Column, Table
 from clwl_spark.tables.gates import GATE_FAILURES, GATE_RESULTS
@@ -27,6 +27,7 @@ from clwl_spark.tables.hops import (
     HOPS,
     XMITQ_LINKS,
 )
+from clwl_spark.tables.ledger import LEDGER
 from clwl_spark.tables.loading import (
     CLOSED_HANDLES,
     CONFIG_EVENTS,
@@ -113,6 +114,7 @@ __all__ = [
     "COUNT_MARKS",
     "DATA_CHANGES",
     "DEFINITIONS",
+    "DELTA_TABLES",
     "EVENT_MARKS",
     "FAILED_STARTS",
     "FETCHED_FILES",
@@ -125,13 +127,17 @@ __all__ = [
     "HOP_RESULTS",
     "INGESTED_FILES",
     "INGEST_REJECTS",
+    "INTERNAL",
+    "IN_LEDGER",
     "JOB_JOURNAL",
     "KEPT_COLUMNS",
     "LAKE_PROPERTIES",
+    "LEDGER",
     "LISTENERS",
     "LOADS",
     "LOAD_PROBLEMS",
     "LOAD_REJECTS",
+    "MAIN_TABLES",
     "MESSAGES",
     "MESSAGE_CHANNELS",
     "MESSAGE_CHANNEL_STATUS",
@@ -284,5 +290,67 @@ TABLES: Final[dict[str, Table]] = {
         TIMELINE_GAPS,
         COUNTER_READINGS,
         LAKE_PROPERTIES,
+        LEDGER,
     )
 }
+
+_DESCRIBED_IN_LEDGER: Final = (RUNS, LOADS, LOAD_PROBLEMS, CAPTURE_LOG, BALANCE_HISTORY)
+_INTERNAL_IN_LEDGER: Final = (
+    ARCHIVE_FILES,
+    CAPTURE_TIMES,
+    COUNT_MARKS,
+    DATA_CHANGES,
+    EVENT_MARKS,
+    FETCHED_FILES,
+    GATE_MARKS,
+    HELD_MARKS,
+    INGESTED_FILES,
+    JOB_JOURNAL,
+    KEPT_COLUMNS,
+    LAKE_PROPERTIES,
+    SNAPSHOT_REPLACEMENTS,
+    STORED_COVERAGE,
+    STORED_DOUBTS,
+    TABLE_CAPTURES,
+    TIMELINE_GAPS,
+    TOLERANCES,
+)
+IN_LEDGER: Final = frozenset(table.name for table in (*_DESCRIBED_IN_LEDGER, *_INTERNAL_IN_LEDGER))
+"""The tables whose rows are in the ledger. None grows with the messages."""
+INTERNAL: Final = frozenset(
+    table.name
+    for table in (
+        *_INTERNAL_IN_LEDGER,
+        *HELD_TABLES,
+        CLOSED_HANDLES,
+        COUNTER_READINGS,
+        FAILED_STARTS,
+        OPEN_HANDLES,
+        PATH_COUNTS,
+        PATHS,
+        PENDING_PUTS,
+        REALLOCATION_CHOICES,
+        REPEATED_PUTS,
+        ROUTER_MEMORY,
+        SAVED_STATES,
+        SNAPSHOT_RESETS,
+        UNIT_ENDS,
+    )
+)
+"""The tables that users do not query. Their stored names start with `_clwl_`."""
+DELTA_TABLES: Final = tuple(table for table in TABLES.values() if table.name not in IN_LEDGER)
+MAIN_TABLES: Final = (
+    SNAPSHOTS,
+    *TOPOLOGY,
+    MESSAGES,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    HOPS,
+    HOP_ENDINGS,
+    ROUTE_PLANS,
+    ROUTE_CANDIDATES,
+    GATE_RESULTS,
+    GATE_FAILURES,
+    LEDGER,
+)
+"""The tables of a new lake. Any other is created at its first write."""

@@ -26,7 +26,7 @@ STORED_DOUBTS: Final = Table(
 )
 
 STORED_COVERAGE: Final = Table(
-    "_clwl_coverage",
+    "stored_coverage",
     "One row per period that a source covers, and per hole, as of the last job. Query the view "
     "coverage instead",
     (

@@ -28,7 +28,7 @@ _NULL_OPEN_ID: Final = (
     "open) or shared; fixed by the first run; null = own"
 )
 LAKE_PROPERTIES: Final = Table(
-    "_clwl_properties",
+    "lake_properties",
     "One row per fact about the whole lake, such as its format",
     (key("name", "Name of the property"), text("value", "Its value")),
 )

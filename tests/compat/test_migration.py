@@ -26,7 +26,6 @@ from clwl_spark.pipeline.migrations.format_11 import hop_rows
 from clwl_spark.pipeline.migrations.replaced import remove_replaced
 from clwl_spark.store.format import FORMAT
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.properties import read_property, write_property
 
 pytestmark = [pytest.mark.full, pytest.mark.usefixtures("spark")]
 
@@ -37,7 +36,7 @@ KEPT = (
 
 
 def stored_format(spark, folder):
-    return read_property(Lake(spark, str(folder)), "format")
+    return Lake(spark, str(folder)).read_property("format")
 
 
 def files_of(folder):
@@ -83,7 +82,7 @@ def test_a_reader_names_the_upgrade_and_the_first_writer_runs_it(spark, tmp_path
 def test_a_lake_of_a_later_release_is_neither_read_nor_written(spark, tmp_path):
     with cw.lake(tmp_path, create=True, spark=spark) as lake:
         assert stored_format(spark, tmp_path) == str(FORMAT)
-        write_property(Lake(spark, str(tmp_path)), "format", str(FORMAT + 1))
+        Lake(spark, str(tmp_path)).write_property("format", str(FORMAT + 1))
         files = files_of(tmp_path)
         for command in (lake.snapshots, lake.init, lake.upgrade, lake.maintain):
             with pytest.raises(LakeFormatError, match="later one"):

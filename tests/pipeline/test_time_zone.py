@@ -13,7 +13,7 @@ from support.platforms.spark_jobs import temporary_schema
 
 import clwl_spark as cw
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.pipeline.views.frames import create_views
+from clwl_spark.pipeline.views.stored import create_views
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.questions.sql import views_script
 from clwl_spark.render.report.endings import read_endings

@@ -8,7 +8,7 @@ from deltalake import write_deltalake
 from support.platforms.spark_jobs import temporary_schema
 
 from clwl_spark.cli import main
-from clwl_spark.pipeline.views.frames import create_views
+from clwl_spark.pipeline.views.stored import create_views
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.ownership import ForeignTableError, require_own, require_own_place
 from clwl_spark.tables import MESSAGES, OUTCOMES, QUEUES, SNAPSHOTS, TABLES

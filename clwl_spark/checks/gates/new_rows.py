@@ -53,7 +53,6 @@ class NewRows:
         if self.versions == self.last.versions and pending == self.last.pending:
             return
         try:
-            self.lake.create([GATE_MARKS])
             write_mark(self.lake, GATE_MARKS, Mark(self.versions, pending, self.last.number + 1))
         except (ClwlError, PySparkException, Py4JJavaError) as error:
             why = f"the next validation has to read the same messages again: {error}"

@@ -12,7 +12,6 @@ from datetime import UTC, datetime
 import pyarrow as pa
 from pyspark.sql import DataFrame, SparkSession
 
-from clwl_spark.filesystem.locations import is_uri
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.missing_puts import check_volumes
@@ -52,10 +51,6 @@ def store_doubts(
         All of the lake's doubts, each with the time when it was first found.
     """
     lake = inquiry.whole_lake
-    if is_uri(lake.root):
-        # A DuckDB script for a lake in a store reads the tables without knowing whether they exist.
-        tables = (STORED_DOUBTS, STORED_COVERAGE)
-        lake.create([table for table in tables if not lake.exists(table.name)])
     stored = stored_doubts(lake)
     doubts = _all_doubts(inquiry, stored, new_doubts, changed)
     current = _with_times_found(_unexpired(lake, doubts), stored)

@@ -231,7 +231,6 @@ def _store(lake: Lake, stored: Tolerance, wanted: Tolerance) -> None:
     """Replace the rows of `tolerances` with `wanted`, unless that equals the `stored` one."""
     if wanted == stored:
         return
-    lake.create([TOLERANCES])
     rows = pa.Table.from_pylist(list(_rows(wanted)), lake.arrow_schema(TOLERANCES.name))
     # `replace` deletes the rows that have some values in a column, so it is given every kind.
     lake.replace(TOLERANCES.name, rows, c.KIND, [kind.value for kind in ToleranceKind])

@@ -62,7 +62,6 @@ def write_gaps(lake: Lake, snapshot_id: str, gaps: Sequence[Gap]) -> None:
     """Replace the gaps of a snapshot's timeline."""
     table = TIMELINE_GAPS.name
     if gaps:
-        lake.create([TIMELINE_GAPS])
         rows = lake.arrow_rows(table, [(snapshot_id, *gap) for gap in gaps])
         lake.replace(table, rows, c.SNAPSHOT_ID, [snapshot_id])
     elif lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]).num_rows:

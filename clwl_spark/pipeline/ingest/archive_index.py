@@ -141,7 +141,6 @@ class ArchiveIndex:
 
         # The rows that were read with other options are deleted too.
         all_options = {self._options, *(row["options"] for row in self._stored_rows)}
-        self._lake.create([ARCHIVE_FILES])
         table = self._lake.arrow_rows(ARCHIVE_FILES.name, rows)
         self._lake.replace(ARCHIVE_FILES.name, table, "options", all_options)
 

@@ -23,7 +23,6 @@ from clwl_spark.snapshots.catalog import EARLIER, SnapshotHead, snapshot_catalog
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import outermost_times
-from clwl_spark.store.properties import read_property, write_property
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import ACTIONS, CAPTURES, MESSAGES, SNAPSHOTS, STATUS_TABLES, VIEWS
 from clwl_spark.tables import columns as c
@@ -38,7 +37,7 @@ def record_stated_start(lake: Lake, snapshot_id: str) -> None:
     """Note that the user has said when a snapshot starts, so that it serves no earlier puts."""
     first = _first_capture(lake)
     if first and first.snapshot_id == snapshot_id:
-        write_property(lake, _STATED_START, str(first.valid_from))
+        lake.write_property(_STATED_START, str(first.valid_from))
 
 
 def serve_earlier_puts(lake: Lake) -> bool:
@@ -60,7 +59,7 @@ def serve_earlier_puts(lake: Lake) -> bool:
     # again if old messages were deleted or a state was imported, so then there is none either.
     if first_put == LAST or horizon(lake) or imported_before(lake):
         return True
-    if read_property(lake, _STATED_START) == str(first_capture.valid_from):
+    if lake.read_property(_STATED_START) == str(first_capture.valid_from):
         return True
 
     # The existing copy starts too late, so it is replaced by one that starts earlier.

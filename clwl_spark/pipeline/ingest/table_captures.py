@@ -340,7 +340,6 @@ class StoredTables:
         if not rows:
             return
         snapshot_ids = [snapshot.snapshot_id for snapshot in snapshots]
-        self._lake.create([TABLE_CAPTURES])
         arrow_rows = as_table(TABLE_CAPTURES.name, rows)
         self._lake.replace(TABLE_CAPTURES.name, arrow_rows, c.SNAPSHOT_ID, snapshot_ids)
 
@@ -373,7 +372,6 @@ class StoredTables:
             if snapshot.times.zones is not None or snapshot.times.statuses
         ]
         if times:
-            self._lake.create([CAPTURE_TIMES])
             rows = self._lake.arrow_rows(CAPTURE_TIMES.name, times)
             self._lake.replace(CAPTURE_TIMES.name, rows, c.SNAPSHOT_ID, names)
         # Only a snapshot with a log counts as a capture, which can serve the puts before it (S9).
@@ -382,7 +380,6 @@ class StoredTables:
             for snapshot in snapshots
             for capture in snapshot.log
         ]
-        self._lake.create([CAPTURE_LOG])
         self._lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, log), c.SNAPSHOT_ID, names)
 
     def _as_inspection(self, batch: Sequence[_NewSnapshot], names: frozenset[str]) -> Inspection:

@@ -302,6 +302,4 @@ def _append(lake: Lake, entry: Row) -> None:
     """Add an entry to the journal, with the next ID and the current time."""
     entry_id = 1 + max((earlier["entry_id"] for earlier in _entries(lake)), default=0)
     row = {**entry, "entry_id": entry_id, "recorded_at": datetime.now(UTC)}
-    lake.create([JOB_JOURNAL])
     lake.append(JOB_JOURNAL.name, pa.Table.from_pylist([row], lake.arrow_schema(JOB_JOURNAL.name)))
-    lake.backend.compact_small_files(JOB_JOURNAL.name)

@@ -1,8 +1,8 @@
 """Allow one routing run, and one daily job, at a time on a lake.
 
-Delta's transactions (`runs.claim`) guarantee that no message is lost or doubled. This module only
+A run's claim in the ledger guarantees that no message is lost or doubled. This module only
 distinguishes a live run from a killed one. In a local folder it takes the system's lock on the
-folder of `runs`, which ends with the process. A daily job locks the lake's own folder.
+folder `runs`, which ends with the process. A daily job locks the lake's own folder.
 
 Object stores and catalogs have no locks, so there a run rewrites a small heartbeat file. Whoever
 finds one watches it: if it does not change, its run was killed. No two clocks are compared, and
@@ -150,14 +150,8 @@ def exclusively(lake: Lake, patience: float = 0.0) -> Iterator[None]:
     """Hold the lake's routing lock for a whole block, which may itself start routing runs.
 
     If another process has the lock, wait for up to `patience` seconds, and then raise
-    `LakeBusyError`. A lake without the table `runs` has nothing to lock.
+    `LakeBusyError`.
     """
-    # "Missing" may be a cached answer, so the store is asked again before the lock is skipped.
-    if not lake.exists(RUNS.name):
-        lake.look_again()
-    if not lake.exists(RUNS.name):
-        yield
-        return
     with ExitStack() as stack:
         _wait_for_lock(partial(one_runner, lake), stack, patience)
         # Within the block, `one_runner` sees that this process has the lock already.
@@ -169,9 +163,6 @@ def exclusively(lake: Lake, patience: float = 0.0) -> Iterator[None]:
 @contextmanager
 def one_job(lake: Lake, patience: float) -> Iterator[None]:
     """Let daily jobs take turns. Raise `LakeBusyError` after waiting for `patience` seconds."""
-    if lake.backend.shows_files and not is_uri(lake.root):
-        with suppress(OSError):  # The job's first write explains why the folder is unusable.
-            Path(lake.root).mkdir(parents=True, exist_ok=True)
     busy = LakeBusyError(
         f"another daily job is running on lake {lake.root}. Run this one again when that has "
         "finished, or raise the setting job_wait"
@@ -205,7 +196,7 @@ def _wait_for_lock(
 def one_runner(lake: Lake) -> Iterator[None]:
     """Keep other processes from routing the lake during the block, or raise `LakeBusyError`.
 
-    It locks the folder of `runs` if it can, and otherwise keeps a heartbeat file. If neither is
+    It locks the folder `runs` if it can, and otherwise keeps a heartbeat file. If neither is
     possible, only Delta's transactions keep two runs apart.
     """
     # An enclosing `exclusively` block holds the lock already.
@@ -219,6 +210,10 @@ def one_runner(lake: Lake) -> Iterator[None]:
 @contextmanager
 def _locked(lake: Lake, table: str, busy: LakeBusyError) -> Iterator[None]:
     """Hold the lock of a table, or of `_WHOLE_LAKE`. Raise `busy` if another process has it."""
+    folder = lake.path(table).removeprefix("file:")
+    if not (lake.in_catalog or is_uri(folder)) and (lake.uses_delta_rs or _local_folder(lake.root)):
+        with suppress(OSError):  # The first write explains why the folder is unusable.
+            Path(folder).mkdir(parents=True, exist_ok=True)
     with ExitStack() as stack:
         is_locked = _lock_folder(lake, table, stack, busy)
         heartbeat = None if is_locked else _heartbeat_file(lake, table)
@@ -227,6 +222,7 @@ def _locked(lake: Lake, table: str, busy: LakeBusyError) -> Iterator[None]:
                 raise busy
             stack.enter_context(beating(heartbeat))
         lake.look_again()  # See what the previous holder of the lock has committed.
+        stack.callback(lake.commit_ledger)  # The next holder must see all of this one's changes.
         yield
 
 

@@ -15,7 +15,6 @@ from clwl_spark.pipeline.ledger.runs import imported_before, imported_semantics
 from clwl_spark.pipeline.ledger.staleness import credible_from, record_stale
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.properties import read_property, write_property
 from clwl_spark.tables import RUNS
 from clwl_spark.tables.runs import OLDEST_PUT_TIME
 from clwl_spark.tables.timestamps import DAY, to_epoch_micros
@@ -25,7 +24,7 @@ _PROPERTY: Final = "null_open_id"
 
 def are_handles_stated(lake: Lake) -> bool:
     """Return whether the user has stated `null_open_id` for a lake."""
-    return bool(read_property(lake, _PROPERTY)) or lake_semantics(lake).shares_null_opens
+    return bool(lake.read_property(_PROPERTY)) or lake_semantics(lake).shares_null_opens
 
 
 def with_stated_handles(lake: Lake, wanted: SemanticsOptions) -> SemanticsOptions:
@@ -34,7 +33,7 @@ def with_stated_handles(lake: Lake, wanted: SemanticsOptions) -> SemanticsOption
     A statement that contradicts the lake is not stored, and `begin_run` rejects it. The caller
     holds the lock.
     """
-    stored = read_property(lake, _PROPERTY)
+    stored = lake.read_property(_PROPERTY)
     stated = wanted.null_open_id
     if stated is None:
         return replace(wanted, null_open_id=NullOpenId(stored)) if stored else wanted
@@ -52,7 +51,7 @@ def with_stated_handles(lake: Lake, wanted: SemanticsOptions) -> SemanticsOption
             return wanted
         # This comes first, so that a kill cannot leave the statement with the old results.
         _mark_all_stale(lake)
-    write_property(lake, _PROPERTY, stated.value)
+    lake.write_property(_PROPERTY, stated.value)
     return wanted
 
 

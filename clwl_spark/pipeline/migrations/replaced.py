@@ -5,7 +5,6 @@ from collections.abc import Iterable
 from typing import Final
 
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.properties import read_migrated, write_property
 from clwl_spark.tables import TABLES
 
 _TABLES: Final = "replaced_tables"
@@ -18,7 +17,7 @@ def record_replaced(lake: Lake, tables: Iterable[str], checkpoints: Iterable[str
         known = _read_names(lake, name)
         names = sorted({*known, *replaced})
         if names != known:
-            write_property(lake, name, json.dumps(names))
+            lake.write_property(name, json.dumps(names))
 
 
 def remove_replaced(lake: Lake, *, dry_run: bool) -> list[str]:
@@ -34,11 +33,11 @@ def remove_replaced(lake: Lake, *, dry_run: bool) -> list[str]:
     # The names are forgotten, because a user's own table may take one of them later.
     for name, removed in ((_TABLES, tables), (_CHECKPOINTS, checkpoints)):
         if removed:
-            write_property(lake, name, "[]")
+            lake.write_property(name, "[]")
     return tables
 
 
 def _read_names(lake: Lake, name: str) -> list[str]:
     """Return the names in a property, except any that could lead out of the lake's folder."""
-    names: list[str] = json.loads(read_migrated(lake, name) or "[]")
+    names: list[str] = json.loads(lake.read_property(name) or "[]")
     return [name for name in names if name.replace("-", "_").isidentifier()]

@@ -7,20 +7,20 @@ from typing import Final
 import structlog
 
 from clwl_spark.errors import LakeFormatError
+from clwl_spark.filesystem.locations import join_path
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
-from clwl_spark.pipeline.migrations.upgrade import Upgrade
+from clwl_spark.pipeline.migrations.upgrade import UNNUMBERED, Upgrade
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
+from clwl_spark.store.creation import has_log
 from clwl_spark.store.format import FORMAT, FORMAT_PROPERTY
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.properties import read_property, write_property
-from clwl_spark.tables import RUNS
+from clwl_spark.store.ledger import Ledger
+from clwl_spark.tables import SNAPSHOTS
 
 MIGRATIONS: Final = {11: "clwl_spark.pipeline.migrations.format_11.steps"}
 """The module with the `STEPS` that lead to each format. Most commands never have to import one."""
-UNNUMBERED: Final = 10
-"""Stands for the formats 1 to 10, which stored no number."""
 
 
 def lake_format(lake: Lake) -> int:
@@ -29,14 +29,14 @@ def lake_format(lake: Lake) -> int:
     Raises:
         LakeFormatError: a later release has written the lake.
     """
-    lake.known_properties.clear()  # Another process may have upgraded the lake since.
-    stored = read_property(lake, FORMAT_PROPERTY)
+    # Another process may have upgraded the lake since.
+    stored = lake.read_property(FORMAT_PROPERTY, is_fresh=True)
     if stored is None:
         if not lake.has_history():
             return FORMAT
         # A new lake's first writer stores the format before any row, perhaps only just now.
         lake.look_again()
-        stored = read_property(lake, FORMAT_PROPERTY) or str(UNNUMBERED)
+        stored = lake.read_property(FORMAT_PROPERTY) or str(UNNUMBERED)
     if not stored.isdecimal() or int(stored) > FORMAT:
         raise LakeFormatError(
             f"lake {lake.root} has format {stored}, but this release of clwl only knows formats "
@@ -55,6 +55,17 @@ def require_current_format(context: Context) -> None:
         )
 
 
+def current_ledger(root: str) -> Ledger:
+    """Read the ledger of a lake in a folder or a store without a session; raise if it is older."""
+    ledger = Ledger.in_folder(root)
+    has_snapshots = has_log(join_path(root, SNAPSHOTS.name))
+    if has_snapshots and ledger.property(FORMAT_PROPERTY) != str(FORMAT):
+        raise LakeFormatError(
+            f"lake {root} was written by another release of clwl. Run `clwl upgrade` on it first"
+        )
+    return ledger
+
+
 def upgrade_lake(context: Context) -> Upgrade:
     """Bring a lake to the current format, unless it has that. Return what was done.
 
@@ -67,9 +78,6 @@ def upgrade_lake(context: Context) -> Upgrade:
     if lake_format(lake) == FORMAT:
         return upgrade
 
-    # The lock is that of `runs`, which a lake lacks if it was never routed.
-    if not lake.exists(RUNS.name):
-        lake.create([RUNS])
     with exclusively(lake, PATIENCE):
         # The process that had the lock may have done the work.
         for number in range(lake_format(lake) + 1, FORMAT + 1):
@@ -79,5 +87,5 @@ def upgrade_lake(context: Context) -> Upgrade:
                 with queries_released(lake.spark), releasing():
                     step(upgrade)
             # This comes last, so that nobody uses a lake whose migration was killed.
-            write_property(lake, FORMAT_PROPERTY, str(number))
+            lake.write_property(FORMAT_PROPERTY, str(number))
     return upgrade

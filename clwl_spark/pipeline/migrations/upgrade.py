@@ -1,6 +1,7 @@
 """What the steps of a migration work with."""
 
 from dataclasses import dataclass, field
+from typing import Final
 
 import structlog
 from pyspark.sql import DataFrame
@@ -9,10 +10,14 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.context import Context
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.store.lake import Lake, SchemaGap
+from clwl_spark.store.delta_tables import SchemaGap
+from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.tables import Table
 from clwl_spark.tables import columns as c
+
+UNNUMBERED: Final = 10
+"""Stands for the formats 1 to 10, which stored no number."""
 
 
 @dataclass

@@ -32,8 +32,7 @@ from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.spark.frames import distinct_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.properties import read_property, write_property
-from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, RUNS
+from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, FIRST, to_epoch_micros
 
@@ -59,7 +58,7 @@ def apply_exit(lake: Lake, options: RouteOptions) -> None:
     Raises:
         LakeStateError: the last run had an exit, and the user has said nothing about it.
     """
-    last_run = newest_run(lake) if lake.exists(RUNS.name) else None
+    last_run = newest_run(lake)
     last_exit = last_run and last_run["exit_function"]
     # A forgotten option must not rewrite the lake's history.
     if last_exit and not options.exit_function and "exit" not in options.given:
@@ -69,16 +68,15 @@ def apply_exit(lake: Lake, options: RouteOptions) -> None:
         )
     exit_function = load_exit(options.exit_function)
     wanted = fingerprint(options.exit_function)
-    lake.known_properties.pop(_EXIT, None)  # Another process may have changed it.
-    if (read_property(lake, _EXIT) or last_exit or "") == wanted:
+    if (lake.read_property(_EXIT, is_fresh=True) or last_exit or "") == wanted:
         return
 
     with exclusively(lake, PATIENCE), releasing():
         if lake.exists(ROUTE_PLANS.name):
             # After a kill, the next run must plan again even if it has the earlier exit.
-            write_property(lake, _EXIT, _MIXED)
+            lake.write_property(_EXIT, _MIXED)
             _replace_eliminations(lake, RuleSet(lake_semantics(lake), exit_function))
-        write_property(lake, _EXIT, wanted)
+        lake.write_property(_EXIT, wanted)
 
 
 def _replace_eliminations(lake: Lake, rule_set: RuleSet) -> None:

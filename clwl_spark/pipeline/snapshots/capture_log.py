@@ -164,5 +164,4 @@ def write_log(lake: Lake, snapshot_id: str, captures: Iterable[QmgrCapture]) -> 
     Otherwise a kill in between would leave a snapshot without the record that a dump was missing.
     """
     rows = [asdict(capture) | {c.SNAPSHOT_ID: snapshot_id} for capture in captures]
-    lake.create([CAPTURE_LOG])
     lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, rows), c.SNAPSHOT_ID, [snapshot_id])

@@ -297,7 +297,6 @@ def _record_replacements(
 
     replacements = list(_replacements(lake, new_starts, stored_heads))
     if replacements:
-        lake.create([SNAPSHOT_REPLACEMENTS])
         lake.append(table, lake.arrow_rows(table, sorted(replacements)))
 
 

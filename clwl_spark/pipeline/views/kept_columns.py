@@ -13,7 +13,6 @@ import pyarrow as pa
 
 from clwl_spark.pipeline.views.definitions import View, all_views
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.protocol import arrow_dataset, open_table
 from clwl_spark.tables.loading import KEPT_COLUMNS, KEPT_NAME, KEPT_TYPE
 
 PUTS: Final = "puts"
@@ -77,18 +76,10 @@ LEFT JOIN (
 
 def read_kept_types(lake: Lake) -> dict[str, str]:
     """Return the columns that a lake keeps, in the order of their names."""
-    if not lake.exists(KEPT_COLUMNS.name):
-        return {}
-    return _as_types(lake.in_memory(KEPT_COLUMNS.name))
+    return kept_types_in(lake.in_memory(KEPT_COLUMNS.name))
 
 
-def kept_types_in_folder(root: str) -> dict[str, str]:
-    """Do what `read_kept_types` does without a session, for a lake in a folder or a store."""
-    table = open_table(f"{root.rstrip('/')}/{KEPT_COLUMNS.name}")
-    return {} if table is None else _as_types(arrow_dataset(table).to_table())
-
-
-def _as_types(rows: pa.Table) -> dict[str, str]:
+def kept_types_in(rows: pa.Table) -> dict[str, str]:
     """Convert the rows of `kept_columns` to {name: type}, in the order of the names."""
     return dict(sorted((row[KEPT_NAME], row[KEPT_TYPE]) for row in rows.to_pylist()))
 

@@ -7,17 +7,18 @@ when they are read. For other tables, `TRUE /* time: COLUMN */` selects the rows
 columns to a query of `puts`.
 """
 
+import json
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, tzinfo
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Final
 
 from clwl_spark.analyses.shares.comparison import skew_sql
 from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.filesystem.locations import is_uri
+from clwl_spark.filesystem.locations import is_store, is_uri
 from clwl_spark.pipeline.views.definitions import (
     View,
     can_use_counts,
@@ -31,9 +32,22 @@ from clwl_spark.pipeline.views.definitions import (
     with_sources,
 )
 from clwl_spark.pipeline.views.kept_columns import DUCKDB, KeptTypes, views_with
+from clwl_spark.store.creation import has_log
+from clwl_spark.store.ledger import Ledger
+from clwl_spark.store.ledger_rows import texts_sql
 from clwl_spark.store.periods import TIMED_TABLES
-from clwl_spark.tables import HOPS, PATH_COUNTS, SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, TABLES, Table
+from clwl_spark.tables import (
+    HOPS,
+    IN_LEDGER,
+    LEDGER,
+    PATH_COUNTS,
+    SNAPSHOT_CHANGES,
+    SNAPSHOT_CONTENT,
+    TABLES,
+    Table,
+)
 from clwl_spark.tables.backlogs import HELD_COUNTS
+from clwl_spark.tables.ledger import CELLS
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _FOLDER: Final = Path(__file__).parent
@@ -185,11 +199,16 @@ _TYPES: Final[Mapping[str, str]] = {
 
 
 def question_script(
-    question: Question, lake: str = "", span: TimeSpan = ALL_TIME, zone: tzinfo = UTC
+    question: Question,
+    lake: str = "",
+    span: TimeSpan = ALL_TIME,
+    zone: tzinfo = UTC,
+    ledger: Ledger | None = None,
 ) -> str:
     """Return a DuckDB script with a built-in query, and the tables and views that it needs.
 
     `lake` is a lake's folder or URI. If it is blank, the reader must supply the tables.
+    `ledger` is None if the lake cannot be read from here.
     """
     head = _comment_lines(f"{question.question} {question.answers}")
     if HOPS.name in required_tables(question.sql):
@@ -198,11 +217,15 @@ def question_script(
             "hop_coverage."
         )
     body = [*map(_create_view_sql, required_views(question.sql)), f"{question.sql};\n"]
-    return _script(head, body, lake, span, zone)
+    return _script(head, body, partial(_table_statements, lake, ledger), span, zone)
 
 
 def views_script(
-    lake: str = "", span: TimeSpan = ALL_TIME, kept: KeptTypes | None = None, zone: tzinfo = UTC
+    lake: str = "",
+    span: TimeSpan = ALL_TIME,
+    kept: KeptTypes | None = None,
+    zone: tzinfo = UTC,
+    ledger: Ledger | None = None,
 ) -> str:
     """Return a DuckDB script that creates all views, on the tables in `lake` if it is given.
 
@@ -210,10 +233,18 @@ def views_script(
     """
     head = _comment_lines("The views used by the `clwl ask` questions.")
     views = views_with(kept or {}, DUCKDB).values()
-    return _script(head, [*map(_create_view_sql, views)], lake, span, zone)
+    return _script(
+        head, [*map(_create_view_sql, views)], partial(_table_statements, lake, ledger), span, zone
+    )
 
 
-def _script(head: list[str], body: list[str], lake: str, span: TimeSpan, zone: tzinfo) -> str:
+def _script(
+    head: list[str],
+    body: list[str],
+    open_tables: Callable[[list[str]], list[str]],
+    span: TimeSpan,
+    zone: tzinfo,
+) -> str:
     """Assemble a DuckDB script from the comment lines in `head` and the statements in `body`.
 
     If `span` is a period, the statements read the tables of traffic through views that select it.
@@ -232,7 +263,7 @@ def _script(head: list[str], body: list[str], lake: str, span: TimeSpan, zone: t
     ]
     # Replace the names of those tables with the names of their views.
     body = [duckdb_sql(with_sources(statement, limited), zone) for statement in body]
-    return "\n".join([*head, *_table_statements(tables, lake), *periods, *body])
+    return "\n".join([*head, *open_tables(tables), *periods, *body])
 
 
 def empty_table_sql(table: Table) -> str:
@@ -243,16 +274,16 @@ def empty_table_sql(table: Table) -> str:
     return "SELECT\n" + ",\n".join(columns) + "\nWHERE false"
 
 
-def _table_statements(tables: Iterable[str], lake: str) -> list[str]:
+def _table_statements(lake: str, ledger: Ledger | None, tables: list[str]) -> list[str]:
     """Return the DuckDB statements that make the lake's tables readable by their bare names."""
     zone = "SET TimeZone = 'UTC'; -- for the timestamps in this script"
     if not lake:
         return [f"-- It reads the tables {', '.join(tables)}.", zone, ""]
-    names = list(tables)
     views = [
-        f"CREATE OR REPLACE TEMP VIEW {name} AS {_table_scan_sql(lake, name)};" for name in names
+        f"CREATE OR REPLACE TEMP VIEW {name} AS {_table_scan_sql(lake, ledger, name)};"
+        for name in tables
     ]
-    return [*_timeline_warning(names, lake), "INSTALL delta;", "LOAD delta;", zone, *views, ""]
+    return [*_timeline_warning(tables, lake), "INSTALL delta;", "LOAD delta;", zone, *views, ""]
 
 
 def _timeline_warning(tables: Iterable[str], lake: str) -> list[str]:
@@ -277,13 +308,21 @@ def _table_exists(lake: str, table: str) -> bool:
     return (Path(lake) / table / "_delta_log").is_dir()
 
 
-def _table_scan_sql(lake: str, table: str) -> str:
-    """Return a DuckDB query that reads a lake's table; an empty one if the folder lacks it."""
-    root = Path(lake)
-    if root.is_dir() and not _table_exists(lake, table):
-        return empty_table_sql(TABLES[table])
-    location = f"{root.absolute() if root.is_dir() else lake.rstrip('/')}/{table}"
-    quoted = location.replace("'", "''")
+def _table_scan_sql(lake: str, ledger: Ledger | None, table: str) -> str:
+    """Return a DuckDB query that reads a lake's table; an empty one if the lake lacks it."""
+    stored_name = LEDGER.name if table in IN_LEDGER else (ledger or Ledger()).stored_name(table)
+    root = str(Path(lake).absolute()) if Path(lake).is_dir() else lake.rstrip("/")
+    folder = f"{root}/{stored_name}"
+    quoted = folder.replace("'", "''")
+    if (Path(lake).is_dir() or (ledger and is_store(lake))) and not has_log(folder):
+        # The table is created at its first write, and the script must not overlook those rows.
+        problem = f"the lake now has the table {table}. Print this script again. Found "
+        has_appeared = f"FROM glob('{quoted}/_delta_log/*.json') WHERE error('{problem}' || file)"
+        return empty_table_sql(TABLES[table]).replace("WHERE false", has_appeared)
+    if table in IN_LEDGER:
+        types = json.dumps({column.name: _TYPES[column.type] for column in TABLES[table].columns})
+        texts = texts_sql(TABLES[table], f"delta_scan('{quoted}')")
+        return f"SELECT unnest(from_json({CELLS}, '{types}'))\nFROM ({texts})"
     scan = f"SELECT * FROM delta_scan('{quoted}')"  # noqa: S608  (the path is quoted)
     # Tables of other writers can lack the optional columns.
     optional_columns = tuple(column for column in TABLES[table].columns if column.optional)

@@ -65,6 +65,5 @@ class FetchedFiles:
     def write(self) -> None:
         """Store the new hashes. Call it last, so that a killed load's retry reads the files."""
         if self._new:
-            self._lake.create([FETCHED_FILES])
             schema = self._lake.arrow_schema(FETCHED_FILES.name)
             self._lake.append(FETCHED_FILES.name, pa.Table.from_pylist(self._new, schema))

@@ -19,8 +19,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, UsageError, did_you_mean
 from clwl_spark.pipeline.views.definitions import all_views
-from clwl_spark.pipeline.views.frames import update_stored_views
 from clwl_spark.pipeline.views.kept_columns import PUTS, KeptTypes, read_kept_types
+from clwl_spark.pipeline.views.stored import update_stored_views
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, REPEATED_PUTS
 from clwl_spark.tables.loading import KEPT_COLUMNS

@@ -307,7 +307,7 @@ def write_load(
     because a retry works out from the stored readings which counts they split.
     """
     table_names = _tables_to_write(tables)
-    lake.create([*(TABLES[name] for name in table_names), LOADS, LOAD_REJECTS])
+    lake.create([*(TABLES[name] for name in table_names), LOADS])
     transaction_id = uuid.uuid4().hex
     transaction = load_transaction(transaction_id)
     load_rows = [

@@ -9,7 +9,7 @@ from clwl_spark.cli.parser import build_app
 from clwl_spark.errors import MissingLakeError, StorageError, UsageError
 from clwl_spark.pipeline.views import kept_columns
 from clwl_spark.pipeline.views.definitions import all_views
-from clwl_spark.pipeline.views.frames import FolderLakeError
+from clwl_spark.pipeline.views.stored import FolderLakeError
 from clwl_spark.render.questions.sql import UnknownQuestionError, all_questions
 
 

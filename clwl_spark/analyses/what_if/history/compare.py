@@ -38,7 +38,7 @@ from clwl_spark.settings import parse_duration
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.sizing import sized_for
-from clwl_spark.tables import MESSAGES, QUEUES, RUNS
+from clwl_spark.tables import MESSAGES, QUEUES
 from clwl_spark.tables.columns import QUEUE
 from clwl_spark.tables.timestamps import FIRST, to_epoch_micros
 from clwl_spark.time_options import TimeOption
@@ -93,7 +93,7 @@ def _options(context: Context) -> RouteOptions:
     """Return the options of the settings, with the lake's hop limit and lifetime of bindings."""
     lake = context.lake
     options = replace(route_options(context.settings), hops=max(DAILY_HOPS, hop_limit(lake)))
-    run = newest_run(lake) if lake.exists(RUNS.name) else None
+    run = newest_run(lake)
     # `given` has the settings that the user specified, which take precedence over the lake's.
     if run and run.get("binding_ttl") and "binding_ttl" not in options.given:
         return replace(options, binding_ttl=parse_duration(run["binding_ttl"]))

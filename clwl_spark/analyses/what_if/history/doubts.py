@@ -35,7 +35,7 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.dispositions import DispositionCounts
 from clwl_spark.pipeline.ledger.runs import newest_run
 from clwl_spark.store.time_ranges import TimeRanges
-from clwl_spark.tables import HOPS, MESSAGES, QUEUES, RUNS
+from clwl_spark.tables import HOPS, MESSAGES, QUEUES
 from clwl_spark.tables.columns import MAXDEPTH
 from clwl_spark.tables.counts import BUCKET
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
@@ -110,7 +110,7 @@ def _unexplained_harm(inquiry: Inquiry, simulated: DispositionCounts) -> Iterato
 
 def _other_exits(context: Context) -> Iterator[Doubt]:
     """Yield a doubt for each exit that the lake was routed with but the replay lacks."""
-    run = newest_run(context.lake) if context.lake.exists(RUNS.name) else None
+    run = newest_run(context.lake)
     for column, setting in (("exit_function", "exit"), ("message_exit", "message_exit")):
         if run and run.get(column) and not getattr(context.settings, setting):
             detail = f"the lake was routed with the exit {run[column]}, but the replay was not"

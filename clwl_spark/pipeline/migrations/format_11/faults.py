@@ -85,7 +85,6 @@ def record_fault(  # noqa: PLR0913
         SINCE: since,
         UNTIL: until,
     }
-    lake.create([LOAD_PROBLEMS])
     schema = lake.arrow_schema(LOAD_PROBLEMS.name)
     lake.append(LOAD_PROBLEMS.name, pa.Table.from_pylist([row], schema))
     upgrade.note(f"New doubt: {detail}. {remedy}.")

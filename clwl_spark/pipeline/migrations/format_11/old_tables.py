@@ -17,7 +17,7 @@ from clwl_spark.pipeline.maintenance.creation import upgrade_tables
 from clwl_spark.pipeline.migrations.replaced import record_replaced
 from clwl_spark.pipeline.migrations.upgrade import Upgrade, read_undeclared
 from clwl_spark.pipeline.route.run import WRITTEN
-from clwl_spark.pipeline.views.frames import is_own_view
+from clwl_spark.pipeline.views.stored import is_own_view
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
@@ -66,6 +66,7 @@ HOP_SAVED_STATES: Final = Table(
     (Column(HOP, "int", "Hop number"), *SAVED_STATES.columns),
 )
 _PER_HOP: Final = (MESSAGES, *WRITTEN)
+_PER_HOP_NAMES: Final = frozenset(table.name for table in _PER_HOP)
 _OLD_VIEWS: Final = ("hop_outcomes", "reasons_per_hour", "routed_messages")
 
 
@@ -77,8 +78,10 @@ class HopLake(Lake):
 
     def name_of(self, table: str) -> str:
         """Return a table's stored name: `outcomes_hop2` if each hop has its own copy of it."""
-        is_per_hop = any(table == own.name for own in _PER_HOP)
-        return f"{table}_hop{self.hop}" if is_per_hop else table
+        return f"{table}_hop{self.hop}" if table in _PER_HOP_NAMES else super().name_of(table)
+
+    def is_in_ledger(self, table: str) -> bool:
+        return table not in _PER_HOP_NAMES and super().is_in_ledger(table)
 
 
 def hop_lake_at(lake: Lake, hop: int) -> HopLake:

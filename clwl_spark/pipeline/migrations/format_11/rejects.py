@@ -10,6 +10,7 @@ from pyspark.sql import Column
 from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.migrations.upgrade import Upgrade, rewrite
+from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.creation import delta_table
 from clwl_spark.tables import LOAD_PROBLEMS, LOAD_REJECTS, LOADS
 from clwl_spark.tables import columns as c
@@ -22,12 +23,10 @@ _WITH_VALUES: Final = (LoadProblem.INVALID, LoadProblem.UNUSABLE, LoadProblem.FA
 def remove_texts(upgrade: Upgrade) -> None:
     """Give each rejected record a hash and a time by which it expires, and no text."""
     lake = upgrade.lake
-    if lake.owns(LOAD_PROBLEMS):
-        problems = lake.read(LOAD_PROBLEMS.name)
-        has_values = F.col(c.KIND).isin([kind.value for kind in _WITH_VALUES])
-        reason = F.when(has_values, _without_values()).otherwise(F.col(c.REASON))
-        if not problems.where(reason != F.col(c.REASON)).isEmpty():
-            rewrite(lake, LOAD_PROBLEMS, problems.withColumn(c.REASON, reason))
+    problems = lake.read(LOAD_PROBLEMS.name)
+    has_values = F.col(c.KIND).isin([kind.value for kind in _WITH_VALUES])
+    reason = F.when(has_values, _without_values()).otherwise(F.col(c.REASON))
+    lake.overwrite(LOAD_PROBLEMS.name, to_arrow(problems.withColumn(c.REASON, reason)))
 
     if not lake.owns(LOAD_REJECTS):
         return
@@ -50,16 +49,15 @@ def remove_texts(upgrade: Upgrade) -> None:
 
 
 def let_logs_expire(upgrade: Upgrade) -> None:
-    """Checkpoint the Delta logs, whose statistics quote the least and greatest text of each file.
+    """Checkpoint the Delta log, whose statistics quote the least and greatest text of each file.
 
-    Only the commits before a checkpoint are ever deleted, and these tables may have too few to get
+    Only the commits before a checkpoint are ever deleted, and this table may have too few to get
     one. A log that only Spark can reach is left to Spark, which checkpoints every tenth commit.
     """
     lake = upgrade.lake
-    for table in (LOAD_PROBLEMS, LOAD_REJECTS):
-        is_reachable = lake.owns(table) and lake.backend.shows_files
-        if is_reachable and not lake.backend.unknown_features(table.name):
-            delta_table(lake.path(table.name)).create_checkpoint()
+    is_reachable = lake.owns(LOAD_REJECTS) and lake.backend.shows_files
+    if is_reachable and not lake.backend.unknown_features(LOAD_REJECTS.name):
+        delta_table(lake.path(LOAD_REJECTS.name)).create_checkpoint()
 
 
 def _without_values() -> Column:

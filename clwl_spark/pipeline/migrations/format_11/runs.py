@@ -45,7 +45,6 @@ from clwl_spark.routing.options import route_options
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.properties import read_property, write_property
 from clwl_spark.tables import HOPS, OUTCOMES, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import CUT_OFF, ENDS, HOP
@@ -111,7 +110,7 @@ def record_first_batch(upgrade: Upgrade) -> None:
 
     first = max(others, default=NO_BATCH) + 1
     if first > first_batch(lake):
-        write_property(lake, FIRST_BATCH, str(first))
+        lake.write_property(FIRST_BATCH, str(first))
 
 
 def rename_imports(upgrade: Upgrade) -> None:
@@ -131,8 +130,8 @@ def record_old_defaults(upgrade: Upgrade) -> None:
     """Keep later runs from adopting an old default as if the user had chosen it."""
     lake = upgrade.lake
     last = newest_run(lake)
-    if last is not None and read_property(lake, OLD_DEFAULTS) is None:
-        write_property(lake, OLD_DEFAULTS, json.dumps({BATCH: last[BATCH], **_OLD_DEFAULTS}))
+    if last is not None and lake.read_property(OLD_DEFAULTS) is None:
+        lake.write_property(OLD_DEFAULTS, json.dumps({BATCH: last[BATCH], **_OLD_DEFAULTS}))
 
 
 def finish_killed_batch(upgrade: Upgrade) -> None:

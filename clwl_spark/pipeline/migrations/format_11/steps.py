@@ -11,6 +11,7 @@ from clwl_spark.pipeline.migrations.format_11 import (
     hop_progress,
     hop_rows,
     hop_states,
+    ledger,
     messages,
     old_tables,
     rejects,
@@ -21,7 +22,7 @@ from clwl_spark.pipeline.migrations.format_11 import (
     validations,
 )
 from clwl_spark.pipeline.migrations.upgrade import Upgrade
-from clwl_spark.pipeline.views.frames import update_stored_views
+from clwl_spark.pipeline.views.stored import update_stored_views
 
 
 def refresh_derived(upgrade: Upgrade) -> None:
@@ -31,6 +32,7 @@ def refresh_derived(upgrade: Upgrade) -> None:
 
 
 STEPS: Final = (
+    ledger.copy_rows,
     old_tables.add_columns,
     table_parts.add_parts,
     # Routing must be able to continue, so that a killed batch can be finished before rows change.
@@ -60,6 +62,7 @@ STEPS: Final = (
     messages.outdate_misread_ones,
     faults.record_lost_hosts,
     faults.record_forwarded_puts,
+    ledger.drop_copied_tables,
     refresh_derived,
     old_tables.drop_views,
     old_tables.record_replaced_tables,

@@ -52,7 +52,6 @@ def outdate_ignored_events(upgrade: Upgrade) -> None:
     events = stored_events(lake)
     if not len(events.times):
         return
-    lake.create([EVENT_MARKS])  # Without this table, no timeline counts as out of date.
     if not was_routed_before_1_4(lake):
         return
     with_timeline = {step.root for step in lake.steps().values()}

@@ -10,4 +10,4 @@
 -- column reason: For a hole, what is missing
 -- column remedy: For a hole, what fills it
 SELECT p.kind, p.source, p.since, p.until, p.is_covered, p.doubt, p.reason, p.remedy
-FROM _clwl_coverage AS p
+FROM stored_coverage AS p
