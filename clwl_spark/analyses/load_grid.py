@@ -6,7 +6,7 @@ A whole host's load includes the messages that it forwards as a gateway.
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final, NamedTuple
 
@@ -14,7 +14,6 @@ from clwl_spark.analyses.assertions.model import (
     AnyDown,
     ChannelStopped,
     ClusterDown,
-    ComparisonOperator,
     Condition,
     DownClause,
     LoadFact,
@@ -28,6 +27,7 @@ from clwl_spark.analyses.load.scenarios import (
     Loads,
     Peak,
     QueueOn,
+    Risk,
     loads_during,
 )
 from clwl_spark.analyses.load.traffic import Expired, HourlyPuts
@@ -56,12 +56,18 @@ class Gauge(NamedTuple):
 
 
 class Cell(NamedTuple):
-    """A gauge's busiest hour during one failure. `usual` is its peak without a failure."""
+    """A gauge's busiest hour during one failure.
+
+    Attributes:
+        usual: its peak without a failure.
+        risk: set if the peak is within the limit, but bindings can take it over.
+    """
 
     gauge: Gauge
     peak: Peak
     usual: float
     limit: int | None
+    risk: Risk | None = None
 
     @property
     def headroom(self) -> int | None:
@@ -98,6 +104,7 @@ class Cell(NamedTuple):
             "limit": self.limit,
             "headroom": self.headroom,
             "is_estimate": bool(self.peak.estimates),
+            "at_worst": self.risk and self.risk.messages,
         }
 
 
@@ -110,6 +117,8 @@ class LoadGrid:
         usual: every gauge's peak without a failure.
         peaks: for each failure, the peaks that differ from `usual`.
         limits: the declared ones, by gauge.
+        risks: by failure and gauge, where bindings can exceed its lowest limit. None stands for no
+            failure, and for each failure that is not in `peaks` for that gauge.
         idle_limits: the texts of those for which no message counts, in any failure.
         expired: as in `HourlyPuts`.
     """
@@ -119,6 +128,7 @@ class LoadGrid:
     usual: Mapping[Gauge, Peak]
     peaks: Mapping[Outage, Mapping[Gauge, Peak]]
     limits: Mapping[Gauge, Sequence[LoadLimit]]
+    risks: Mapping[tuple[Outage | None, Gauge], Risk]
     idle_limits: Sequence[str] = ()
     expired: Expired | None = None
 
@@ -126,7 +136,10 @@ class LoadGrid:
         usual = self.usual[gauge]
         peak = self.peaks[failure].get(gauge, usual) if failure else usual
         limit = _limit_during(self.limits.get(gauge, ()), failure, self.factor)
-        return Cell(gauge, peak, usual.messages, limit)
+        is_changed = failure and gauge in self.peaks[failure]
+        risk = self.risks.get((failure if is_changed else None, gauge))
+        is_open = risk and limit is not None and round(peak.messages) <= limit < risk.messages
+        return Cell(gauge, peak, usual.messages, limit, risk if is_open else None)
 
     def cells(self, failure: Outage | None) -> list[Cell]:
         """Return the cells that a failure changes or overloads, the worst first; all for None."""
@@ -143,7 +156,8 @@ class LoadGrid:
             by_failure[failure] += [
                 cell
                 for cell in unchanged
-                if cell.is_overloaded and not usual[cell.gauge].is_overloaded
+                if (cell.is_overloaded and not usual[cell.gauge].is_overloaded)
+                or (cell.risk and not usual[cell.gauge].risk)
             ]
         return {failure: sorted(cells, key=_worst_first) for failure, cells in by_failure.items()}
 
@@ -176,6 +190,24 @@ class LoadGrid:
         return f"{subject} a limit{traffic}. With {worst}, {self.overloads(worst)[0].text}."
 
     @property
+    def risk_text(self) -> str:
+        """A sentence on the limit that bindings can exceed by the most; blank if there is none."""
+        risks = [
+            (cell.risk.messages - (cell.limit or 0), cell.risk, cell, failure)
+            for failure, cells in self._cells.items()
+            for cell in cells
+            if cell.risk
+        ]
+        if not risks:
+            return ""
+        _, risk, cell, failure = max(risks, key=lambda found: found[0])
+        when = f"with {failure}, " if failure else ""
+        return (
+            f"cannot rule out an overload: {when}{cell.gauge} can get {risk.messages:,} messages "
+            f"in an hour, with a limit of {cell.limit:,}. That is because {risk.reason}."
+        )
+
+    @property
     def estimate_notes(self) -> list[str]:
         """A sentence for each reason why some peaks are estimates, which names their gauges."""
         gauges: dict[Estimate, set[Gauge]] = defaultdict(set)
@@ -193,11 +225,12 @@ class LoadGrid:
     def notes(self) -> list[str]:
         """`estimate_notes`, and a sentence on the hours that are missing."""
         missing = [f"An earlier hour may have been busier: {self.expired}."] if self.expired else []
-        return [*self.estimate_notes, *missing]
+        risk = [f"clwl {self.risk_text}"] if self.risk_text else []
+        return [*self.estimate_notes, *risk, *missing]
 
 
 def _worst_first(cell: Cell) -> tuple[object, ...]:
-    return not cell.is_overloaded, -cell.utilization, -cell.rise, cell.gauge
+    return not cell.is_overloaded, not cell.risk, -cell.utilization, -cell.rise, cell.gauge
 
 
 def compute_grid(
@@ -210,21 +243,31 @@ def compute_grid(
     """Find each host's busiest hour during the failure of each component of some kinds."""
     failures = list_components(paths.network).outages(kinds)
     gauges = _Gauges(limits)
+    if not limits:
+        traffic = replace(traffic, handles=None)  # The stored counts are then enough.
     scenarios = loads_during(paths, traffic, [(), *((failure,) for failure in failures)], factor)
     _, healthy = next(scenarios)
     usual = gauges.peaks(healthy, healthy.messages)
+    usual_risks = gauges.risks(healthy, usual)
+    risks: dict[tuple[Outage | None, Gauge], Risk] = {
+        (None, gauge): risk for gauge, risk in usual_risks.items()
+    }
     peaks = {}
     for (failure,), loads in scenarios:
         altered = gauges.peaks(loads, loads.altered)
+        found = gauges.risks(loads, altered)
+        risks |= {(failure, gauge): risk for gauge, risk in found.items()}
         peaks[failure] = {
-            gauge: peak for gauge, peak in altered.items() if peak != usual.get(gauge, _IDLE)
+            gauge: peak
+            for gauge, peak in altered.items()
+            if peak != usual.get(gauge, _IDLE) or found.get(gauge) != usual_risks.get(gauge)
         }
     # A standby has a gauge only since a failure has sent it messages.
     usual = {gauge: usual.get(gauge, _IDLE) for gauge in sorted(gauges.keys)}
     used = {limit.text for of_gauge in gauges.limits.values() for limit in of_gauge}
     idle = [limit.text for limit in limits if limit.text not in used]
     snapshot_id = paths.network.snapshot_id
-    return LoadGrid(snapshot_id, factor, usual, peaks, gauges.limits, idle, traffic.expired)
+    return LoadGrid(snapshot_id, factor, usual, peaks, gauges.limits, risks, idle, traffic.expired)
 
 
 class _Gauges:
@@ -240,6 +283,15 @@ class _Gauges:
         """Return the peaks of the gauges that count some queues and channels."""
         gauges = set().union(*map(self._of, keys))
         return {gauge: loads.peak(self.keys[gauge]) for gauge in gauges}
+
+    def risks(self, loads: Loads, peaks: Mapping[Gauge, Peak]) -> dict[Gauge, Risk]:
+        """Return the worst cases of the gauges that bindings can take over one of their limits."""
+        risks = {
+            gauge: loads.risk(self.keys[gauge], min(limit.fact.most for limit in limits))
+            for gauge, peak in peaks.items()
+            if (limits := self.limits.get(gauge)) and Estimate.BINDING in peak.estimates
+        }
+        return {gauge: risk for gauge, risk in risks.items() if risk}
 
     def _of(self, key: Loaded) -> set[Gauge]:
         if key in self._gauges_of:
@@ -276,8 +328,7 @@ def _limit_during(limits: Sequence[LoadLimit], failure: Outage | None, factor: f
     for limit in limits:
         fit = _fit(limit.statement.conditions, failure)
         if fit is not None:
-            most = limit.fact.count - (limit.fact.comparison == ComparisonOperator.LESS)
-            ranked.append((fit, limit.statement.traffic_factor != factor, most))
+            ranked.append((fit, limit.statement.traffic_factor != factor, limit.fact.most))
     return min(ranked)[-1] if ranked else None
 
 

@@ -471,6 +471,8 @@ class SweepCase:
         """Whether all messages that arrive now would still arrive, within the hosts' limits."""
         if self.new_harm.messages or self.overloads:
             return Verdict.HARM
+        if any(cell.risk for cell in self.loads):
+            return Verdict.UNKNOWN
         return verdict_on_endings(self.unknowns.messages)
 
     def add(self, change: FlowChange, messages: float) -> None:
@@ -550,16 +552,20 @@ class SweepResult:
         if gap:
             text = f"cannot rule out single points of failure: {gap.detail}."
             return Assessment(Verdict.UNKNOWN, text)
-        if self.has_limits and not self.grid:
-            text = "cannot check the limits on the load without messages. Load some, or use --put."
-            return Assessment(Verdict.UNKNOWN, text)
-        expired = self.grid and self.grid.expired
-        if self.has_limits and expired and expired.is_asked_for:
-            text = f"cannot check the limits in the whole period: {expired}. Use a later --since."
-            return Assessment(Verdict.UNKNOWN, text)
+        if self.has_limits and self._doubt_about_limits:
+            return Assessment(Verdict.UNKNOWN, self._doubt_about_limits)
         fits = ", and no failure exceeds a limit" if self.grid and self.grid.limits else ""
         old = ", but some messages already do not arrive" if self.old_problems.messages else ""
         return Assessment(Verdict.OK, f"no single points of failure{fits}{old}.", self.assumption)
+
+    @property
+    def _doubt_about_limits(self) -> str:
+        if not self.grid:
+            return "cannot check the limits on the load without messages. Load some, or use --put."
+        expired = self.grid.expired
+        if expired and expired.is_asked_for:
+            return f"cannot check the limits in the whole period: {expired}. Use a later --since."
+        return self.grid.risk_text
 
     def _first_unknown_ending(self) -> Ending | None:
         """Return an ending that is unknown, before any failure or during one; None if none is."""

@@ -140,7 +140,7 @@ def run(context: Context, options: ReviewOptions) -> Review:
     # The change is to today's definitions, whichever period supplies the messages.
     period = context.during(options.span_in(context.zone))
     assertions = read_assertions(options.assertions)
-    check = partial(check_assertions, assertions, lake=period.lake, puts=put_volumes(options.puts))
+    check = partial(check_assertions, assertions, context=period, puts=put_volumes(options.puts))
     criteria = Criteria(
         context.rule_set(),
         count_traffic(period, options.traffic),

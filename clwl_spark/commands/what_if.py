@@ -207,7 +207,7 @@ def _assertion_check(
     from clwl_spark.analyses.intent_checks.proposed import check_assertions
 
     assertions = read_assertions(options.assertions)
-    return partial(check_assertions, assertions, lake=context.lake, puts=options.put_volumes())
+    return partial(check_assertions, assertions, context=context, puts=options.put_volumes())
 
 
 def _exit_code(_options: WhatIfOptions, result: WhatIf | SweepResult) -> int:
@@ -286,7 +286,7 @@ def _sweep_inputs(
     given = load_assertions(options.assertions) if options.assertions else ()
     network = open_network(context.lake, context.snapshot(options.snapshot, options.at))
     paths = Paths(network, context.rule_set())
-    traffic = hourly_puts(context.lake, paths, options.put_volumes())
+    traffic = hourly_puts(context.lake, paths, options.put_volumes(), context.settings.null_open_id)
     return paths, traffic, kinds, declared_limits(context.source, given)
 
 

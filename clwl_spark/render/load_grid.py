@@ -33,6 +33,7 @@ _NAMED_OVERLOADS: Final = 2
 _CELL_HEIGHT: Final = 30
 _LEAST_CELL_WIDTH: Final = 60
 _LEAST_WIDTH: Final = 620
+_RISK_KEY_WIDTH: Final = 150
 _LINE: Final = 15
 _SLANT: Final = 40
 _TIGHT: Final = 0.8
@@ -41,12 +42,13 @@ _TIGHT: Final = 0.8
 _RED: Final = "#dc3545"
 _FILLS: Final = {
     "over the limit": ("#c62434", 1.0),
+    "bindings can exceed it": ("#9b59d0", 0.5),
     f"above {_TIGHT:.0%} of it": ("#e8930c", 0.55),
     "within it": ("#45a578", 0.3),
     "rises, no limit": ("#3f86d6", 0.35),
     "no rise": ("#8d99ab", 0.1),
 }
-_OVER, _NEAR, _WITHIN, _RISES, _CALM = _FILLS
+_OVER, _AT_RISK, _NEAR, _WITHIN, _RISES, _CALM = _FILLS
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +73,7 @@ def report_grid(context: Context, *, is_asked_for: bool) -> GridChart:
     if not is_asked_for and not any(limit.statement.conditions for limit in limits):
         return GridChart(None, context.zone)
     paths = Paths(open_network(context.lake, context.snapshot()), context.rule_set())
-    traffic = hourly_puts(context.lake, paths)
+    traffic = hourly_puts(context.lake, paths, (), context.settings.null_open_id)
     grid = compute_grid(paths, traffic, [OutageKind.QMGR], limits) if traffic else None
     return GridChart(grid, context.zone)
 
@@ -117,6 +119,8 @@ def _kind_of(cell: Cell) -> str:
         return _RISES if cell.rise > 0 else _CALM
     if cell.is_overloaded:
         return _OVER
+    if cell.risk:
+        return _AT_RISK
     return _NEAR if cell.utilization > _TIGHT else _WITHIN
 
 
@@ -128,6 +132,8 @@ def _margin_text(cell: Cell) -> str:
     """Return the headroom under a cell's limit, or without one the rise of its peak."""
     if cell.headroom is None:
         return f"+{format_amount(cell.rise)}" if cell.rise > 0 else ""
+    if cell.risk:
+        return f"up to {cell.risk.messages:,}"
     return f"{abs(cell.headroom):,} {'over' if cell.is_overloaded else 'left'}"
 
 
@@ -176,17 +182,22 @@ class _Drawing:
         self.heading_height = longest * sin(radians(_SLANT)) if self.is_slanted else 0
         overhang = longest * cos(radians(_SLANT)) if self.is_slanted else 0
         words = max(map(measure, self.overloads.values())) * 1.1 + 16
-        self.width = max(self.right + max(overhang, words), _LEAST_WIDTH)
+        least = _LEAST_WIDTH + (_RISK_KEY_WIDTH if grid.risk_text else 0)
+        self.width = max(self.right + max(overhang, words), least)
         self.top = 0.0
 
     def draw(self) -> Element:
         grid = self.grid
         traffic = f", with {grid.factor:g} times the traffic" if grid.factor != 1 else ""
         title = f"Messages in each host's peak hour, under each single failure{traffic}"
-        verdict = grid.overload_text or (
-            "no failure exceeds a limit."
-            if grid.limits
-            else "no limit is declared for these hosts."
+        verdict = (
+            grid.overload_text
+            or grid.risk_text
+            or (
+                "no failure exceeds a limit."
+                if grid.limits
+                else "no limit is declared for these hosts."
+            )
         )
         verdict = verdict[0].upper() + verdict[1:]
         self.top = _LINE
@@ -248,7 +259,7 @@ class _Drawing:
     def _cell(self, failure: Outage | None, column: int, cell: Cell) -> Element:
         is_down = failure == Outage(OutageKind.QMGR, cell.gauge.host)
         # The cells that a failure leaves as they are step back, so that its effect stands out.
-        is_quiet = failure is not None and cell.rise <= 0 and not cell.is_overloaded
+        is_quiet = failure is not None and cell.rise <= 0 and not (cell.is_overloaded or cell.risk)
         kind = _CALM if is_quiet else _kind_of(cell)
         colour, opacity = _FILLS[kind]
         box = element(
@@ -285,7 +296,8 @@ class _Drawing:
     def _key(self) -> Iterator[Element]:
         self.top += _LINE + 6
         left = 0.0
-        for kind in _FILLS if self.grid.limits else (_RISES, _CALM):
+        kinds = [kind for kind in _FILLS if kind != _AT_RISK or self.grid.risk_text]
+        for kind in kinds if self.grid.limits else (_RISES, _CALM):
             colour, opacity = _FILLS[kind]
             yield element(
                 "rect",

@@ -255,7 +255,7 @@ def share_sent_to(paths: Paths, start: Put, target: ShareTarget, *, waits: bool)
         if not step:
             return
         for transfer in step.transfers:
-            if _is_sent_to(step, transfer, target):
+            if is_sent_to(step, transfer, target):
                 yield reached, transfer.share
             elif transfer.to and not (waits and transfer.wait):
                 yield transfer.to, transfer.share
@@ -265,7 +265,7 @@ def share_sent_to(paths: Paths, start: Put, target: ShareTarget, *, waits: bool)
     return min(visits.get(reached, 0.0), 1.0)
 
 
-def _is_sent_to(step: Step, transfer: Transfer, target: ShareTarget) -> bool:
+def is_sent_to(step: Step, transfer: Transfer, target: ShareTarget) -> bool:
     """Return whether a route out of a hop goes to the queue manager and channel of a target.
 
     A part of the target that is None matches anything. A route that crosses no channel counts as

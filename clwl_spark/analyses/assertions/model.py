@@ -146,6 +146,11 @@ class LoadFact(FrozenModel):
     comparison: ComparisonOperator
     count: Annotated[int, Field(ge=0)]
 
+    @property
+    def most(self) -> int:
+        """The most messages that are within the limit."""
+        return self.count - (self.comparison == ComparisonOperator.LESS)
+
     def covers_queue(self, queue: str, host: str) -> bool:
         return not self.channel and matches(self.queue, queue) and matches(self.host, host)
 

@@ -3,14 +3,15 @@
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from clwl_spark.analyses.assertions.answering import share_sent_to
+from clwl_spark.analyses.assertions.answering import is_sent_to, share_sent_to
 from clwl_spark.analyses.intent_checks.targets import Target
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.mq.vocabulary import Disposition, PlanKind, QueueType, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import Hop, Put
+from clwl_spark.paths.model import Branch, Hop, Put
 from clwl_spark.paths.readers import ReaderState, readers_at
+from clwl_spark.paths.steps import Step
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 
@@ -51,6 +52,24 @@ def portion_of(paths: Paths, put: Put, target: Target, ignored: frozenset[str]) 
     )
     reached = share_sent_to(paths, put, (target.host, target.channel), waits=False)
     return Portion(min(reached, total), total)
+
+
+def reach_by_route(paths: Paths, step: Step, target: Target) -> list[tuple[Branch, float]]:
+    """Return each route of a hop, with the fraction of its messages that reaches a target."""
+    reached = {id(branch): 0.0 for branch in step.hop.branches}
+    for transfer in step.transfers:
+        branch, ending = transfer.branch, transfer.ending
+        if branch is None or not branch.share:
+            continue
+        if not target.is_final and is_sent_to(step, transfer, (target.host, target.channel)):
+            part = 1.0
+        elif transfer.to:
+            part = portion_of(paths, transfer.to, target, frozenset()).reached
+        else:
+            has_arrived = target.is_final and ending and ending.has_arrived
+            part = float(bool(has_arrived and ending and (ending.queue, ending.qmgr) == target[:2]))
+        reached[id(branch)] = reached.get(id(branch), 0.0) + part * transfer.share / branch.share
+    return [(branch, reached[id(branch)]) for branch in step.hop.branches]
 
 
 def bypassed_hosts(paths: Paths, put: Put, standby: Target, standbys: Standbys) -> list[str]:

@@ -22,7 +22,7 @@ from clwl_spark.analyses.assertions.model import (
 from clwl_spark.analyses.assertions.results import AssertionResult, AssertionVerdict
 from clwl_spark.analyses.intent import declared_standbys, read_assertions
 from clwl_spark.analyses.intent_checks.hourly import BadHour, HourlyCheck, is_hourly
-from clwl_spark.analyses.intent_checks.proposed import check_assertions, hour_text
+from clwl_spark.analyses.intent_checks.proposed import check_assertions, expiry_gap, hour_text
 from clwl_spark.analyses.intent_checks.targets import NotEvaluatedError, Targets
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.checks.gates.results import KEPT_ROWS, GateFinding, GateResult, Severity
@@ -77,7 +77,7 @@ class AssertionGates:
             return _as_gates({each: [_not_evaluated(why)] for each in assertions}, started)
         context = self._context
         paths = Paths(open_network(context.source, snapshot_id), context.routed_rule_set())
-        report = check_assertions(assertions, paths, context.lake, self._puts)
+        report = check_assertions(assertions, paths, context, self._puts)
         rows = {result.assertion: _rows_of(result) for result in report.results}
         return _as_gates(rows, started)
 
@@ -100,9 +100,7 @@ class AssertionGates:
 
         hourly = [each for each in assertions if is_hourly(each.statement)]
         assumed = [each for each in assertions if each not in hourly]
-        report = check_assertions(
-            assumed, paths, context.lake, standbys=self.standbys, may_be_idle=True
-        )
+        report = check_assertions(assumed, paths, context, standbys=self.standbys, may_be_idle=True)
         rows = {result.assertion: _rows_of(result) for result in report.results}
 
         facts = [assertion.statement.fact for assertion in hourly]
@@ -111,10 +109,12 @@ class AssertionGates:
             paths.network.snapshot, SnapshotAnswers(paths.network, rule_set).network()
         )
         causes = _Causes(context)
+        gap = expiry_gap(context.lake) if hourly else ""
         for assertion in hourly:
             try:
                 bad_hours = check.bad_hours(assertion.statement, targets)
                 rows[assertion] = [*causes.rows_of([*filter(self._is_judged, bad_hours)])]
+                rows[assertion] += [_not_evaluated(gap)] if gap else []
             except NotEvaluatedError as error:
                 rows[assertion] = [_not_evaluated(str(error))]
         return _as_gates({assertion: rows[assertion] for assertion in assertions}, started)

@@ -5,7 +5,7 @@ the hours that look wrong, so a healthy period costs a few queries.
 """
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -31,14 +31,15 @@ from clwl_spark.analyses.assertions.model import (
     Statement,
     matches,
 )
-from clwl_spark.analyses.intent_checks.flows import bypassed_hosts, portion_of
+from clwl_spark.analyses.intent_checks.flows import bypassed_hosts, portion_of, reach_by_route
 from clwl_spark.analyses.intent_checks.proposed import load_name, loaded_groups, local_puts_text
 from clwl_spark.analyses.intent_checks.targets import NotEvaluatedError, Target, Targets
 from clwl_spark.analyses.load.scenarios import loads_during
 from clwl_spark.analyses.load.traffic import HourlyPuts, hourly_puts
+from clwl_spark.analyses.route_counts import visited_steps
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import first_names
-from clwl_spark.mq.vocabulary import Bind
+from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, Bind
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import open_network
@@ -51,12 +52,15 @@ from clwl_spark.spark.frames import to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.sizing import sized_for_counts
 from clwl_spark.store.zone import lake_zone
+from clwl_spark.tables import columns as c
 from clwl_spark.tables.days import round_down_sql
 from clwl_spark.tables.timestamps import HOUR, from_epoch_micros
 
-_DEVIATIONS: Final = 5
-"""Other queues' puts take turns on the same channels, which scatters a share like a coin's throws.
-Chance exceeds this many standard deviations in about one hour of two million."""
+_DEVIATIONS: Final = 4
+"""Each turn that another put takes on the same channels rounds a rotation again, up or down. These
+roundings add up to more than this many standard deviations in one hour of 15,000."""
+_FEW_MESSAGES: Final = 10
+"""Handles and groups of up to this size are rounded whole. A larger one is a cause of skew."""
 _NEGLIGIBLE: Final = 1e-6
 
 
@@ -87,11 +91,16 @@ class BadHour(NamedTuple):
 
 @dataclass(slots=True)
 class _Path:
-    """What the hops of one stored path have in common with an assertion's names."""
+    """What the hops of one stored path have in common with an assertion's names.
+
+    Attributes:
+        sends: the queue manager and channel to which each hop leads.
+        turns: the sender, destination and channel of each hop that is not bound.
+    """
 
     names: set[str] = field(default_factory=set)
     sends: set[tuple[str, str | None]] = field(default_factory=set)
-    choosers: set[str] = field(default_factory=set)
+    turns: set[tuple[str, str, str]] = field(default_factory=set)
     is_bound: bool = False
 
 
@@ -116,6 +125,22 @@ class _Group(NamedTuple):
             target.host in (None, dest) and target.channel in (None, channel)
             for dest, channel in self.path.sends
         )
+
+
+class _Route(NamedTuple):
+    """A sender, destination and channel, its share, and the part of that which reaches a target."""
+
+    key: tuple[str, str, str]
+    share: float
+    reach: float
+
+
+class _Rotation(NamedTuple):
+    """The routes among which one queue manager takes turns. A new snapshot can interrupt that."""
+
+    routes: tuple[_Route, ...]
+    snapshot_id: str
+    is_weighted: bool
 
 
 def is_hourly(statement: Statement) -> bool:
@@ -289,7 +314,7 @@ class HourlyCheck:
     def _skew(
         self, groups: Sequence[_Group], target: Target, required: Requirement
     ) -> BadHour | None:
-        """Return an hour's share as bad, unless it is right but for rounding or chance."""
+        """Return an hour's share as bad, unless it is right but for rounding."""
 
         def holds(messages: float) -> bool:
             return is_met(Measurement(messages / total, ""), required)
@@ -304,14 +329,14 @@ class HourlyCheck:
         shares = [(group, self._expected_share(group, target)) for group in groups]
         expected = sum(group.messages * share for group, share in shares)
         is_by_design = not holds(expected)
-        if not is_by_design and not _leaves_rotation(shares, target):
+        if not is_by_design and not self._leaves_rotation(shares, target):
             return None
         found = f"{reached / total:.1%} ({reached:,.0f} of {total:,.0f} messages)"
         is_high = reached / total > required.target
         reason = ""
         free = [(group, share) for group, share in shares if not group.path.is_bound]
-        if not is_by_design and not _leaves_rotation(free, target):
-            bound = total - sum(group.messages for group, _ in free)
+        bound = total - sum(group.messages for group, _ in free)
+        if bound and not is_by_design and not self._leaves_rotation(free, target):
             reason = (
                 f"{bound:,.0f} of them followed a handle or group that is bound to one host, as "
                 "with DEFBIND(OPEN)."
@@ -328,6 +353,58 @@ class HourlyCheck:
             is_by_design,
             reason,
         )
+
+    def _leaves_rotation(self, shares: Sequence[tuple[_Group, float]], target: Target) -> bool:
+        """Return whether an hour's messages miss their expected shares by more than rounding."""
+        groups = [group for group, _ in shares]
+        deviation = sum(group.messages * (group.reaches(target) - share) for group, share in shares)
+        messages = sum(group.messages for group in groups)
+        opens = sum(group.messages for group in groups if not group.path.is_bound)
+        is_rounded_whole = opens < messages <= opens * _FEW_MESSAGES
+        size = messages / opens if is_rounded_whole else 1.0
+
+        own_turns: Counter[tuple[str, str, str]] = Counter()
+        for group in groups:
+            own_turns.update(dict.fromkeys(group.path.turns, group.messages))
+        rounding = variance = 0.0
+        # Each queue manager has its own rotation, and all of them can be off the same way.
+        for rotation, passing in self._rotations(groups, target).items():
+            expected = sum(route.share * route.reach for route in rotation.routes)
+            gaps = [route.reach - expected for route in rotation.routes]
+            # An hour can begin and end anywhere in a rotation. With equal weights and single
+            # messages, it is whole rotations and one part of another.
+            parts = 2 if rotation.is_weighted or is_rounded_whole else 1
+            farthest = passing * max(gaps if deviation > 0 else [-gap for gap in gaps]) / size
+            rounding += min(parts * sum(map(abs, gaps)) / 2, farthest)
+
+            keys = {route.key for route in rotation.routes}
+            turns = sum(self._turns[groups[0].hour, key] for key in keys)
+            others = 1 - sum(own_turns[key] for key in keys) / turns if turns else 0
+            spread = sum(route.share * (route.reach - expected) ** 2 for route in rotation.routes)
+            variance += passing * opens / messages * spread * max(others, 0)
+        return abs(deviation) > size * (rounding + _DEVIATIONS * sqrt(variance)) + _NEGLIGIBLE
+
+    def _rotations(self, groups: Iterable[_Group], target: Target) -> dict[_Rotation, float]:
+        """Return the rotations that some messages pass, with the expected number at each."""
+        passing: dict[_Rotation, float] = defaultdict(float)
+        for group in groups:
+            paths = self._paths_of(group.snapshot_id)
+            for step, visits in visited_steps(paths.flow(group.put)):
+                qmgr = step.hop.place.qmgr
+                rows = [
+                    (branch.route, branch.share, reach)
+                    for branch, reach in reach_by_route(paths, step, target)
+                    if branch.route
+                ]
+                if len(rows) > 1:
+                    routes = tuple(
+                        _Route((qmgr, row[c.DEST_QMGR], row[c.CHANNEL]), share, reach)
+                        for row, share, reach in rows
+                    )
+                    is_weighted = any(row[c.CLWLWGHT] != DEFAULT_WEIGHT for row, _, _ in rows)
+                    rotation = _Rotation(routes, group.snapshot_id, is_weighted)
+                    passing[rotation] += group.messages * visits
+        return passing
 
     def _expected_share(self, group: _Group, target: Target) -> float:
         """Return the share that the snapshot of some messages gives their put in the long run."""
@@ -368,8 +445,8 @@ class HourlyCheck:
             path.names |= {hop["object_name"], hop["dest_object"]}
             path.sends.add((hop["dest_qmgr"], hop["channel"]))
             path.is_bound |= bool(hop["bound"])
-            if hop["dest_qmgr"] != hop["at_qmgr"]:
-                path.choosers.add(hop["at_qmgr"])
+            if hop["channel"] and not hop["bound"]:
+                path.turns.add((hop["at_qmgr"], hop["dest_qmgr"], hop["channel"]))
 
         groups: dict[str, dict[datetime, list[_Group]]] = defaultdict(lambda: defaultdict(list))
         for end in ends:
@@ -377,6 +454,22 @@ class HourlyCheck:
             for name in group.path.names if group.messages > 0 else ():
                 groups[name][group.hour].append(group)
         return groups
+
+    @cached_property
+    def _turns(self) -> Counter[tuple[datetime, tuple[str, str, str]]]:
+        """The choices for all queues, by hour, and by sender, destination and channel."""
+        hour = F.expr(round_down_sql("first_put", HOUR, lake_zone(self._lake))).alias("hour")
+
+        def select(hop_traffic: DataFrame) -> list[DataFrame]:
+            chosen = hop_traffic.where("channel IS NOT NULL AND NOT coalesce(bound, false)")
+            groups = chosen.groupBy(hour, "at_qmgr", "dest_qmgr", "channel")
+            return [groups.agg(F.sum("messages").alias("messages"))]
+
+        turns: Counter[tuple[datetime, tuple[str, str, str]]] = Counter()
+        for row in self._read(["hop_traffic"], select)[0]:
+            key = (row["at_qmgr"], row["dest_qmgr"], row["channel"])
+            turns[from_epoch_micros(row["hour"]), key] = row["messages"]
+        return turns
 
     @cached_property
     def _host_loads(self) -> list[Row]:
@@ -425,19 +518,6 @@ def _group_of(end: Row, path: _Path) -> _Group:
     host, queue = (end["final_qmgr"], end["final_queue"]) if end["has_arrived"] else (None, None)
     hour = from_epoch_micros(end["hour"])
     return _Group(hour, end["snapshot_id"], put, path, host, queue, end["messages"])
-
-
-def _leaves_rotation(shares: Sequence[tuple[_Group, float]], target: Target) -> bool:
-    """Return whether some messages differ from their expected shares by more than chance."""
-    deviation = sum(group.messages * (group.reaches(target) - share) for group, share in shares)
-    variance = sum(group.messages * share * max(1 - share, 0) for group, share in shares)
-
-    # Each queue manager has its own rotation, and all of them can be off by a turn the same way.
-    choosers = {chooser for group, _ in shares for chooser in group.path.choosers}
-    routes = {send for group, _ in shares for send in group.path.sends}
-    greatest = max((share for _, share in shares), default=0.0)
-    rounding = len(choosers) * (1 + len(routes) * greatest)
-    return abs(deviation) > max(rounding, _DEVIATIONS * sqrt(variance))
 
 
 def _matches_any(column: str, patterns: Iterable[str]) -> Column:

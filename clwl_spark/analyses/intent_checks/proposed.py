@@ -3,14 +3,17 @@
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property
 from zoneinfo import ZoneInfo
 
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers, outage_case
 from clwl_spark.analyses.assertions.evaluate import (
+    SHARE_TOLERANCE,
     CaseOutcome,
     Measurement,
+    Requirement,
     case_outcome,
     evaluate_assertions,
     expand_cases,
@@ -36,26 +39,33 @@ from clwl_spark.analyses.assertions.results import (
     AssertionVerdict,
 )
 from clwl_spark.analyses.intent import declared_standbys
-from clwl_spark.analyses.intent_checks.flows import bypassed_hosts, is_for_queue, portion_of
+from clwl_spark.analyses.intent_checks.flows import (
+    bypassed_hosts,
+    is_for_queue,
+    portion_of,
+    reach_by_route,
+)
 from clwl_spark.analyses.intent_checks.targets import NotEvaluatedError, Target, Targets
+from clwl_spark.analyses.load.handles import Handles, channel_reason
 from clwl_spark.analyses.load.scenarios import (
     ChannelFrom,
     Intake,
     Loaded,
     Loads,
-    Peak,
     QueueOn,
     loads_during,
 )
-from clwl_spark.analyses.load.traffic import HourlyPuts, hourly_puts
+from clwl_spark.analyses.load.traffic import HourlyPuts, expired_part, hourly_puts
+from clwl_spark.analyses.route_counts import visited_steps
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.checks.binding_notes import keeps_its_choice
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import first_names
-from clwl_spark.mq.vocabulary import Disposition, reason_text
+from clwl_spark.mq.vocabulary import Disposition, Via, reason_text
 from clwl_spark.paths.changes.outages import down_qmgrs, paths_during
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
+from clwl_spark.pipeline.context import Context
 from clwl_spark.snapshots.views import UnknownQueueManagerError
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.zone import lake_zone
@@ -63,12 +73,14 @@ from clwl_spark.tables import columns as c
 
 _Mix = Mapping[Put, float]
 """Puts whose messages are added up, with the number of messages of each."""
+_Measured = tuple[CaseClauses, Sequence[Measurement]]
+"""A case's expected value, and then the extremes that bindings allow."""
 
 
 def check_assertions(
     assertions: Sequence[Assertion],
     paths: Paths,
-    lake: Lake,
+    context: Context,
     puts: Sequence[PutVolume] = (),
     *,
     standbys: Standbys | None = None,
@@ -77,7 +89,7 @@ def check_assertions(
     """Check assertions of every kind, in order.
 
     Args:
-        lake: its period supplies the traffic, unless there are `puts`.
+        context: its period supplies the traffic, unless there are `puts`.
         standbys: all that are declared, if `assertions` are only some of the user's.
         may_be_idle: a period without messages has the load 0, instead of an unknown one.
     """
@@ -91,16 +103,26 @@ def check_assertions(
 
     def read_traffic() -> HourlyPuts | None:
         idle = HourlyPuts([], {}) if may_be_idle else None
-        return hourly_puts(lake, paths, puts) or idle
+        return hourly_puts(context.lake, paths, puts, context.settings.null_open_id) or idle
 
     of_traffic = [assertion for assertion in assertions if assertion not in results]
     if of_traffic:
         targets = Targets(paths.network.snapshot, answers.network())
         standbys = standbys or declared_standbys(None, assertions)
-        check = _TrafficCheck(paths, targets, standbys, read_traffic, lake_zone(lake))
-        results |= {assertion: check.result_of(assertion) for assertion in of_traffic}
+        check = _TrafficCheck(paths, targets, standbys, read_traffic, lake_zone(context.lake))
+        gap = "" if puts else expiry_gap(context.lake)
+        for assertion in of_traffic:
+            results[assertion] = check.result_of(assertion)
+            if gap and results[assertion].verdict != AssertionVerdict.FAILED:
+                results[assertion] = AssertionResult(assertion, AssertionVerdict.ERROR, error=gap)
     in_order = tuple(results[assertion] for assertion in assertions)
     return AssertionReport(in_order, datetime.now(UTC), round(time.monotonic() - started, 3))
+
+
+def expiry_gap(lake: Lake) -> str:
+    """Explain why the stored messages cannot clear the user's period; blank if they can."""
+    expired = expired_part(lake) if lake.span.since or lake.span.until else None
+    return f"{expired}. Choose a later period" if expired and expired.is_asked_for else ""
 
 
 def hour_text(hour: datetime, zone: ZoneInfo) -> str:
@@ -136,6 +158,11 @@ class _TrafficCheck:
                 raise NotEvaluatedError(f"{failure} with {reason_text(reason)}")
         return traffic
 
+    @cached_property
+    def _handles_of_period(self) -> Handles | None:
+        handles = self._traffic.handles if self._traffic else None
+        return handles and replace(handles, hours=[None])
+
     def result_of(self, assertion: Assertion) -> AssertionResult:
         statement = assertion.statement
         cases, problems = expand_cases(statement, self._targets.names)
@@ -150,8 +177,8 @@ class _TrafficCheck:
                 measured = self._shares(fact, cases)
             requirement = required_value(statement)
             outcomes: dict[CaseClauses, list[CaseOutcome]] = defaultdict(list)
-            for case, measurement in measured:
-                outcomes[case].append(case_outcome(measurement, requirement, case_text(case)))
+            for case, values in measured:
+                outcomes[case].append(_outcome(values, requirement, case_text(case)))
         except (NotEvaluatedError, UnknownQueueManagerError) as error:
             return AssertionResult(assertion, AssertionVerdict.ERROR, error=str(error))
         if not outcomes:
@@ -165,7 +192,7 @@ class _TrafficCheck:
 
     def _shares(
         self, fact: ShareFact | StandbyFact, cases: Sequence[CaseClauses]
-    ) -> Iterator[tuple[CaseClauses, Measurement]]:
+    ) -> Iterator[_Measured]:
         """Measure each target's share in each case, or whether a standby is left alone."""
         if isinstance(fact, ShareFact):
             targets = self._targets.of_share(fact)
@@ -185,10 +212,10 @@ class _TrafficCheck:
                     if not sent:
                         continue
                     if isinstance(fact, ShareFact):
-                        for share in _possible_shares(during[outage], sent, target):
-                            yield case, share
+                        handles = self._handles_of_period
+                        yield case, [*_possible_shares(during[outage], sent, target, handles)]
                     else:
-                        yield case, _is_idle(during[outage], sent, target, self._standbys)
+                        yield case, [_is_idle(during[outage], sent, target, self._standbys)]
 
     def _mixes_for(self, queue: str, fact: ShareFact | StandbyFact) -> list[_Mix]:
         """Return a queue's traffic as one mix. Without any, each possible sender is its own."""
@@ -217,7 +244,7 @@ class _TrafficCheck:
 
     def _loads(
         self, statement: Statement, fact: LoadFact, cases: Sequence[CaseClauses]
-    ) -> Iterator[tuple[CaseClauses, Measurement]]:
+    ) -> Iterator[_Measured]:
         """Measure the busiest hour of each matching host or channel in each case."""
         self._targets.check_load(fact)
         traffic = self._traffic
@@ -230,23 +257,42 @@ class _TrafficCheck:
             # Each failure may silence the sender or the host, so the load without one counts too.
             cases = list(dict.fromkeys([(), *cases]))
         if not traffic.messages:
-            yield (), Measurement(0.0, "there are no messages")
+            yield (), [Measurement(0.0, "there are no messages")]
             return
         factor = statement.traffic_factor
         during = loads_during(self._paths, traffic, [outage_case(case) for case in cases], factor)
         for case, (_, loads) in zip(cases, during, strict=True):
-            yield case, Measurement(0.0, "it gets no messages")
+            yield case, [Measurement(0.0, "it gets no messages")]
             for name, keys in loaded_groups(fact, loads).items():
-                yield case, self._measured(name, loads.peak(keys))
+                yield case, [*self._possible_loads(fact, name, loads, keys)]
 
-    def _measured(self, name: str, peak: Peak) -> Measurement:
+    def _possible_loads(
+        self, fact: LoadFact, name: str, loads: Loads, keys: Sequence[Loaded]
+    ) -> Iterator[Measurement]:
+        peak = loads.peak(keys)
         messages = round(peak.messages)  # As in the sweep's grid.
         when = f"in the hour from {hour_text(peak.hour, self._zone)}" if peak.hour else "per hour"
         estimates = "; ".join(sorted(peak.estimates))
         caveat = f" (an estimate: {estimates})" if estimates else ""
         if self._traffic and self._traffic.expired:
             caveat += f" ({self._traffic.expired})"
-        return Measurement(messages, f"{name} gets {messages:,} messages {when}{caveat}")
+        yield Measurement(messages, f"{name} gets {messages:,} messages {when}{caveat}")
+        if risk := loads.risk(keys, fact.most):
+            text = f"{name} can get {risk.messages:,} messages in an hour: {risk.reason}"
+            yield Measurement(risk.messages, text)
+
+
+def _outcome(values: Sequence[Measurement], required: Requirement, case: str) -> CaseOutcome:
+    """Return the outcome of an expected value, or of an extreme if only that fails."""
+    expected, *extremes = (case_outcome(value, required, case) for value in values)
+    failing = [outcome for outcome in extremes if not outcome.holds]
+    if not failing:
+        return expected
+    worst = max(failing, key=lambda outcome: outcome.violation)
+    if expected.holds:
+        return worst
+    # A review must see a change that makes it worse, even if the extreme stays as it was.
+    return expected._replace(violation=expected.violation + worst.violation)
 
 
 def load_name(fact: LoadFact, host: str, channel: str = "") -> str:
@@ -278,8 +324,10 @@ def local_puts_text(standby: Target) -> str:
     )
 
 
-def _possible_shares(paths: Paths, mix: _Mix, target: Target) -> Iterator[Measurement]:
-    """Yield a target's expected share, and the nearest ones that a channel's binding allows."""
+def _possible_shares(
+    paths: Paths, mix: _Mix, target: Target, handles: Handles | None
+) -> Iterator[Measurement]:
+    """Yield a target's expected share, and the highest and the lowest that bindings allow."""
     reached = total = 0.0
     for put, messages in mix.items():
         portion = portion_of(paths, put, target, frozenset())
@@ -293,25 +341,40 @@ def _possible_shares(paths: Paths, mix: _Mix, target: Target) -> Iterator[Measur
     name = f"the share of {target.text}"
     yield Measurement(share, f"{name} is {precise_percent(share)} (from {senders})")
 
-    # The target gets either all of a channel's messages or none. Other channels may even that out.
-    for (sender, gateway), messages in _bound_by_channels(paths, mix, target).items():
-        why = f"{gateway} binds all messages from {sender} to one host, because of DEFBIND(OPEN)"
-        part = min(messages / total, 1.0)
-        for bound in {max(share, part), min(share, 1 - part)} - {share}:
-            yield Measurement(bound, f"{name} can be {precise_percent(bound)}: {why}")
+    shifts = list(_shifts(paths, mix, target, handles))
+    if shifts:
+        ups, downs, reasons = zip(*shifts, strict=True)
+        for sign, moved in ((1, ups), (-1, downs)):
+            extreme = min(max(share + sign * sum(moved) / total, 0.0), 1.0)
+            why = reasons[moved.index(max(moved))]
+            yield Measurement(extreme, f"{name} can be {precise_percent(extreme)}: {why}")
 
 
-def _bound_by_channels(paths: Paths, mix: _Mix, target: Target) -> dict[tuple[str, str], float]:
-    """Count the messages whose binding on a gateway may choose a target, by sender and gateway."""
-    bound: dict[tuple[str, str], float] = defaultdict(float)
+def _shifts(
+    paths: Paths, mix: _Mix, target: Target, handles: Handles | None
+) -> Iterator[tuple[float, float, str]]:
+    """Yield the messages that each binding can add to a target and take from it, and why."""
     for put, messages in mix.items():
         flow = paths.flow(put)
-        for step, visits in zip(flow.steps[1:], flow.visits[1:], strict=True):
-            if keeps_its_choice(step.hop, is_by_channel=True):
-                portion = portion_of(paths, step.hop.place, target, frozenset())
-                if 0 < portion.reached < portion.total:
-                    bound[put.qmgr, step.hop.place.qmgr] += messages * visits * portion.total
-    return bound
+        for position, (step, visits) in enumerate(visited_steps(flow)):
+            is_by_channel = position > 0 or put.via == Via.CLUSTER
+            if not keeps_its_choice(step.hop, is_by_channel=is_by_channel):
+                continue
+            routes = reach_by_route(paths, step, target)
+            parts = [part for _, part in routes]
+            movable = span = max(parts) - min(parts)
+            if span <= SHARE_TOLERANCE:
+                continue
+            if is_by_channel:
+                why = channel_reason(step.hop.place.qmgr)
+            elif handles and put in handles.puts:
+                movable *= handles.movable(step.hop)[0]
+                why = handles.reason(step.hop)
+            else:
+                continue  # Without traffic, a share is that of the opens.
+            expected = sum(branch.share * part for branch, part in routes)
+            up, down = (min(movable, gap) for gap in (max(parts) - expected, expected - min(parts)))
+            yield messages * visits * up, messages * visits * down, why
 
 
 def _is_idle(paths: Paths, mix: _Mix, standby: Target, standbys: Standbys) -> Measurement:

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.analyses.load.traffic import ByHour
+from clwl_spark.analyses.load.handles import ByHour
 from clwl_spark.analyses.shares.expected import as_routes
 from clwl_spark.analyses.shares.mix import RequestStream, Simulation
 from clwl_spark.mq.algorithm.shares import ChannelKey, Route

@@ -7,10 +7,10 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 import numpy as np
-from numpy.typing import NDArray
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.analyses.load.handles import ByHour, Handles
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.analyses.weighted_puts import weighted_from_counts, weighted_from_messages
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
@@ -33,9 +33,6 @@ from clwl_spark.tables.days import round_down_sql
 from clwl_spark.tables.timestamps import HOUR, format_timestamp, from_epoch_micros
 from clwl_spark.time_options import ALL_TIME
 
-ByHour = NDArray[np.float64]
-"""Messages in each hour of some traffic."""
-
 _RANGE: Final = "length_range"
 _HOUR: Final = "hour"
 
@@ -44,7 +41,7 @@ class Expired(NamedTuple):
     """Hours without their messages, one of which may have been the busiest.
 
     Attributes:
-        is_asked_for: the user's period starts in them. Otherwise it is whatever the lake has.
+        is_asked_for: the user's period starts or ends in them. Otherwise it is what the lake has.
     """
 
     before: datetime
@@ -60,11 +57,13 @@ class HourlyPuts:
 
     Attributes:
         hours: the start of each hour that has puts. Puts that the user states make one hour, None.
+        handles: how the messages are bound. It is needed only to check a limit or a share.
         expired: the part of the period whose messages the lake no longer has; None = it has all.
     """
 
     hours: Sequence[datetime | None]
     messages: Mapping[Put, ByHour]
+    handles: Handles | None = None
     expired: Expired | None = None
 
     def times(self, factor: float) -> "HourlyPuts":
@@ -72,16 +71,21 @@ class HourlyPuts:
         return replace(self, messages={put: count * factor for put, count in self.messages.items()})
 
 
-def hourly_puts(lake: Lake, paths: Paths, puts: Sequence[PutVolume] = ()) -> HourlyPuts | None:
+def hourly_puts(
+    lake: Lake, paths: Paths, puts: Sequence[PutVolume] = (), null_open_id: str = ""
+) -> HourlyPuts | None:
     """Return `puts` as one hour, or else the messages of a lake's period; None if it has none.
 
-    The messages come from the stored counts, if those have all of them.
+    The messages come from the stored counts, if those have all of them. `null_open_id` is the
+    setting of that name.
 
     Raises:
         UnknownQueueManagerError: one of `puts` is on a queue manager that `paths` do not have.
     """
     if puts:
-        return _stated_puts(paths, puts)
+        stated = _stated_puts(paths, puts)
+        handles = Handles(lake, paths, stated, [None], are_stored=False, setting=null_open_id)
+        return HourlyPuts([None], stated, handles)
     if not lake.exists(MESSAGES.name):
         return None
 
@@ -117,24 +121,27 @@ def hourly_puts(lake: Lake, paths: Paths, puts: Sequence[PutVolume] = ()) -> Hou
     # Rejected duplicates have a negative weight, and can cancel all messages of a put.
     made = {put: messages[put] for put in sorted(messages) if messages[put].any()}
     hours = [from_epoch_micros(start) for start in starts]
-    return HourlyPuts(hours, made, _expired_part(lake)) if made else None
+    handles = Handles(lake, paths, made, hours, are_stored=True, setting=null_open_id)
+    return HourlyPuts(hours, made, handles, expired_part(lake)) if made else None
 
 
-def _expired_part(lake: Lake) -> Expired | None:
+def expired_part(lake: Lake) -> Expired | None:
+    """Return the part of a lake's period whose messages are gone; None if it has them all."""
     oldest_kept = horizon(replace(lake, span=ALL_TIME)) if lake.exists(RUNS.name) else None
     since = lake.span.since
     if oldest_kept is None or (since and since >= oldest_kept):
         return None
-    return Expired(oldest_kept, is_asked_for=since is not None)
+    ends_in_them = lake.span.until is not None and lake.span.until <= oldest_kept
+    return Expired(oldest_kept, is_asked_for=since is not None or ends_in_them)
 
 
-def _stated_puts(paths: Paths, puts: Sequence[PutVolume]) -> HourlyPuts:
+def _stated_puts(paths: Paths, puts: Sequence[PutVolume]) -> dict[Put, ByHour]:
     network = paths.network
     messages: dict[Put, ByHour] = defaultdict(lambda: np.zeros(1))
     for put in puts:
         check_qmgr(put.qmgr, network.snapshot.qmgrs(), network.snapshot_id)
         messages[Put.of(put.request(network.snapshot_id))] += put.messages
-    return HourlyPuts([None], dict(messages))
+    return dict(messages)
 
 
 def _may_hide_a_limit(counts: DataFrame, longest: Column, limits: Sequence[int]) -> bool:

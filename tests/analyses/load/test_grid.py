@@ -141,6 +141,15 @@ def test_expired_hours_are_named_and_clear_no_period_that_has_them(spark, tmp_pa
         assert swept(since=first) == ("unknown", horizon)
         assert swept(since=horizon) == ("ok", None)
 
+        def verdicts(**period):
+            (proposed,) = lake.assert_(file, **period).to_json()["results"]  # noqa: PT009
+            gates = lake.validate(outcomes=True, gates=file, **period).to_json()["results"]
+            (real,) = (gate for gate in gates if gate["gate"].startswith("load("))
+            return proposed["verdict"], real["verdict"]
+
+        assert verdicts(since=first) == verdicts(until=horizon) == ("ERROR", "FAILED")
+        assert verdicts(since=horizon) == ("PASSED", "PASSED")
+
 
 @pytest.mark.slow
 def test_a_jobs_report_has_the_grid_only_if_a_limit_assumes_a_failure(spark, tmp_path, declare):
