@@ -18,6 +18,7 @@ from clwl_spark.mq import jms
 if TYPE_CHECKING:
     from clwl_spark.analyses.lake_shares import SharesResult, TrafficSharesResult
     from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.counts.covered_period import CoveredPeriod
 
 
 def _parse_objects(texts: Sequence[str]) -> Counter[str]:
@@ -47,8 +48,9 @@ class SharesOptions(flags.ReplayOptions):
     )
     traffic: bool = switch(
         "--traffic",
-        "Simulate how all loaded messages spread over the destinations, instead of the puts that "
-        "--from and --object describe.",
+        "Show how all loaded messages were spread over the destinations, instead of the puts that "
+        "--from and --object describe. They are simulated if some are not routed, or with "
+        "--snapshot, --at or --exit.",
     )
     snapshot: str | None = flags.snapshot_name()
     at: str | datetime | None = flags.snapshot_time()
@@ -72,6 +74,21 @@ class SharesOptions(flags.ReplayOptions):
     def replaces_traffic(self) -> str:
         """The given option, if any, with which the loaded messages are not read."""
         return "" if self.traffic else "--from"
+
+    def shows_past(self, context: Context) -> bool:
+        """Return whether the routed messages answer the question, so that none is simulated."""
+        from clwl_spark.analyses.lake_shares import has_past_shares
+
+        is_proposal = self.snapshot or self.at or context.settings.exit
+        return self.traffic and not is_proposal and has_past_shares(context.lake)
+
+    def stated_period(self, context: Context) -> CoveredPeriod | None:
+        """Return the period of the messages. Past shares are no estimates."""
+        from clwl_spark.pipeline.counts.covered_period import replayed_period
+
+        if self.shows_past(context):
+            return replayed_period(context.lake, None)
+        return super().stated_period(context)
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl shares` reads; they include `messages` with --traffic."""
@@ -100,13 +117,11 @@ def show(_context: Context, _options: SharesOptions, result: SharesResult) -> Te
 
 
 def run_traffic(context: Context, options: SharesOptions) -> TrafficSharesResult:
-    """Return the expected message count per queue manager and channel, for all stored puts.
+    """Return the message count per queue manager and channel, for all stored puts."""
+    from clwl_spark.analyses.lake_shares import lake_traffic_shares, past_traffic_shares
 
-    One configuration snapshot is applied to all of them.
-    """
-    from clwl_spark.analyses.lake_shares import lake_traffic_shares
-
-    return lake_traffic_shares(context, context.snapshot(options.snapshot, options.at))
+    shares = past_traffic_shares if options.shows_past(context) else lake_traffic_shares
+    return shares(context, context.snapshot(options.snapshot, options.at))
 
 
 def _show_traffic(
@@ -118,10 +133,7 @@ def _show_traffic(
     from clwl_spark.render.verdicts import verdict_lines
 
     yield from verdict_lines(load.dispositions.assessment)
-    yield from (f"warning: {x}" for x in load.warnings)
-    yield from render_traffic(
-        load.snapshot_id, load.messages, load.queue_managers, load.channels, load.routed
-    )
+    yield from render_traffic(load)
     yield from disposition_lines(load.dispositions)
 
 

@@ -12,6 +12,7 @@ from rich.console import RenderableType
 
 from clwl_spark.analyses.insights.balancing import BALANCING_SENDERS
 from clwl_spark.analyses.insights.insights import Insights
+from clwl_spark.analyses.lake_shares import TrafficSharesResult
 from clwl_spark.analyses.shares.balance import Balance, equivalent_weights
 from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, SHARE
 from clwl_spark.mq.algorithm.rules import BY_NUMBER
@@ -62,38 +63,23 @@ def _routes_table(shares: Balance, *, several: bool) -> list[RenderableType]:
     return ["", Listing(headings, rows, {"weight", "step", "share", "if alone"})]
 
 
-def render_traffic(
-    snapshot_id: str,
-    messages: float,
-    queue_managers: Sequence[Row],
-    channels: Sequence[Row],
-    routed: Sequence[Row] = (),
-) -> Iterator[RenderableType]:
-    """Render the expected message counts of the busiest destinations and channels.
-
-    `routed` has the messages that each destination got under the snapshots of their time.
-    """
-    title = (
-        f"{messages:,.0f} messages on snapshot {snapshot_id}, counted on each hop that routes them"
-    )
-    for loads, heading in ((queue_managers, "queue manager"), (channels, "channel")):
+def render_traffic(load: TrafficSharesResult) -> Iterator[RenderableType]:
+    """Render the message counts of the busiest destinations and channels."""
+    basis = f"on snapshot {load.snapshot_id}" if load.is_simulated else "as they were routed"
+    title = f"{load.messages:,.0f} messages {basis}, counted on each hop that routes them"
+    for loads, heading in ((load.queue_managers, "queue manager"), (load.channels, "channel")):
         rows = [
             (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row['expected']:,.0f}", f"{row[SHARE]:.2%}")
             for row in loads[:_MAX_ROWS]
         ]
-        headings = (heading, "expected messages", "share")
+        headings = (heading, "expected messages" if load.is_simulated else "messages", "share")
         yield from (title, Listing(headings, rows, headings[1:]))
         # The second table gets a blank line instead of the title.
         title = ""
-    yield "This is a simulation on one snapshot, from an empty balancing history."
-    if routed:
-        rows = [
-            (row[c.DEST_QMGR], f"{row[MESSAGE_COUNT]:,}", f"{row[SHARE]:.2%}")
-            for row in routed[:_MAX_ROWS]
-        ]
-        headings = ("queue manager", "routed messages", "share")
-        yield from ("", Listing(headings, rows, headings[1:]))
-        yield "This is how they were routed. To see why, use clwl ask host-shares."
+    if load.is_simulated:
+        yield "This is a simulation on one snapshot, from an empty balancing history."
+    else:
+        yield "To see why a host got its share, use clwl ask host-shares."
 
 
 def _route_row(name: str, route: Row, *, several: bool) -> tuple[str, ...]:

@@ -74,15 +74,16 @@ def on_gateway(rows, *names):
 
 
 def shares(lake):
-    rows = lake.traffic_shares().by_request.to_dict("records")
+    rows = lake.traffic_shares(snapshot="s").by_request.to_dict("records")
     return on_gateway(rows, "object_name", "dest_qmgr", "expected")
 
 
 def test_the_routed_shares_of_the_gateways_hosts_equal_the_simulated_ones(lakes):
     for lake in lakes:
-        found = lake.traffic_shares().to_json()
-        routed = {row["dest_qmgr"]: row["messages"] for row in found["routed"]}
-        assert routed == {row["dest_qmgr"]: row["expected"] for row in found["queue_managers"]}
+        past, simulated = (lake.traffic_shares(snapshot=name).to_json() for name in (None, "s"))
+        assert (past["is_simulated"], simulated["is_simulated"]) == (False, True)
+        for key in ("verdict", "messages", "queue_managers", "channels", "requests"):
+            assert past[key] == simulated[key]
 
 
 def what_if(lake):

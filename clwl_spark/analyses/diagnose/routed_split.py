@@ -1,4 +1,7 @@
-"""Find one put's real split, from the stored shares or a simulation, and explain its skew.
+"""Find one put's real split, and explain its skew.
+
+Past shares are those of `host_shares`. A simulation serves for messages that no lake has routed
+under these routes, to try a fix, and as the second opinion on MQ's records.
 
 A *split* is how a put's messages are divided among its hosts. It is *skewed* if it is not what the
 weights imply. `choosing` has the hops with more than one host. `rows` are simulated hops, counted
@@ -193,10 +196,13 @@ class _SkewAnalysis:
             self.is_catching_up |= bool(catching_up)
             self.findings += catching_up
 
-            is_suspect = stored is None or stored.with_reason(hop, ShareReason.SHARED_CHANNELS)
-            # Other queues are to blame only if they skew the split from an empty history too.
-            if is_suspect and _is_skewed_by_sharers(hop, self.simulation.rows):
-                self.split, finding = _with_shared_channels(self.split, hop, self.simulation)
+            if stored and not stored.with_reason(hop, ShareReason.SHARED_CHANNELS):
+                continue
+            chosen = stored.choices(hop) if stored else _hop_split(hop, self.simulation.rows)
+            if chosen.is_skewed and _sharers(hop, self.simulation.rows):
+                self.split, finding = _with_shared_channels(
+                    self.split, hop, chosen, self.simulation
+                )
                 self.findings.append(finding)
 
     def compare_with_records(self) -> None:
@@ -269,13 +275,8 @@ def _compared_with_records(split: PutSplit, ends: Split) -> PutSplit:
     return replace(split, recorded=recorded, verdict=ends.verdict.value, why=ends.doubt)
 
 
-def _is_skewed_by_sharers(hop: Hop, rows: Sequence[Row]) -> bool:
-    """Return whether a hop's split is skewed, and puts to other targets use its channels."""
-    return _hop_split(hop, rows).is_skewed and bool(_sharers(hop, rows))
-
-
 def _with_shared_channels(
-    split: PutSplit, hop: Hop, simulation: _Simulation
+    split: PutSplit, hop: Hop, chosen: Split, simulation: _Simulation
 ) -> tuple[PutSplit, Finding]:
     """Build the finding for a hop that shares its channels, and add any fix to the split.
 
@@ -287,9 +288,9 @@ def _with_shared_channels(
     after = simulation.after(fix) if fix else []
     loses_nothing = sum(map(_arrives, after)) >= sum(map(_arrives, rows))
     if not (after and loses_nothing) or _hop_split(hop, after).is_skewed:
-        return split, _shared_channel_finding(hop, rows, after={})
+        return split, _shared_channel_finding(hop, chosen, rows, after={})
     split = replace(split, fix_commands=fix, after_fix=_routed_shares(after))
-    return split, _shared_channel_finding(hop, rows, split.after_fix)
+    return split, _shared_channel_finding(hop, chosen, rows, split.after_fix)
 
 
 def _own_messages(rows: Sequence[Row]) -> int:
@@ -516,14 +517,15 @@ def _sharing_commands(network: Network, qmgr: str, queue: str, cluster: str) -> 
     ]
 
 
-def _shared_channel_finding(hop: Hop, rows: Sequence[Row], after: Mapping[str, float]) -> Finding:
+def _shared_channel_finding(
+    hop: Hop, split: Split, rows: Sequence[Row], after: Mapping[str, float]
+) -> Finding:
     """Build the finding for a queue whose turns are taken by other queues on its channels.
 
     `after` has each host's share once the fix is applied, and is empty if no fix was found.
     """
     qmgr = hop.place.qmgr
     name = hop.place.object_name
-    split = _hop_split(hop, rows)
 
     # These are the choices that puts to other targets made on the same channels.
     sharers = _sharers(hop, rows)

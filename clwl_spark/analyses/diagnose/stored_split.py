@@ -14,7 +14,7 @@ from datetime import datetime
 from math import isclose
 
 from clwl_spark.analyses.host_shares import HostShare, HostShares, ShareReason, read_host_shares
-from clwl_spark.analyses.shares.comparison import arrival_shares
+from clwl_spark.analyses.shares.comparison import Split, arrival_shares
 from clwl_spark.paths.findings import Depth, Finding, Impact
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Hop, Put
@@ -63,6 +63,14 @@ class StoredSplit:
             if row.host:
                 counts[row.host] += round(row.arrived + (row.unknown if with_unknown else 0))
         return +counts
+
+    def choices(self, hop: Hop) -> Split:
+        """Count the choices that one hop has made. A bound message makes none."""
+        split = Split(hop.place, hop_weights(hop))
+        for row in self.rows:
+            if _is_at(row, hop) and row.host:
+                split.routed[row.host] += row.messages - row.bound
+        return split
 
     def with_reason(self, hop: Hop, kind: ShareReason) -> list[HostShare]:
         """Return a hop's rows whose share the view explains by this kind of reason."""

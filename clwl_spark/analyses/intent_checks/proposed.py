@@ -6,6 +6,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property
+from itertools import repeat
+from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers, outage_case
@@ -61,10 +63,11 @@ from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.checks.binding_notes import keeps_its_choice
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import first_names
+from clwl_spark.mq.algorithm.shares import ChannelKey
 from clwl_spark.mq.vocabulary import Disposition, Via, reason_text
 from clwl_spark.paths.changes.outages import down_qmgrs, paths_during
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.model import Put
+from clwl_spark.paths.model import Branch, Put
 from clwl_spark.pipeline.context import Context
 from clwl_spark.snapshots.views import UnknownQueueManagerError
 from clwl_spark.store.lake import Lake
@@ -159,7 +162,8 @@ class _TrafficCheck:
         return traffic
 
     @cached_property
-    def _handles_of_period(self) -> Handles | None:
+    def _handles(self) -> Handles | None:
+        """The traffic's handles, with the whole period as one hour."""
         handles = self._traffic.handles if self._traffic else None
         return handles and replace(handles, hours=[None])
 
@@ -203,8 +207,12 @@ class _TrafficCheck:
         puts = {put for of_queue in mixes.values() for mix in of_queue for put in mix}
         outages = {case: outage_case(case) for case in cases}
         during = paths_during(self._paths, dict.fromkeys(outages.values(), puts))
+        loads: Iterator[Loads | None] = repeat(None)
+        if isinstance(fact, ShareFact) and self._traffic and self._traffic.messages:
+            scenarios = loads_during(self._paths, self._traffic, [*outages.values()])
+            loads = (of_case for _, of_case in scenarios)
 
-        for case, outage in outages.items():
+        for (case, outage), of_case in zip(outages.items(), loads, strict=False):
             down = down_qmgrs(outage) | self._paths.network.down
             for target in targets:
                 for mix in mixes[target.queue]:
@@ -212,8 +220,8 @@ class _TrafficCheck:
                     if not sent:
                         continue
                     if isinstance(fact, ShareFact):
-                        handles = self._handles_of_period
-                        yield case, [*_possible_shares(during[outage], sent, target, handles)]
+                        shifts = _shifts(during[outage], sent, target, of_case, self._handles)
+                        yield case, [*_possible_shares(during[outage], sent, target, [*shifts])]
                     else:
                         yield case, [_is_idle(during[outage], sent, target, self._standbys)]
 
@@ -324,8 +332,24 @@ def local_puts_text(standby: Target) -> str:
     )
 
 
+class _Shift(NamedTuple):
+    """The messages by which one hop takes a target away from its share by the weights.
+
+    Attributes:
+        competing: those that it gains, or loses if negative, because other queues take turns.
+        up: those that bindings can add to that.
+        down: those that they can take away.
+        reason: describes the bindings.
+    """
+
+    competing: float
+    up: float = 0.0
+    down: float = 0.0
+    reason: str = ""
+
+
 def _possible_shares(
-    paths: Paths, mix: _Mix, target: Target, handles: Handles | None
+    paths: Paths, mix: _Mix, target: Target, shifts: Sequence[_Shift]
 ) -> Iterator[Measurement]:
     """Yield a target's expected share, and the highest and the lowest that bindings allow."""
     reached = total = 0.0
@@ -337,13 +361,14 @@ def _possible_shares(
     if not total:
         yield Measurement(None, f"no message from {senders} reaches {target.queue}")
         return
-    share = reached / total
+    competing = sum(shift.competing for shift in shifts)
+    share = min(max((reached + competing) / total, 0.0), 1.0)
     name = f"the share of {target.text}"
-    yield Measurement(share, f"{name} is {precise_percent(share)} (from {senders})")
+    why = ", because other queues take turns on the same channels" if competing else ""
+    yield Measurement(share, f"{name} is {precise_percent(share)} (from {senders}){why}")
 
-    shifts = list(_shifts(paths, mix, target, handles))
-    if shifts:
-        ups, downs, reasons = zip(*shifts, strict=True)
+    if any(shift.reason for shift in shifts):
+        _, ups, downs, reasons = zip(*shifts, strict=True)
         for sign, moved in ((1, ups), (-1, downs)):
             extreme = min(max(share + sign * sum(moved) / total, 0.0), 1.0)
             why = reasons[moved.index(max(moved))]
@@ -351,30 +376,46 @@ def _possible_shares(
 
 
 def _shifts(
-    paths: Paths, mix: _Mix, target: Target, handles: Handles | None
-) -> Iterator[tuple[float, float, str]]:
-    """Yield the messages that each binding can add to a target and take from it, and why."""
+    paths: Paths, mix: _Mix, target: Target, loads: Loads | None, handles: Handles | None
+) -> Iterator[_Shift]:
+    """Yield a shift for each hop of each put at which the weights alone do not decide."""
     for put, messages in mix.items():
-        flow = paths.flow(put)
-        for position, (step, visits) in enumerate(visited_steps(flow)):
+        # Without traffic, the share of an application's put is that of its opens.
+        own_handles = handles if handles and put in handles.puts else None
+        for position, (step, visits) in enumerate(visited_steps(paths.flow(put))):
+            hop = step.hop
             is_by_channel = position > 0 or put.via == Via.CLUSTER
-            if not keeps_its_choice(step.hop, is_by_channel=is_by_channel):
+            is_bound = keeps_its_choice(hop, is_by_channel=is_by_channel)
+            sampled = loads.competing_shares(hop.place) if loads and own_handles else {}
+            if not (sampled or (is_bound and (is_by_channel or own_handles))):
                 continue
             routes = reach_by_route(paths, step, target)
             parts = [part for _, part in routes]
-            movable = span = max(parts) - min(parts)
+            span = max(parts) - min(parts)
             if span <= SHARE_TOLERANCE:
                 continue
-            if is_by_channel:
-                why = channel_reason(step.hop.place.qmgr)
-            elif handles and put in handles.puts:
-                movable *= handles.movable(step.hop)[0]
-                why = handles.reason(step.hop)
-            else:
-                continue  # Without traffic, a share is that of the opens.
-            expected = sum(branch.share * part for branch, part in routes)
-            up, down = (min(movable, gap) for gap in (max(parts) - expected, expected - min(parts)))
-            yield messages * visits * up, messages * visits * down, why
+            by_weights = sum(branch.share * part for branch, part in routes)
+            expected = sum(_share_of(branch, sampled) * part for branch, part in routes)
+            passing = messages * visits
+            competing = passing * (expected - by_weights)
+            if not is_bound:
+                yield _Shift(competing)
+                continue
+            reason = channel_reason(hop.place.qmgr)
+            if own_handles and not is_by_channel:
+                is_competing = bool(loads and loads.is_competing(hop.place))
+                span *= own_handles.movable(hop, is_competing=is_competing)[0]
+                reason = own_handles.reason(hop)
+            up = passing * min(span, max(parts) - expected)
+            down = passing * min(span, expected - min(parts))
+            yield _Shift(competing, up, down, reason)
+
+
+def _share_of(branch: Branch, sampled: Mapping[ChannelKey, float]) -> float:
+    route = branch.route
+    return (
+        sampled.get((route[c.DEST_QMGR], route[c.CHANNEL]), branch.share) if route else branch.share
+    )
 
 
 def _is_idle(paths: Paths, mix: _Mix, standby: Target, standbys: Standbys) -> Measurement:

@@ -63,6 +63,13 @@ def rotations_of(puts: Iterable[tuple[Put, tuple[Route, ...]]]) -> list[Rotation
     return rotations
 
 
+def sample_of(messages: Sequence[ByHour]) -> NDArray[np.int64]:
+    """Return the number of choices that stand for each put in each hour."""
+    by_put = np.array(messages).clip(min=0)
+    scale = _CHOICES_IN_PEAK_HOUR / (by_put.sum(axis=0).max() or 1)
+    return np.rint(by_put * scale).astype(np.int64)  # type: ignore[no-any-return]
+
+
 def sampled_shares(
     routes: Sequence[tuple[Route, ...]], messages: Sequence[ByHour], *, by_factor: bool
 ) -> list[NDArray[np.float64]]:
@@ -70,9 +77,7 @@ def sampled_shares(
 
     The shares are 0 for an hour in which the sample lacks the put.
     """
-    by_put = np.array(messages).clip(min=0)
-    scale = _CHOICES_IN_PEAK_HOUR / (by_put.sum(axis=0).max() or 1)
-    sample = np.rint(by_put * scale).astype(np.int64)
+    sample = sample_of(messages)
     puts, hours = sample.shape
 
     order = np.repeat(np.tile(np.arange(puts, dtype=np.int32), hours), sample.T.ravel())

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 from functools import cached_property
+from math import sqrt
 from typing import Final, NamedTuple, cast
 
 import numpy as np
@@ -26,6 +27,7 @@ from clwl_spark.analyses.load.rotation import (
     Rotation,
     rotations_of,
     routes_in_rotation,
+    sample_of,
     sampled_shares,
 )
 from clwl_spark.analyses.load.traffic import HourlyPuts
@@ -42,6 +44,8 @@ from clwl_spark.tables import columns as c
 _DIGITS: Final = 6
 _BALANCING_ROUNDS: Final = 3
 """A sender's shares decide what a gateway gets, and so its shares. Each round settles one hop."""
+_DEVIATIONS: Final = 4
+"""A sample's share is within this many standard deviations of the real one."""
 _KEPT_SAMPLES: Final = 1_000
 _MAX_SAMPLED_HOURS: Final = 10_000
 """The most hours of competing puts that a sweep may have to balance again. A larger estate samples
@@ -131,16 +135,15 @@ class Loads:
     """The expected messages of each queue and channel, by hour. One that is missing has none."""
 
     hours: Sequence[datetime | None]
-    _nodes: _Nodes
-    _circuit: Circuit
+    _flows: "_Flows"
     _estimates: NDArray[np.uint8]
     _bindings: "_Bindings"
 
     @cached_property
     def messages(self) -> dict[Loaded, ByHour]:
-        by_node = self._circuit.messages.round(_DIGITS)
+        by_node = self._flows.circuit.messages.round(_DIGITS)
         used = self._loaded(np.count_nonzero(by_node, axis=1) > 0)
-        return {key: by_node[self._nodes.numbers[key]] for key in used}
+        return {key: by_node[self._flows.nodes.numbers[key]] for key in used}
 
     @cached_property
     def queues(self) -> dict[QueueOn, ByHour]:
@@ -153,7 +156,7 @@ class Loads:
     @property
     def altered(self) -> list[Loaded]:
         """The queues and channels whose messages the failure may have changed."""
-        return self._loaded(self._circuit.is_altered)
+        return self._loaded(self._flows.circuit.is_altered)
 
     def peak(self, keys: Iterable[Loaded]) -> Peak:
         """Return the first hour in which some queues, or some channels, together get the most.
@@ -162,7 +165,7 @@ class Loads:
         as a gateway, and the queues have each subscriber's copy, so the greater counts.
         """
         queues, others = self._numbers(keys)
-        messages = self._circuit.messages
+        messages = self._flows.circuit.messages
         total = np.maximum(messages[queues].sum(axis=0), messages[others].sum(axis=0))
         total = total.round(_DIGITS)
         busiest = int(total.argmax())
@@ -181,19 +184,39 @@ class Loads:
         risks = (self._bindings.risk(nodes, limit) for nodes in self._numbers(keys) if nodes)
         return max(filter(None, risks), default=None)
 
+    def is_competing(self, put: Put) -> bool:
+        """Return whether puts with other routes take turns on a place's channels."""
+        return _place_for(put) in self._flows.sampled
+
+    def competing_shares(self, put: Put) -> Mapping[ChannelKey, float]:
+        """Return a place's shares in the whole period, if other queues clearly take its turns."""
+        flows = self._flows
+        put = _place_for(put)
+        if put not in flows.sampled or not flows.sample_sizes[put]:
+            return {}
+        weights = flows.places[put].shares
+        messages = flows.messages_at(put)
+        shares = {
+            key: float(flows.route_share(put, key, share) @ messages / (messages.sum() or 1))
+            for key, share in weights.items()
+        }
+        noise = _DEVIATIONS * sqrt(0.25 / flows.sample_sizes[put])
+        is_clear = messages.any() and any(abs(shares[key] - weights[key]) > noise for key in shares)
+        return shares if is_clear else {}
+
     def _numbers(self, keys: Iterable[Loaded]) -> tuple[list[int], list[int]]:
         """Return the nodes of the queues among some keys, and those of the others."""
         size = len(self._estimates)  # A later case can number more nodes.
         queues: list[int] = []
         others: list[int] = []
         for key in keys:
-            number = self._nodes.numbers.get(key, size)
+            number = self._flows.nodes.numbers.get(key, size)
             if number < size:
                 (queues if isinstance(key, QueueOn) else others).append(number)
         return queues, others
 
     def _loaded(self, is_selected: NDArray[np.bool_]) -> list[Loaded]:
-        keys = (self._nodes.keys[number] for number in np.flatnonzero(is_selected).tolist())
+        keys = (self._flows.nodes.keys[number] for number in np.flatnonzero(is_selected).tolist())
         return [key for key in keys if isinstance(key, Loaded)]
 
 
@@ -213,7 +236,7 @@ def loads_during(
         flows = usual.copy()
         estimates = flows.alter(steps, down_qmgrs(case))
         bindings = _Bindings(flows, usual_bindings)
-        yield case, Loads(traffic.hours, flows.nodes, flows.circuit, estimates, bindings)
+        yield case, Loads(traffic.hours, flows, estimates, bindings)
 
 
 class _Place(NamedTuple):
@@ -247,6 +270,12 @@ class _Swing(NamedTuple):
     rise: NDArray[np.float64]
     span: NDArray[np.float64]
     passed: frozenset[Put]
+
+
+def _place_for(put: Put) -> Put:
+    # Only a persistent message can be refused for what it is, by a temporary queue.
+    is_plain = put.persistence == Persistence.NO
+    return replace(put, persistence=Persistence.UNKNOWN) if is_plain else put
 
 
 def _place_of(step: Step, *, is_reached_by_channel: bool) -> _Place:
@@ -284,6 +313,7 @@ class _Flows:
     Attributes:
         steps: those of the places that the puts can reach without a failure.
         sampled: the shares of the places that compete for channels, by channel.
+        sample_sizes: the number of choices on which each of those rests.
         changed: the places whose routes or shares differ from those that were copied.
     """
 
@@ -293,11 +323,8 @@ class _Flows:
         self._by_factor = paths.rule_set.semantics.by_factor
         self.puts: dict[Put, ByHour] = defaultdict(lambda: np.zeros(len(traffic.hours)))
         for put, messages in traffic.messages.items():
-            # Only a persistent message can be refused for what it is, by a temporary queue.
-            is_plain = put.persistence == Persistence.NO
-            place = replace(put, persistence=Persistence.UNKNOWN) if is_plain else put
             if put.qmgr not in paths.network.down:
-                self.puts[place] += messages
+                self.puts[_place_for(put)] += messages
         self.steps = _reached_steps(paths, self.puts)
 
         self.nodes = _Nodes()
@@ -305,6 +332,7 @@ class _Flows:
         self.places: dict[Put, _Place] = {}
         self.sampled: dict[Put, Mapping[ChannelKey, ByHour]] = {}
         self._estimates = np.zeros(0, np.uint8)
+        self.sample_sizes: dict[Put, int] = {}
         self._samples = Memo(_KEPT_SAMPLES)
         self.changed: set[Put] = set()
         self._follow(self.steps)
@@ -319,7 +347,7 @@ class _Flows:
         """Return flows that can be altered separately."""
         flows = copy(self)
         flows.changed = set()
-        own = ("circuit", "places", "sampled", "_estimates")
+        own = ("circuit", "places", "sampled", "sample_sizes", "_estimates")
         vars(flows).update({name: getattr(self, name).copy() for name in own})
         return flows
 
@@ -434,6 +462,7 @@ class _Flows:
         puts = sorted(rotation.routes)
         routes = [rotation.routes[put] for put in puts]
         messages = [self._turns_at(put) for put in puts]
+        self.sample_sizes.update(zip(puts, sample_of(messages).sum(axis=1).tolist(), strict=True))
 
         def sample() -> dict[Put, Mapping[ChannelKey, ByHour]]:
             sampled = sampled_shares(routes, messages, by_factor=self._by_factor)

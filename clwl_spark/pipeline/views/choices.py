@@ -8,13 +8,12 @@ from pyspark.sql import DataFrame
 from clwl_spark.pipeline.counts.held import has_held, held_counts
 from clwl_spark.pipeline.counts.reading import current_tables
 from clwl_spark.pipeline.views.frames import open_views_over
-from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.lookups import read_referenced
-from clwl_spark.tables import OUTCOMES, PATH_COUNTS, PATHS
+from clwl_spark.tables import PATH_COUNTS, PATHS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_PATH_ID, HELD_PATHS
 from clwl_spark.tables.timestamps import to_epoch_micros
@@ -28,19 +27,6 @@ def period_shares(lake: Lake) -> DataFrame:
     frames = stored_paths(lake, snapshots_before(lake))
     with open_views_over(lake, ["host_shares"], frames) as views:
         return checkpoint(views.query("SELECT * FROM host_shares"))
-
-
-def routed_by_host(lake: Lake) -> list[Row]:
-    """Return (dest_qmgr, messages, share) for the choices of a lake's period, the busiest first."""
-    if not lake.exists(OUTCOMES.name):
-        return []
-    chosen = period_shares(lake).where("host IS NOT NULL AND messages > 0")
-    hosts = chosen.groupBy("host").sum("messages").collect()
-    total = sum(messages for _, messages in hosts)
-    return [
-        {c.DEST_QMGR: host, "messages": messages, "share": messages / total}
-        for host, messages in sorted(hosts, key=lambda row: (-row[1], row[0]))
-    ]
 
 
 def snapshots_before(lake: Lake) -> list[str]:

@@ -78,3 +78,14 @@ def test_diagnose_reads_the_stored_split(spark, tmp_path, put, options, share, c
         assert causes[0] == ("catching-up", chooser)
     else:
         assert "catching-up" not in dict(causes)
+
+
+def test_the_traffics_shares_are_the_past_ones_unless_a_snapshot_is_named(spark, tmp_path):
+    lake = routed_lake(spark, tmp_path, 8)
+
+    def load_of_srv1(**options):
+        shares = lake.traffic_shares(**TUESDAY, **options).by_queue_manager
+        return shares.set_index("dest_qmgr")["expected"]["SRV1"]
+
+    assert (load_of_srv1(), load_of_srv1(snapshot="day15")) == (400, 200)
+    assert "estimated_under" not in lake.traffic_shares().to_json()["period"]

@@ -96,6 +96,12 @@ def test_a_gateways_load_is_what_it_gets_over_channels(lake, declare):
     assert lake.assert_(file).to_json()["failed"] == 1  # noqa: PT009
 
 
+def test_a_share_allows_for_the_turns_that_another_queue_takes(lake, declare):
+    file = declare("share(BOTH to B) between 45% and 55%", "share(BOTH to B) between 70% and 80%")
+    results = lake.assert_(file).to_json()["results"]  # noqa: PT009
+    assert [result["verdict"] for result in results] == ["FAILED", "PASSED"]
+
+
 def test_routed_messages_are_read_from_the_stored_counts(lake, monkeypatch):
     monkeypatch.setattr(traffic, "weighted_from_messages", None)
     assert lake.load_grid().cells.query("host == 'L2'")["peak"].max() == 200
@@ -142,7 +148,8 @@ def test_expired_hours_are_named_and_clear_no_period_that_has_them(spark, tmp_pa
         assert swept(since=horizon) == ("ok", None)
 
         def verdicts(**period):
-            (proposed,) = lake.assert_(file, **period).to_json()["results"]  # noqa: PT009
+            change = lake.what_if("ALTER QLOCAL(Q) MAXDEPTH(9999) ON A", assertions=file, **period)
+            (proposed,) = change.to_json()["assertions"]["results"]
             gates = lake.validate(outcomes=True, gates=file, **period).to_json()["results"]
             (real,) = (gate for gate in gates if gate["gate"].startswith("load("))
             return proposed["verdict"], real["verdict"]
