@@ -34,7 +34,13 @@ from clwl_spark.checks.gates.replanned import IS_TURN, ReplannedHops, lacks_stor
 from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, count_ordered_messages
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, RouteSource, Via
 from clwl_spark.pipeline.account.stored import stored_doubts
-from clwl_spark.pipeline.counts.reading import Counts, counted_puts, read_counts, with_unit_weight
+from clwl_spark.pipeline.counts.reading import (
+    Counts,
+    counted_puts,
+    read_counts,
+    weighted_columns,
+    with_unit_weight,
+)
 from clwl_spark.pipeline.ledger.horizon import horizon
 from clwl_spark.pipeline.ledger.staleness import stale_causes
 from clwl_spark.routing.plans.classes import RENAMED
@@ -45,6 +51,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.lookups import read_referenced
 from clwl_spark.store.marks import read_mark
+from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.store.zone import lake_zone
 from clwl_spark.tables import (
     COUNT_MARKS,
@@ -59,7 +66,7 @@ from clwl_spark.tables import (
     SNAPSHOT_RESETS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.counts import STEP_NAMES, WEIGHT
+from clwl_spark.tables.counts import BUCKET, STEP_NAMES, WEIGHT
 from clwl_spark.tables.days import date_sql, round_down_sql
 from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HAPPENS, HOP
 from clwl_spark.tables.portable import nullif
@@ -84,20 +91,25 @@ def outcome_tables(
     counts = counts or Counts.of_detail(Lake.of(lake))
     later_counts = _later_counts(counts)
 
+    # The counts have classes of names, so these tables do not grow with the reply queues.
+    outcomes = counts.outcomes
+    ordered = None
     if isinstance(lake, Lake) and lake.span:
-        # The order of a period's puts matters at its ends, and only the detail has it.
-        outcomes = with_unit_weight(_consecutive_outcomes(lake))
+        has_other_choices = _has_puts_outside_period(lake)
+        if has_other_choices:
+            # The order of a period's puts matters at its ends, and only the detail has it.
+            in_gaps = checkpoint(_outcomes_in_gaps(lake))
+            ordered = lake.read_or_empty(OUTCOMES.name)
+            if not is_known_empty(in_gaps):  # Sail fails on some unions with no rows.
+                ordered = ordered.unionByName(in_gaps)
+                outcomes = outcomes.union(weighted_columns(with_unit_weight(in_gaps), OUTCOMES))
         plans, candidates = _plans_of_period(counts.lake, outcomes, later_counts)
         forwarded = _forwarded_counts(read_counts(_with_adjacent_days(lake)))
-        has_other_choices = _has_puts_outside_period(lake)
-        ordered = outcomes if has_other_choices else None
     else:
-        outcomes = counts.outcomes
         plans = counts.plans
         candidates = counts.candidates
         forwarded = _forwarded_counts(counts)
         has_other_choices = bool(accounts.figures["has_horizon"])
-        ordered = None
 
     if replanned:
         later_counts = later_counts.union(_outcome_counts(replanned.hops, zone, HOP, IS_TURN))
@@ -176,23 +188,27 @@ def _plans_of_period(lake: Lake, outcomes: DataFrame, later_hops: DataFrame) -> 
 
 
 def _with_adjacent_days(lake: Lake) -> Lake:
-    """Widen a lake's period by a day at each end."""
+    """Widen a lake's period by a day at each end, and to whole buckets of the stored counts."""
     since = lake.span.since
     until = lake.span.until
-    day_before = from_epoch_micros(to_epoch_micros(since) - DAY) if since else None
-    day_after = from_epoch_micros(to_epoch_micros(until) + DAY) if until else None
+    day_before = day_after = None
+    if since:
+        day_before = from_epoch_micros(to_epoch_micros(since) // BUCKET * BUCKET - DAY)
+    if until:
+        day_after = from_epoch_micros(-(-to_epoch_micros(until) // BUCKET) * BUCKET + DAY)
     return replace(lake, span=TimeSpan(day_before, day_after))
 
 
-def _consecutive_outcomes(lake: Lake) -> DataFrame:
-    """Return the outcomes of a lake's period, and others that fill its gaps in put sequence.
+def _outcomes_in_gaps(lake: Lake) -> DataFrame:
+    """Return the outcomes outside a lake's period that fill its gaps in put sequence.
 
     Put times need not follow put_seq, and a round robin with gaps would look unbalanced.
     """
     outcomes = lake.read_or_empty(OUTCOMES.name)
     ends = (F.min(c.PUT_SEQ).alias("first_seq"), F.max(c.PUT_SEQ).alias("last_seq"))
     ranges = outcomes.groupBy(c.QMGR).agg(*ends)
-    near = _with_adjacent_days(lake).read_or_empty(OUTCOMES.name).join(F.broadcast(ranges), c.QMGR)
+    adjacent = TimeRanges.during(_with_adjacent_days(lake).span) & ~TimeRanges.during(lake.span)
+    near = lake.read_times(OUTCOMES.name, adjacent).join(F.broadcast(ranges), c.QMGR)
     is_between = F.col(c.PUT_SEQ).between(F.col("first_seq"), F.col("last_seq"))
     return near.where(is_between).select(*outcomes.columns)
 

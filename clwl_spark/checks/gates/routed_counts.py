@@ -311,7 +311,7 @@ def _open_sizes(lake: TableSource, slots: _TimeSlots) -> DataFrame:
     size = F.col(_SIZE)
     bindings = (
         outcomes.join(messages, [c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, c.OBJECT_NAME])
-        .join(F.broadcast(plans), c.PLAN_ID)
+        .join(plans, c.PLAN_ID)
         .groupBy(_plan_key(), _binding_id(lake).alias("key"))
         .agg(F.min(_AT).alias(_FIRST), F.max(_AT).alias(_LAST), F.count("*").alias(_SIZE))
         .where(F.col("key").isNotNull() & (size > 1))
