@@ -3,6 +3,7 @@
 import pytest
 
 import clwl_spark as cw
+from clwl_spark.checks.gates import views
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -61,6 +62,19 @@ def test_a_what_if_lists_a_class_once_and_the_name_that_it_defines_apart(lake):
     assert sent == {"AMQ.*": (NAMES - 1, NAMES - 1), defined: (1, 1)}
     assert result["verdict"] == "harm"
     assert result["failed"]["after"] - result["failed"]["before"] == 1
+
+
+def test_the_gates_of_a_period_collect_no_row_for_each_name(lake, monkeypatch):
+    sizes = {}
+
+    def collect(frames, max_rows):
+        tables = views.collect_if_small(frames, max_rows)
+        sizes.update({name: len(rows) for name, rows in tables.items()})
+        return tables
+
+    monkeypatch.setattr("clwl_spark.checks.gates.validate.collect_if_small", collect)
+    assert not lake.validate(outcomes=True, since="2026-03-02T10:00:30Z").failed
+    assert all(0 < sizes[name] < 10 for name in ("outcome_counts", "plans", "candidates"))
 
 
 def test_unread_queues_are_not_ruled_out_without_queue_status(lake):

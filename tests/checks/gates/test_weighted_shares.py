@@ -53,3 +53,12 @@ def test_a_period_with_all_puts_is_checked_like_the_whole_lake(lake):
     assert verdict(lake, NOON) == "PASSED"
     send_to_b(lake, "put_seq > 60")
     assert verdict(lake, NOON) == "FAILED"
+
+
+def test_puts_outside_a_period_fill_the_gaps_in_its_round_robin(spark, tmp_path):
+    """Every second put is stamped an hour early, so that the period has only one host's turns."""
+    hosts = [*map(qmgr, ("APP", "A", "B")), *map(rcvr, ("APP", "A", "B"))]
+    rows = [snapshot("S1"), *at("S1", *hosts, *(queue(x, "Q", "K") for x in "AB"))]
+    puts = [message("APP", "Q", n + 1, put_time=(NOON, RESUMED)[n % 2]) for n in range(40)]
+    with cw.lake(routed_lake(spark, tmp_path, tables(*rows), puts).root, spark=spark) as opened:
+        assert verdict(opened, RESUMED) == "PASSED"
