@@ -1,7 +1,7 @@
 """Follow waiting messages until they are sent, reallocated or refused (SEMANTICS 14).
 
 `release` decides which period to follow and stores the result. `graph` plans every step that its
-messages can take, without reading them. `messages` selects them for one `task`, in which
-`simulation` moves them through those steps and `rows` describes the paths that they took.
-`corrections` applies MQ's records last.
+messages can take, without reading them. `messages` selects them for the stages in `task`.
+There, `simulation` moves one of each kind through those steps, `recipes` repeats that for the
+others, and `rows` describes the paths that they took. `corrections` applies MQ's records last.
 """

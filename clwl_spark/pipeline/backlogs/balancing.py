@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Choices, choose_routes
 from clwl_spark.pipeline.backlogs.model import Rotation
 
-_MAX_CHOICES_AT_ONCE: Final = 1 << 16
+MAX_TURNS_AT_ONCE: Final = 8192
 
 
 class Balancer:
@@ -77,10 +77,10 @@ def _as_kernel_arrays(rotations: Sequence[Rotation]) -> tuple[Choices, list[tupl
     return choices, list(channel_numbers)
 
 
-def turns(rotation: Rotation) -> Iterator[int]:
-    """Yield the routes that a round robin chooses for ever, starting from an empty history."""
+def turns(rotation: Rotation) -> Iterator[NDArray[np.int64]]:
+    """Yield, in batches, the routes that a round robin chooses from an empty history on."""
     balancer = Balancer([rotation])
     size = 8  # Most backlogs are short, so the batches start small.
     while True:
-        yield from balancer.choose(np.zeros(size, np.int32)).tolist()
-        size = min(4 * size, _MAX_CHOICES_AT_ONCE)
+        yield balancer.choose(np.zeros(size, np.int32))
+        size = min(4 * size, MAX_TURNS_AT_ONCE)

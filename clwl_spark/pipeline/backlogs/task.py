@@ -1,4 +1,10 @@
-"""The task that simulates the affected messages, and returns those that are held.
+"""The three stages that turn the affected messages into the held ones.
+
+1. `pack_slices` sorts each *slice* of put times, and reduces its messages to a few numbers each.
+2. `simulate_slices` runs the simulation on those numbers. It is the only stage in a single task.
+3. `unpack_slices` builds each slice's rows of `held_messages`.
+
+They pass *blocks*: rows with the number of a slice, and some of its tables in Arrow's IPC format.
 
 A *step* is one put with one of its routes, and the plan's `starts` has the first steps of each
 path. A message's *traits* are the options and length that its path depends on. Its *history* is
@@ -9,29 +15,23 @@ as it does after a wait.
 import json
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
-from functools import partial
+from contextlib import ExitStack, closing
 from typing import Final
 
 import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
-from numpy.typing import NDArray
 
 from clwl_spark.mq.vocabulary import Bind, Persistence
-from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.model import ReleasePlan, Traits
-from clwl_spark.pipeline.backlogs.rows import path_rows
-from clwl_spark.pipeline.backlogs.simulation import Simulation
-from clwl_spark.pipeline.backlogs.task_input import (
-    FIRST_HOP,
-    OWN_COLUMNS,
-    PUT,
-    Affected,
-    PathHashes,
-    read_affected,
-)
+from clwl_spark.pipeline.backlogs.recipes import SAMPLED_TURNS, Numbering, on_disk
+from clwl_spark.pipeline.backlogs.rows import Event, path_rows
+from clwl_spark.pipeline.backlogs.simulation import MessageKind, Messages, simulate
+from clwl_spark.pipeline.backlogs.task_input import KEY, OWN_COLUMNS, PUT, PathHashes, read_affected
 from clwl_spark.routing.arrow_rows import as_tuples, factorize_rows
+from clwl_spark.routing.transport.blocks import from_ipc, to_ipc
+from clwl_spark.routing.transport.scratch import TableFile
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
@@ -45,91 +45,150 @@ from clwl_spark.tables.backlogs import (
 from clwl_spark.tables.counts import PATH_ID
 from clwl_spark.tables.hops import SUBSCRIPTION
 
+SLICE: Final = "slice"
 PATH_ROWS: Final = "path_rows"
-"""On one message of each held path, the path's rows as JSON."""
+"""The rows of a held path as JSON. A row that has this is no message."""
 RESULT: Final = HELD_MESSAGES.arrow(HELD_MESSAGES.names).append(pa.field(PATH_ROWS, pa.string()))
-_ROWS_AT_ONCE: Final = 262_144
+
+_SIZE: Final = "size"
+_KINDS: Final = "kinds"
+_NUMBERS: Final = "numbers"
+_MESSAGES: Final = "messages"
+_PATHS: Final = "paths"
+_IS_HELD: Final = "is_held"
+BLOCK: Final = pa.schema(
+    [
+        (SLICE, pa.int32()),
+        (_SIZE, pa.int32()),
+        *((name, pa.binary()) for name in (_KINDS, _NUMBERS, _MESSAGES, _PATHS)),
+        (PATH_ROWS, pa.string()),
+    ]
+)
+SIMULATED: Final = (SLICE, _SIZE, _KINDS, _NUMBERS)
+"""The columns of a block that the simulation reads."""
+
+Batches = Iterable[pa.RecordBatch]
 
 
-def simulate(
-    plan: ReleasePlan, hashes: PathHashes, batches: Iterable[pa.RecordBatch]
+def pack_slices(
+    hashes: PathHashes, limits: Sequence[int], times: Sequence[int], batches: Batches
 ) -> Iterator[pa.RecordBatch]:
-    """Simulate the messages in the task's input, and yield the RESULT rows of the held ones.
+    """Yield a block for each slice of some hops and options.
 
-    `hashes` has the hashes of each path's hops, by which a message's path is recognized.
+    Args:
+        hashes: the hashes of each path's hops, by which a message's path is recognized.
+        limits: the plan's length limits.
+        times: its `turning_points`.
     """
-    affected = read_affected(hashes, batches)
-    if affected is not None:
-        histories, rows_by_history = follow_histories(plan, affected.messages)
-        yield from _held_rows(affected, histories, rows_by_history)
+    for number, rows in _by_slice(batches):
+        messages = read_affected(hashes, rows)
+        if not messages.num_rows:
+            continue
+        codes, kinds = factorize_rows(_kinds(messages, limits, times))
+        numbers = {
+            "code": codes.astype(np.int32),
+            "draw": (messages[PUT].to_numpy() % SAMPLED_TURNS).astype(np.int16),
+            "group": messages[c.GROUP_ID].fill_null(0),
+        }
+        tables = {
+            _KINDS: kinds,
+            _NUMBERS: pa.table(numbers),
+            _MESSAGES: messages.select([KEY, *OWN_COLUMNS, *OPTIONS, PATH_ID]),
+        }
+        packed = {name: to_ipc(table, compress=True) for name, table in tables.items()}
+        yield _block(packed | {SLICE: number, _SIZE: messages.num_rows})
 
 
-def follow_histories(
-    plan: ReleasePlan, messages: pa.Table
-) -> tuple[NDArray[np.int32], list[list[Row]]]:
-    """Run the simulation, and describe each distinct history that the messages have.
+def simulate_slices(plan: ReleasePlan, blocks: Batches) -> Iterator[pa.RecordBatch]:
+    """Simulate all messages. Yield a block with each slice's paths, and one for each new path."""
+    with ExitStack() as files:
+        messages, slices = _read_blocks(plan, blocks, files)
+        simulation = simulate(plan, messages, files)
 
-    Returns:
-        The index of each message's history, and for each history its rows of `held_paths`.
-    """
-    # PUT is a hash of the put, and GROUP_ID one of the group. RECORDED_ROUTE is where MQ recorded
-    # the message.
-    new_simulation = partial(
-        Simulation,
-        plan,
-        messages[PUT].to_numpy(),
-        messages[c.GROUP_ID].fill_null(0).to_numpy(),
-        _first_unsent(plan, messages[PATH_ID].to_numpy()),
-        messages[c.RECORDED_ROUTE],
-    )
-    starts = _first_steps(plan, messages)
-    times = messages[c.PUT_TIME].cast(pa.int64()).to_numpy()
-    simulation = new_simulation()
-    simulation.run(times, starts)
-    # What a brief run has left behind depends on how many messages join the queue after it, which
-    # only a first simulation shows.
-    if simulation.still_shown:
-        simulation = new_simulation(kept=simulation.still_shown)
-        simulation.run(times, starts)
-
-    # Messages with the same last node have the same history, so one example describes them all.
-    last_nodes = np.asarray(simulation.nodes)
-    nodes, examples = np.unique(last_nodes, return_index=True)
-    rows_by_history = []
-    for node, example in zip(nodes.tolist(), examples.tolist(), strict=True):
-        first_hop = plan.steps[starts[example][0]].row
-        rows_by_history.append(
-            path_rows(plan, simulation.events(node), simulation.causes, first_hop)
-        )
-    return nodes.searchsorted(last_nodes).astype(np.int32), rows_by_history
+        path_ids = np.zeros(len(simulation.kinds), np.int64)
+        is_held = np.zeros(len(simulation.kinds), np.bool_)
+        is_described = np.zeros(len(simulation.kinds), np.bool_)
+        # Kinds of messages that differ in unimportant ways have different nodes for one history.
+        described: dict[tuple[int, tuple[Event, ...]], tuple[int, bool]] = {}
+        sent_paths = set()
+        for number, part in slices.items():
+            nodes = simulation.nodes[part]
+            for node in pd.unique(nodes[~is_described[nodes]]).tolist():
+                history = first_step, events = (
+                    simulation.kinds[node].steps[0],
+                    simulation.events(node),
+                )
+                if history not in described:
+                    rows = path_rows(plan, events, simulation.causes, plan.steps[first_step].row)
+                    path_id = rows[0][HELD_PATH_ID]
+                    described[history] = (path_id, _is_held(rows))
+                    if path_id not in sent_paths:
+                        sent_paths.add(path_id)
+                        yield _block({SLICE: number, PATH_ROWS: json.dumps(rows)})
+                path_ids[node], is_held[node] = described[history]
+                is_described[node] = True
+            paths = pa.table({HELD_PATH_ID: path_ids[nodes], _IS_HELD: is_held[nodes]})
+            yield _block({SLICE: number, _PATHS: to_ipc(paths, compress=True)})
 
 
-def _first_unsent(plan: ReleasePlan, paths: NDArray[np.int64]) -> dict[tuple[Link, int], int]:
-    """Find the first message of each backlog that a capture shows, by link and capture.
+def unpack_slices(batches: Batches) -> Iterator[pa.RecordBatch]:
+    """Yield the RESULT rows of some slices, from their blocks of both earlier stages."""
+    for _, blocks in _by_slice(batches):
+        (messages,) = map(from_ipc, blocks[_MESSAGES].drop_null().to_pylist())
+        (paths,) = map(from_ipc, blocks[_PATHS].drop_null().to_pylist())
+        # Readers cannot tell identical puts apart, so these are all stored if one of them is held.
+        is_stored = pc.is_in(messages[KEY], messages[KEY].filter(paths[_IS_HELD]))
+        messages = messages.append_column(HELD_PATH_ID, paths[HELD_PATH_ID]).filter(is_stored)
+        # PREDICTED_PATH_ID is set later, and only if MQ's records change the path.
+        for name in (PREDICTED_PATH_ID, PATH_ROWS):
+            messages = messages.append_column(name, pa.nulls(messages.num_rows))
+        yield from messages.select(RESULT.names).cast(RESULT).to_batches()
+        new_paths = blocks.select([PATH_ROWS]).drop_null().to_pylist()
+        yield from pa.Table.from_pylist(new_paths, RESULT).to_batches()
 
-    If the capture shows XQMSGSA(N), the backlog is the last N messages that were routed over the
-    link (P60). `paths` has each message's path, in put order.
-    """
-    first_messages = {}
-    for link_and_capture, (depth, crossing_paths) in plan.unsent.items():
-        crossing = np.flatnonzero(pd.Index(paths).isin(crossing_paths))
-        unsent = crossing[-depth:]
-        # If no message crosses the link, the result is an index after the last message.
-        first_messages[link_and_capture] = int(unsent.min(initial=len(paths)))
-    return first_messages
+
+def _block(cells: Row) -> pa.RecordBatch:
+    return pa.RecordBatch.from_pylist([cells], BLOCK)
 
 
-def _first_steps(plan: ReleasePlan, messages: pa.Table) -> list[Sequence[int]]:
-    """Return the steps of each message's first hop. Each kind of message is looked up once."""
-    starts: list[Sequence[int]] = []
-    for offset in range(0, messages.num_rows, _ROWS_AT_ONCE):
-        batch = messages.slice(offset, _ROWS_AT_ONCE)
-        codes, kinds = factorize_rows(_traits(plan, batch))
-        steps_by_code = [
-            _steps_of_kind(plan, path, Traits(*traits)) for path, *traits in as_tuples(kinds)
+def _by_slice(batches: Batches) -> Iterator[tuple[int, pa.Table]]:
+    """Yield the number and the rows of each slice in a task's input."""
+    filled = [batch for batch in batches if batch.num_rows]
+    if filled:
+        rows = pa.Table.from_batches(filled)
+        for number in rows[SLICE].unique().to_pylist():
+            yield number, rows.filter(pc.equal(rows[SLICE], number))
+
+
+def _read_blocks(
+    plan: ReleasePlan, blocks: Batches, files: ExitStack
+) -> tuple[Messages, dict[int, slice]]:
+    """Return the messages of all slices in order, and the indexes that each slice has there."""
+    file = files.enter_context(closing(TableFile()))
+    extents = {}
+    total = 0
+    for batch in blocks:
+        for block in pa.table(batch).select(SIMULATED).to_batches(1):
+            extents[block[SLICE][0].as_py()] = file.write(pa.table(block))
+            total += block[_SIZE][0].as_py()
+
+    codes, draws, groups = (on_disk(files, total, x) for x in (np.int32, np.int16, np.int64))
+    kinds = Numbering[MessageKind]()
+    slices = {}
+    start = 0
+    for number in sorted(extents):
+        (block,) = file.read(extents[number])[0].to_pylist()
+        part = slices[number] = slice(start, start + block[_SIZE])
+        own_kinds = [
+            kinds(
+                MessageKind(path, tuple(_steps_of_kind(plan, path, Traits(*traits))), time, record)
+            )
+            for path, time, record, *traits in as_tuples(from_ipc(block[_KINDS]))
         ]
-        starts.extend(steps_by_code[code] for code in codes.tolist())
-    return starts
+        own_codes, draws[part], groups[part] = (x.to_numpy() for x in from_ipc(block[_NUMBERS]))
+        codes[part] = np.array(own_kinds, np.int32)[own_codes]
+        start = part.stop
+    return Messages(kinds, codes, draws, groups), slices
 
 
 def _steps_of_kind(plan: ReleasePlan, path: int, traits: Traits) -> Sequence[int]:
@@ -144,7 +203,7 @@ def _steps_of_kind(plan: ReleasePlan, path: int, traits: Traits) -> Sequence[int
 def _starts_by_traits(plan: ReleasePlan, path: int) -> dict[Traits, Sequence[int]]:
     """Return the steps of a path's first hop, by the traits of its messages.
 
-    To match `_traits`, each length is replaced by the number of limits that it exceeds.
+    To match `_kinds`, each length is replaced by the number of limits that it exceeds.
     """
     return {
         traits._replace(length=bisect_left(plan.limits, traits.length or 0)): steps
@@ -152,86 +211,27 @@ def _starts_by_traits(plan: ReleasePlan, path: int) -> dict[Traits, Sequence[int
     }
 
 
-def _traits(plan: ReleasePlan, messages: pa.Table) -> pa.Table:
-    """Return a table with each message's path, followed by the fields of its `Traits`.
+def _kinds(messages: pa.Table, limits: Sequence[int], times: Sequence[int]) -> pa.Table:
+    """Return each message's path, put time and record, followed by the fields of its `Traits`.
 
-    The length is replaced by the number of limits that it exceeds, because only that affects a
-    path.
+    The time is rounded down to one of `times`, and the length is replaced by the number of limits
+    that it exceeds. Nothing else about them affects a path.
     """
+    put_times = messages[c.PUT_TIME].cast(pa.int64()).to_numpy()
     persistence = pc.if_else(messages[c.PERSISTENT], Persistence.YES.value, Persistence.NO.value)
     lengths = messages[c.MSG_LENGTH].fill_null(0).to_numpy()
     # The columns keep their names, but GROUP_ID becomes whether the message is in a group.
     traits = {
         PATH_ID: messages[PATH_ID],
+        c.PUT_TIME: np.array(times)[np.searchsorted(times, put_times, side="right") - 1],
+        c.RECORDED_ROUTE: messages[c.RECORDED_ROUTE],
         c.BIND: messages[c.BIND].fill_null(Bind.AS_Q_DEF.value),
         c.GROUP_ID: messages[c.GROUP_ID].is_valid(),
         c.LOGICAL_ORDER: messages[c.LOGICAL_ORDER].fill_null(False),
         c.PERSISTENT: persistence.fill_null(Persistence.UNKNOWN.value),
-        c.MSG_LENGTH: np.searchsorted(plan.limits, lengths),
+        c.MSG_LENGTH: np.searchsorted(limits, lengths),
     }
     return pa.table(traits)
-
-
-def _held_rows(
-    affected: Affected, histories: NDArray[np.int32], rows_by_history: Sequence[Sequence[Row]]
-) -> Iterator[pa.RecordBatch]:
-    """Yield the held messages, in the order in which their first hops arrived.
-
-    Args:
-        histories: for each message, the index of its history.
-        rows_by_history: each history's rows of `held_paths`.
-    """
-    # FIRST_HOP is the number of a message's row in `affected.first_hops`. Identical puts share one.
-    first_hops = affected.messages[FIRST_HOP].to_numpy()
-    stored = _messages_to_store(first_hops, histories, rows_by_history)
-
-    path_ids = np.array([rows[0][HELD_PATH_ID] for rows in rows_by_history], np.int64)
-    json_by_history = pa.array(map(json.dumps, rows_by_history), pa.string())
-    # Only the first message of each path carries its rows to the driver.
-    carries_json = _is_first_of_its_path(stored, histories, path_ids)
-
-    # The first hops are compressed, and can only be read in order. `places` is the part of `stored`
-    # that one batch of them covers.
-    stored = stored[np.argsort(first_hops[stored], kind="stable")]
-    options = affected.messages.select([PATH_ID, *OPTIONS]).combine_chunks()
-    for places, first_hop_rows in affected.first_hops.take(first_hops[stored]):
-        messages = stored[places]
-        history = histories[messages]
-        columns = {name: first_hop_rows[name] for name in OWN_COLUMNS}
-        columns |= {name: options[name].take(messages) for name in options.column_names}
-        columns[HELD_PATH_ID] = path_ids[history]
-        # This is set later, and only if MQ's records change the path.
-        columns[PREDICTED_PATH_ID] = pa.nulls(len(messages), pa.int64())
-        columns[PATH_ROWS] = json_by_history.take(pa.array(history, mask=~carries_json[messages]))
-        yield from pa.table(columns).select(RESULT.names).cast(RESULT).to_batches()
-
-
-def _messages_to_store(
-    first_hops: NDArray[np.int64],
-    histories: NDArray[np.int32],
-    rows_by_history: Sequence[Sequence[Row]],
-) -> NDArray[np.intp]:
-    """Return the indexes of the held messages, and of the puts that are identical to one of them.
-
-    Readers cannot tell identical puts apart, so these are all stored if one of them is.
-    """
-    is_held_history = np.array([_is_held(rows) for rows in rows_by_history])
-    held_first_hops = first_hops[is_held_history[histories]]
-    return np.flatnonzero(np.isin(first_hops, held_first_hops, kind="table"))
-
-
-def _is_first_of_its_path(
-    stored: NDArray[np.intp], histories: NDArray[np.int32], path_ids: NDArray[np.int64]
-) -> NDArray[np.bool_]:
-    """Return a mask over all messages that selects one stored message of each held path.
-
-    `stored` has the indexes of the messages to store. `histories` has each message's history, and
-    `path_ids` each history's path.
-    """
-    is_first = np.zeros(len(histories), np.bool_)
-    stored_path_ids = pd.Index(path_ids[histories[stored]])
-    is_first[stored] = ~stored_path_ids.duplicated()
-    return is_first
 
 
 def _is_held(rows: Sequence[Row]) -> bool:

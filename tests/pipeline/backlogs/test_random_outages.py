@@ -11,6 +11,7 @@ from support.reference.backlogs import Backlogs
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.progress import miscounted_messages
+from clwl_spark.pipeline.backlogs import messages
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TOPOLOGY_TABLES
@@ -113,3 +114,28 @@ def test_random_outages_match_the_reference_however_runs_are_split_or_killed(spa
         api.restate()
         assert api.table("outcomes").count() == len(puts)
         assert_equal_to_reference(api, Lake(spark, str(tmp_path / "lake")), captures, events)
+
+
+@pytest.mark.core
+def test_an_outage_that_is_followed_in_slices_matches_the_reference(spark, tmp_path, monkeypatch):
+    """Messages wait twice, are reallocated, block a channel and overflow a queue."""
+    monkeypatch.setattr(messages, "SLICE_MESSAGES", 20)
+    chance = Random(SEED)
+    down = dict.fromkeys(("SHOP.GATE", "FRONT.GATE", "BANK.WEST"), "RETRYING")
+    captures = [
+        Capture(0, down, max_depth=40),
+        Capture(1440, {"BANK.NORTH": "RETRYING"}, max_depth=40),
+    ]
+    times = sorted(chance.sample(range(1, 1400), 200))
+    puts = [put(minute, *chance.choices([*PUTS], PUTS.values())[0]) for minute in times]
+    with cw.lake(tmp_path / "lake", spark=spark) as api:
+        for capture in captures:
+            capture.ingest(api, tmp_path)
+        load(api, tmp_path, puts)
+        api.route(hops=8)
+        assert_equal_to_reference(api, api.tables, captures, [])
+
+
+@pytest.mark.spark
+def test_slices_match_the_reference_on_spark(spark, tmp_path, monkeypatch):
+    test_an_outage_that_is_followed_in_slices_matches_the_reference(spark, tmp_path, monkeypatch)

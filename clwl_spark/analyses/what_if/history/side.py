@@ -36,7 +36,7 @@ from clwl_spark.pipeline.backlogs.release import (
 )
 from clwl_spark.pipeline.backlogs.rows import ENDINGS
 from clwl_spark.pipeline.counts.dispositions import DispositionCounts, EndingCount, sum_hops
-from clwl_spark.pipeline.counts.held import count_held, current_counts, without_delay
+from clwl_spark.pipeline.counts.held import current_counts, without_delay
 from clwl_spark.pipeline.counts.reading import weighted_paths
 from clwl_spark.pipeline.counts.walked import COUNTED_SCHEMA, PathCounter
 from clwl_spark.planning.plans import RuleSet
@@ -297,8 +297,8 @@ class Side:
 
     def _release(self, planned: PlannedRelease) -> _Held:
         """Follow the waiting messages to their ends, and return their paths and counts."""
-        messages, paths = follow_planned(self._lake, planned, self._traffic)
-        return _Held(paths, to_arrow(count_held(messages)))
+        followed = follow_planned(self._lake, planned, self._traffic)
+        return _Held(followed.path_rows, followed.counts)
 
     def _add_endings(self, rows: Sequence[Row]) -> None:
         """Add rows to the in-memory table `hop_endings`, without duplicates."""
