@@ -211,7 +211,9 @@ def one_runner(lake: Lake) -> Iterator[None]:
 def _locked(lake: Lake, table: str, busy: LakeBusyError) -> Iterator[None]:
     """Hold the lock of a table, or of `_WHOLE_LAKE`. Raise `busy` if another process has it."""
     folder = lake.path(table).removeprefix("file:")
-    if not (lake.in_catalog or is_uri(folder)) and (lake.uses_delta_rs or _local_folder(lake.root)):
+    if not (lake.in_catalog or is_uri(folder)) and (
+        lake.backend.shows_files or _local_folder(lake.root)
+    ):
         with suppress(OSError):  # The first write explains why the folder is unusable.
             Path(folder).mkdir(parents=True, exist_ok=True)
     with ExitStack() as stack:
