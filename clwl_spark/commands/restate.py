@@ -87,7 +87,7 @@ def show(_context: Context, _options: RestateOptions, result: RestateResult) -> 
 def main(common: Common, options: RestateOptions) -> int:
     """Correct the outcomes after a late snapshot, late messages or an unload.
 
-    Routes any waiting messages, then routes the stale days again, including rejected messages and
+    Routes the stale days again, together with any waiting messages, rejected messages and
     later hops. The results then equal those of a new lake with the same inputs. If nothing is
     stale, nothing is replaced, so you can run it in every scheduled job.
 

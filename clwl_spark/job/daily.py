@@ -106,11 +106,11 @@ def _store_input(context: Context, settings: JobSettings) -> DailyResult:
 
 
 def _update_results(context: Context, settings: JobSettings, result: DailyResult) -> DailyResult:
-    """Route the new puts, and route again those whose results are stale."""
+    """Route the new puts with those whose results are stale, and then any that turn out to be."""
     with _step(context, "route") as current:
-        routed = route_new_puts(current, settings.hops, settings.accept)
+        routed, with_new_puts = route_new_puts(current, settings.hops, settings.accept)
     with _step(context, "restate") as current:
-        restated = restate_and_compact(current)
+        restated = restate_and_compact(current, with_new_puts)
     return replace(result, route=routed, restate=restated)
 
 

@@ -49,7 +49,7 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT
-from clwl_spark.tables.runs import RESTATES
+from clwl_spark.tables.runs import NEW_MESSAGES, RESTATES
 from clwl_spark.tables.timestamps import DAY, SECOND, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 from clwl_spark.version import __version__
@@ -123,9 +123,10 @@ def read_lake_metrics(lake: Lake, settings: Settings | None = None) -> LakeMetri
 
 def _run_metrics(lake: Lake) -> list[LakeMetric]:
     """Return the totals of all completed routing runs, and the gauges of the latest run."""
-    # RESTATES is set on a run that routed past messages again. They must not count twice.
-    is_counted = (F.col(c.STATUS) == DONE) & F.col(RESTATES).isNull()
-    done = lake.read_or_empty(RUNS.name).where(is_counted)
+    # A restatement counts only if it had new messages, and takes no message for a second time.
+    taken = F.when(F.col(RESTATES).isNull(), F.col("messages")).otherwise(F.col(NEW_MESSAGES))
+    runs = lake.read_or_empty(RUNS.name).withColumn("messages", taken)
+    done = runs.where((F.col(c.STATUS) == DONE) & F.col("messages").isNotNull())
     by_engine = _totals_by_engine(done)
     outcomes = _outcomes_by_reason(done)
     rejected = _rejects_by_error(lake)

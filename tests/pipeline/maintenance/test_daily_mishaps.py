@@ -30,7 +30,7 @@ class DailyJob:
             lines.append(f"A,{time},{self.name}" + f",{self.count}" * self.numbered)
         file = self.folder / f"{self.count}.csv"
         file.write_text("\n".join(lines) + "\n")
-        self.lake.load(file)
+        self.lake.load(file, keep_repeated=True)
 
     def day(self, number, *more):
         self.ingest(f"day{number}", day(number + 0.01))
