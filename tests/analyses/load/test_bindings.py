@@ -13,6 +13,7 @@ import pytest
 from analyses.load.estates import START, route, tables_of
 
 import clwl_spark as cw
+from clwl_spark.cli import main
 
 pytestmark = pytest.mark.full
 
@@ -164,3 +165,19 @@ def test_handles_are_counted_on_spark(lake, tmp_path):
     facts = [limit_of(name) for name in ("TURNS", "GROUP", "SHORT")] + [share_of("VARIED")]
     results = lake.assert_(declare(tmp_path, facts)).to_json()["results"]
     assert [result["verdict"] for result in results] == ["FAILED", "FAILED", "PASSED", "PASSED"]
+
+
+@pytest.mark.parametrize(("setting", "code"), [([], 1), (["--set", "null_open_id=own"], 0)])
+def test_a_review_without_a_lake_fails_if_a_queue_starts_to_bind(tmp_path, setting, code):
+    for folder, defbind in (("old", "NOTFIXED"), ("new", "OPEN")):
+        (tmp_path / folder).mkdir()
+        for name in ("APP", "A", "B"):
+            lines = [f"DEFINE CHANNEL(K.{name}) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('{name}')"]
+            if name != "APP":
+                lines += ["ALTER QMGR REPOS(K)", f"DEFINE QLOCAL(Q) CLUSTER(K) DEFBIND({defbind})"]
+            (tmp_path / folder / f"{name}.mqsc").write_text("\n".join(lines) + "\n")
+    file = declare(tmp_path, ["load(Q on A) <= 50 per hour"])
+    folders = [str(tmp_path / "old"), str(tmp_path / "new"), "--observer", "{stem}"]
+    assert (
+        main(["review", *folders, "--assertions", str(file), "--put", "APP:Q=90", *setting]) == code
+    )

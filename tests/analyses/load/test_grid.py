@@ -102,6 +102,14 @@ def test_a_share_allows_for_the_turns_that_another_queue_takes(lake, declare):
     assert [result["verdict"] for result in results] == ["FAILED", "PASSED"]
 
 
+def test_diagnose_blames_shared_channels_with_the_stored_split(lake):
+    query = "SELECT share FROM host_shares WHERE queue = 'BOTH' AND host = 'B'"
+    ((share,),) = lake.sql(query).collect()
+    causes = lake.diagnose(qmgr="MIX", object_name="BOTH").causes
+    (cause,) = (cause for cause in causes if cause["kind"] == "shared-channels")
+    assert f"{share:.0%}" in cause["summary"] or f"{share:.1%}" in cause["summary"]
+
+
 def test_routed_messages_are_read_from_the_stored_counts(lake, monkeypatch):
     monkeypatch.setattr(traffic, "weighted_from_messages", None)
     assert lake.load_grid().cells.query("host == 'L2'")["peak"].max() == 200
