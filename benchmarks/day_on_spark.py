@@ -40,6 +40,7 @@ from clwl_spark.tables import HOPS
 
 # ruff: noqa: SLF001  (Spark's count of jobs and the job's steps have no public hook)
 
+JOB: Final = "lake.daily"
 SOURCE: Final = "spark_catalog.landing.puts"
 HOP_COLUMNS: Final = {
     "hop": "position + 1",
@@ -141,8 +142,10 @@ def by_hand(spark: SparkSession, puts: DataFrame, day: int) -> None:
         sys.exit("the hand-written job lost a put")
 
 
-def run_day(spark: SparkSession, meter: Meter, day: int, messages: int, *, files: bool) -> None:
-    """Run both jobs on a new day's files in this folder."""
+def run_day(
+    spark: SparkSession, meter: Meter, day: int, messages: int, *, files: bool
+) -> DataFrame:
+    """Run `lake.daily` on a new day's files in this folder, and return the day's puts."""
     # Generating the puts here would count as the driver's memory.
     with ProcessPoolExecutor(1, get_context("spawn")) as pool:
         lost = pool.submit(write_day, day, messages).result()
@@ -160,18 +163,17 @@ def run_day(spark: SparkSession, meter: Meter, day: int, messages: int, *, files
 
     settings = {"checkpoints": str(Path("checkpoints").absolute())}
     with (
-        meter.step("lake.daily"),
+        meter.step(JOB),
         patch.object(daily, "_step", measured_step),
         cw.lake(catalog="spark_catalog.mq", spark=spark, settings=settings) as lake,
     ):
-        puts = {"records": file} if files else {"table": SOURCE}
-        result = lake.daily("dumps", **puts, fail_on="never")
+        source = {"records": file} if files else {"table": SOURCE}
+        result = lake.daily("dumps", **source, fail_on="never")
     found = {row["disposition"]: row["messages"] for row in result.to_json()["dispositions"]}
     right = {"delivered": messages // 2 * 2 - lost, "dead_lettered": lost}
     if result.failed or found != right:
         sys.exit(f"day {day + 1} should pass its gates and have {right}:\n{result}")
-    with meter.step("by hand"):
-        by_hand(spark, puts, day)
+    return puts
 
 
 def uninstall_embedded_engine() -> None:
@@ -186,12 +188,17 @@ def uninstall_embedded_engine() -> None:
     patch.object(metadata, "version", version).start()
 
 
+def hide_table_files() -> None:
+    """Let only Spark read the tables for the rest of this process, as a governed catalog does."""
+    patch("clwl_spark.store.mirror.is_plain_session", lambda _: False).start()
+
+
 def figures_of_day(meter: Meter, setup: list[str]) -> dict[str, object]:
     """Return the cost of the day that has just run."""
-    job = meter.costs["lake.daily"]
+    job = meter.costs[JOB]
     baseline = meter.costs["by hand"]
     return {
-        "program": ", ".join(["lake.daily", *setup]),
+        "program": ", ".join([JOB, *setup]),
         "seconds": job["seconds"],
         "jobs": job["jobs"],
         "driver_mib": peak_mib(),
@@ -221,7 +228,7 @@ def main() -> None:
     if options.slim:
         uninstall_embedded_engine()
     if options.governed:
-        patch("clwl_spark.store.mirror.is_plain_session", lambda _: False).start()
+        hide_table_files()
     rows = []
     with TemporaryDirectory() as folder, plain_session(folder) as spark, chdir(folder):
         meter = Meter(spark)
@@ -229,7 +236,9 @@ def main() -> None:
             spark.sql(f"CREATE SCHEMA {schema}")
         for day, messages in enumerate(options.messages):
             session = spark.newSession()
-            run_day(session, meter, day, messages, files=options.files)
+            puts = run_day(session, meter, day, messages, files=options.files)
+            with meter.step("by hand"):
+                by_hand(session, puts, day)
             case = {"day": day + 1, "messages": messages, "source": source}
             rows.append(case | figures_of_day(meter, setup))
             print(rows[-1], file=sys.stderr)

@@ -282,7 +282,7 @@ def _bench(*, gateway: bool) -> Iterator[Bench]:
         yield Bench(spark, Path(folder), gateway)
 
 
-def plain_session(folder: str) -> SparkSession:
+def plain_session(folder: str, changes: dict[str, str] | None = None) -> SparkSession:
     """Start a local session with Delta, and none of the tuning of a session that clwl starts."""
     cache = cache_folder(os.environ)
     java = java_home(cache, os.environ)
@@ -302,7 +302,7 @@ def plain_session(folder: str) -> SparkSession:
         "spark.ui.enabled": "false",
         "spark.ui.showConsoleProgress": "false",
     }
-    return SparkSession.builder.config(map={**settings}).getOrCreate()
+    return SparkSession.builder.config(map={**settings, **(changes or {})}).getOrCreate()
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ import publish
 import pytest
 from processes import with_baselines
 from scale_out import summarise
+from serial_share import cost_of_a_million, divide
 from stages import Log, Stage, Task
 
 from clwl_spark import __version__
@@ -113,6 +114,20 @@ def test_a_program_is_compared_with_its_baseline_of_the_same_size():
     compared = with_baselines(rows, {"route": "copy"})
     assert [row.get("baseline_seconds") for row in compared] == [None, 4.0, None]
     assert compared[1]["ratio"] == 1.5
+
+
+def test_the_serial_share_has_the_growth_of_the_driver_and_of_lone_tasks():
+    def day(lone, each, driver):
+        tasks = [Task(0, 0, 0, lone), Task(0, 0, 0, 0.5), *(Task(1, 0, each, each),) * 4]
+        jvm = driver + sum(task.cpu_seconds for task in tasks)
+        return divide(Log(1, [], tasks=tasks), jvm, lambda start, end: end - start)
+
+    assert cost_of_a_million(day(1, 1, 30), day(4, 3, 31), 500_000) == {
+        "jvm_driver": 2,
+        "lone_tasks": 6,
+        "parallel_tasks": 32,
+        "serial_share": 0.2,
+    }
 
 
 def test_scale_out_counts_the_python_workers_in_each_task():
