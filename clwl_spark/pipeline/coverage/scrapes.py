@@ -7,8 +7,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
-from itertools import zip_longest
 from typing import Final
+
+import numpy as np
 
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.coverage.captures import newest_put
@@ -60,7 +61,10 @@ def _scraped_periods(context: Context) -> Iterator[SourcePeriod]:
     last_put = newest_put(context.lake) if times_by_sender else None
     for qmgr, times in times_by_sender.items():
         since: datetime | None = times[0]
-        for position, (time, next_time) in enumerate(zip_longest(times, times[1:])):
+        is_long = np.diff(times.micros) > _LONGEST_UNSEEN_PAUSE // timedelta.resolution
+        for position in [*np.flatnonzero(is_long).tolist(), len(times) - 1]:
+            time = times[position]
+            next_time = times[position + 1] if position + 1 < len(times) else None
             until = next_time or last_put
             if not (since and until) or until - time <= _LONGEST_UNSEEN_PAUSE:
                 continue

@@ -15,7 +15,9 @@ from operator import itemgetter
 from statistics import median_low
 from typing import Final
 
+import numpy as np
 import pyarrow.compute as pc
+from numpy.lib.stride_tricks import sliding_window_view
 
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.coverage.captures import (
@@ -43,6 +45,8 @@ _RECENT_POLLS: Final = 8
 _POLLS_OF_A_ROUTINE: Final = 3
 _SLACK: Final = 1.5
 """A pause can be this many times longer or shorter than another, and still be the same rhythm."""
+_STEADY: Final = 1.25
+"""A pause of at most this many times the shortest recent one needs no closer look."""
 _SCHEDULE: Final = timedelta(days=8)
 """The pauses of this time show a schedule, including its nights and its weekend."""
 _SUPPLY: Final = (
@@ -102,6 +106,9 @@ def _periods_of_whole_captures(
     log = context.lake.in_memory(CAPTURE_LOG.name, "state", _INCOMPLETE).to_pylist()
     incomplete = {(row[c.SNAPSHOT_ID], row[c.QMGR]): row["captured_at"] for row in log}
     last_polls: dict[str, datetime] = {}
+    # A sender's period is yielded only when it ends, so that healthy nights add none.
+    covered_since: dict[str, datetime] = {}
+    end = None
     for capture in captures:
         rows = rows_by_snapshot.get(capture.snapshot_id, ())
         renewed = polled[capture.snapshot_id] - _senders_of_older_tables(rows)
@@ -109,14 +116,20 @@ def _periods_of_whole_captures(
         is_absence_stated = context.settings.status_lists_only_trouble or any(
             row["absence"] != Absence.UNKNOWN for row in rows
         )
-        for qmgr, last_poll in list(last_polls.items()):
-            if last_poll == capture.since or is_absence_stated:
-                yield SourcePeriod(SourceKind.STATUS, qmgr, capture.since, capture.until)
+        covered = set(last_polls) if is_absence_stated else renewed
+        for qmgr in covered_since.keys() - (covered if end == capture.since else set()):
+            yield SourcePeriod(SourceKind.STATUS, qmgr, covered_since.pop(qmgr), end)
+        covered_since = dict.fromkeys(covered, capture.since) | covered_since
+        end = capture.until
+        for qmgr in last_polls.keys() - covered:
             # One that was not captured has a hole in its definitions, or the user's decision.
-            elif (capture.snapshot_id, qmgr) not in incomplete:
+            if (capture.snapshot_id, qmgr) not in incomplete:
+                last_poll = last_polls[qmgr]
                 yield _hole(qmgr, last_poll, capture.since, capture.until, _REMEDY_OF_CAPTURES)
             elif incomplete[capture.snapshot_id, qmgr] is None:  # It is retired.
                 del last_polls[qmgr]
+    for qmgr, since in covered_since.items():
+        yield SourcePeriod(SourceKind.STATUS, qmgr, since, end)
 
 
 def _senders_of_older_tables(rows: Sequence[Row]) -> set[str]:
@@ -191,7 +204,8 @@ class _History:
         """
         for qmgr, polls in self._polls.items():
             since = polls[0]
-            for position, poll in enumerate(polls):
+            for position in _after_which_late(polls):
+                poll = polls[position]
                 if settings.status_lists_only_trouble or (qmgr, poll) in self._needs_no_next:
                     continue
                 until = polls[position + 1] if position + 1 < len(polls) else self._end
@@ -234,6 +248,20 @@ class _History:
             if previous >= poll and is_due and not is_only_later:
                 return min(time, poll + usual) if usual and time - poll > usual * _SLACK else time
         return None
+
+
+def _after_which_late(polls: Sequence[datetime]) -> list[int]:
+    """Return the positions of the polls that a hole can follow.
+
+    Those are the first ones, the last, and any whose pause is well above the shortest recent one.
+    A steady sender so needs no search, however long its history is.
+    """
+    pauses = np.diff([poll.timestamp() for poll in polls])
+    if len(pauses) <= _RECENT_POLLS:
+        return list(range(len(polls)))
+    shortest = sliding_window_view(pauses[:-1], _RECENT_POLLS).min(axis=1)
+    late = np.flatnonzero(pauses[_RECENT_POLLS:] > shortest * _STEADY) + _RECENT_POLLS
+    return [*range(_RECENT_POLLS), *late.tolist(), len(pauses)]
 
 
 def _left_out(

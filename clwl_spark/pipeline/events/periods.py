@@ -21,7 +21,7 @@ from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS
 from clwl_spark.pipeline.events.changes import is_status_event
 from clwl_spark.pipeline.events.start_commands import resolve_starts
-from clwl_spark.pipeline.snapshots.scrapes import outages_before, scraped_statuses
+from clwl_spark.pipeline.snapshots.scrapes import ScrapedOutages, scraped_statuses
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.spark.materialize import once_per_block
@@ -51,16 +51,21 @@ class Events:
 
     def __init__(self, lake: Lake) -> None:
         self._tables = {table: lake.in_memory(table) for table in EVENT_TABLES}
-        self._scraped = scraped_statuses(self._tables[STATUS_EVENTS.name])
+        scraped = scraped_statuses(self._tables[STATUS_EVENTS.name])
+        self._outages = ScrapedOutages(scraped)
         # MQ writes the same event for START CHANNEL as for a channel that connects. This sets
         # ORIGIN to say which it is.
         reported = resolve_starts(self._tables[STATUS_EVENTS.name])
         self._tables[STATUS_EVENTS.name] = pa.concat_tables(
-            [reported, self._scraped], promote_options="default"
+            [reported, scraped], promote_options="default"
         )
 
-        self.times = _times_of(self._tables.values())
-        self._hashes = np.concatenate([_hash_events(events) for events in self._tables.values()])
+        times = _times_of(self._tables.values())
+        hashes = np.concatenate([_hash_events(events) for events in self._tables.values()])
+        # With running sums, the digest of each period takes two lookups and not a scan.
+        order = np.argsort(times)
+        self.times = times[order]
+        self._sums = np.concatenate([np.zeros(1, np.uint64), np.cumsum(hashes[order])])
 
         # Note the times of the events whose effect can depend on the next capture. After a stop,
         # it may show whether the outage has ended. After a change that names only a namelist, and
@@ -78,14 +83,12 @@ class Events:
 
     def digest(self, start: int, end: int) -> int:
         """Hash the events of a period; 0 if it has none."""
-        is_in_period = (self.times >= start) & (self.times < end)
-        return int(self._hashes[is_in_period].sum())
+        before, after = self._sums[np.searchsorted(self.times, [start, max(start, end)])]
+        return (int(after) - int(before)) % 2**64
 
     def scraped_outages(self, time: int) -> list[Row]:
         """Return the senders that are down in their last scrape before a time."""
-        if not self._scraped.num_rows:
-            return []
-        return sorted(outages_before(self._scraped, time).to_pylist(), key=_event_order)
+        return sorted(self._outages.before(time), key=_event_order)
 
     def between(self, start: int, end: int) -> list[Row]:
         """Return a period's events by time, with configuration before status."""
