@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.job.newer_input import NewerInput
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.counts.held import current_hops
@@ -59,12 +60,14 @@ class JudgedPuts:
         left_out: the keys of the other puts within `span`; None = there are none.
         problems: the lake's problems from the day of the first change on; None = not counted.
         omits_changes: --since leaves out some of the puts that the job would judge by default.
+        newer: the job's input about a time after the newest put, if it has no feed and no puts.
     """
 
     times: TimeRanges
     left_out: DataFrame | None = field(default=None, compare=False)
     problems: Mapping[Problem, int] | None = None
     omits_changes: bool = False
+    newer: NewerInput | None = None
 
     @property
     def span(self) -> TimeSpan:

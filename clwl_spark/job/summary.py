@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from clwl_spark.job.failures import Failure, list_failures
 from clwl_spark.job.judged_puts import JudgedPuts
+from clwl_spark.job.recorded_failures import failures_of_other_jobs
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.account.doubt import Doubt, DoubtKind, by_urgency
@@ -139,15 +140,19 @@ def _account_of_job(
         if inquiry.only_runs or TimeRanges.during(doubt.span) & judged.times
     ]
     own_keys = {doubt.key for doubt in own_doubts}
+    unseen = [doubt for doubt, time in found_at.items() if _is_new(doubt, time, earlier, changes)]
     new_doubts = [
         doubt
-        for doubt, time in found_at.items()
-        if doubt.key not in own_keys
-        and not TimeRanges.during(doubt.span) & judged.times
-        and _is_new(doubt, time, earlier, changes)
+        for doubt in unseen
+        if doubt.key not in own_keys and not TimeRanges.during(doubt.span) & judged.times
     ]
-    all_doubts = [doubt for doubt in (*own_doubts, *new_doubts) if _concerns(doubt, feed, changes)]
-    return replace(account, doubts=by_urgency(all_doubts))
+    doubts = [doubt for doubt in (*own_doubts, *new_doubts) if _concerns(doubt, feed, changes)]
+    of_others = failures_of_other_jobs(inquiry.whole_lake, doubts, changes, unseen)
+    doubts = [doubt for doubt in doubts if doubt not in of_others]
+    newer = judged.newer
+    if newer and all(doubt.kind != DoubtKind.FEED_STOPPED for doubt in doubts):
+        doubts += [doubt for doubt in newer.doubts if TimeRanges.during(doubt.span) & judged.times]
+    return replace(account, doubts=by_urgency(doubts))
 
 
 def _inquiry_of_changes(inquiry: Inquiry, changes: Changes) -> Inquiry:
