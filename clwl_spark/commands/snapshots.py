@@ -56,6 +56,8 @@ def run(context: Context, options: SnapshotsOptions) -> SnapshotList:
     """Delete the --drop snapshot, if given, and list the lake's snapshots with row counts."""
     from clwl_spark.pipeline.derived import Derived, Inputs, refresh
     from clwl_spark.pipeline.ingest.drop import drop_snapshot
+    from clwl_spark.pipeline.ingest.gaps import GapPolicy
+    from clwl_spark.pipeline.ingest.later_captures import renew_kept_statuses
     from clwl_spark.pipeline.ledger.staleness import stale_causes
     from clwl_spark.pipeline.snapshots.listing import list_snapshots
     from clwl_spark.tables import SNAPSHOTS
@@ -64,6 +66,7 @@ def run(context: Context, options: SnapshotsOptions) -> SnapshotList:
     if options.drop is None:
         return SnapshotList(list_snapshots(context.lake))
     based_on_dropped = drop_snapshot(context.lake, options.drop)
+    renew_kept_statuses(context.lake, GapPolicy.of(context.settings, (), ()))
     refresh(Inputs.of(context), Derived.TIMELINES)
     return SnapshotList(list_snapshots(context.lake), based_on_dropped, stale_causes(context.lake))
 

@@ -237,7 +237,7 @@ STATUS_TIMES: Final = "status_times"
 ZONES: Final = "zones"
 CAPTURE_TIMES: Final = Table(
     "capture_times",
-    "One row per ingested snapshot that has dumps, or facts that are older than its start",
+    "One row per ingested snapshot whose changes or statuses can be older than its start",
     (
         SNAPSHOT_KEY,
         text(TIME_ZONE, "Time zone that the user stated for it; null = none"),

@@ -1,5 +1,7 @@
 """Each queue manager's definitions and status cover from their own capture until their next."""
 
+import os
+import re
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
@@ -217,6 +219,77 @@ def test_a_queue_disabled_between_two_exports_is_a_doubt_despite_polls_in_betwee
     assert {row.kind for row in lake.view("doubts").collect()} == {"INCOMPLETE_CHANGE"}
 
 
+def write_scripts(folder, day, put):
+    """Write a day's definitions without a header and without ALTDATE. Only the files have times."""
+    folder = Path(folder, str(day))
+    folder.mkdir()
+    for name in ("APP", "H1"):
+        (folder / f"{name}.mqsc").write_text(
+            f"DEFINE CHANNEL(TO.{name}) CHLTYPE(CLUSRCVR) CLUSTER(SALES)\n"
+            + f"DEFINE QLOCAL(ORDERS) CLUSTER(SALES) PUT({put})\n" * (name == "H1")
+            + f"DEFINE QLOCAL(UNUSED.{day})\n"
+        )
+        os.utime(folder / f"{name}.mqsc", (at(24 * day + 6).timestamp(),) * 2)
+    return folder
+
+
+@pytest.mark.parametrize(
+    ("entrance", "doubts"),
+    [
+        pytest.param("scripts", {"INCOMPLETE_CHANGE"}, marks=pytest.mark.core),
+        ("dumps", {"INCOMPLETE_CHANGE"}),
+        ("frames", {"INCOMPLETE_CHANGE"}),
+        ("stated start", set()),
+    ],
+)
+def test_a_queue_disabled_between_captures_without_altdate_is_a_doubt(
+    lake, tmp_path, entrance, doubts
+):
+    def store(day, put):
+        if entrance == "frames":
+            # Only the last one starts now.
+            start = None if put == "DISABLED" else at(24 * day + 6)
+            lake.ingest_frames(estate(put=put == "ENABLED"), f"day-{day}", valid_from=start)
+        elif entrance == "dumps":
+            lake.ingest(write_dumps(tmp_path, day, f"PUT({put})", False), time_zone="UTC")
+        elif entrance == "scripts":
+            lake.ingest(write_scripts(tmp_path, day, put), time_zone="UTC")
+        else:
+            lake.ingest(write_scripts(tmp_path, day, put), f"{day}", valid_from=at(24 * day + 6))
+
+    store(0, "ENABLED")
+    store(1, "ENABLED")
+    store(2, "DISABLED")
+    job = lake.daily(records=pd.concat([puts(8), puts(32)]))
+    found = [doubt for doubt in job.to_json()["doubts"] if doubt["kind"] != "FEED_STOPPED"]
+    assert {(doubt["kind"], doubt["size"]) for doubt in found} == {(kind, 10) for kind in doubts}
+
+
+@pytest.mark.parametrize("table", ["queues", "channel_status"])
+@pytest.mark.parametrize("hours_later", [-2, 2])
+def test_a_table_that_an_export_lacks_is_a_hole_whenever_it_is_stamped(lake, table, hours_later):
+    tables = exports({24 * day + 3: estate() for day in range(4)})
+    tables |= polls(*((24 * day + 3, "APP", "RUNNING") for day in range(4)))
+    whole = tables[table].assign(at=tables[table]["at"] + timedelta(hours=hours_later))
+    lake.daily(tables | {table: whole[whole["at"] < at(72)]}, puts(80), as_of="at")
+    assert [hole[2:] for hole in holes(lake)] == [(75 + max(hours_later, 0), None)]
+    ingest(lake, tables | {table: whole})
+    assert holes(lake) == []
+
+
+def test_an_outage_begins_with_its_own_status_and_not_with_its_round(lake, tmp_path):
+    archive = tmp_path / "archive"
+    archive.mkdir()
+    running = (write_dumps(archive, 0) / "APP.txt").rename(archive / "APP-2026-10-12T0600.txt")
+    status = running.read_text()
+    (archive / "APP-2026-10-12T1000.txt").write_text(status.replace("RUNNING", "RETRYING"))
+    for time in ("0600", "1004"):
+        of_host = status.replace("manager APP", "manager H1").replace("TO.H1", "TO.APP")
+        (archive / f"H1-2026-10-12T{time}.txt").write_text(of_host.replace("(H1)", "(APP)"))
+    job = lake.daily(archive, puts(10).head(3), time_zone="UTC")
+    assert (job.verdict, progress(lake)) == ("harm", {"waiting"})
+
+
 def test_the_export_in_force_at_the_horizon_can_be_corrected(lake):
     lake.daily(exports({0: estate(), 72: estate()}), pd.concat([puts(8), puts(50)]), as_of="at")
     lake.maintain(expire_before=at(48))
@@ -301,6 +374,53 @@ def test_a_gateways_outage_lasts_through_dumps_without_its_status(lake, tmp_path
         assert (job.verdict, progress(lake)) == ("unknown", {"waiting"})
 
     assert lake.daily(nightly.write_dumps(1)).verdict == "ok"
+
+
+@pytest.mark.parametrize(
+    "entrance", [pytest.param("nightly", marks=pytest.mark.core), "archive", "frames"]
+)
+def test_a_corrected_status_reaches_the_later_captures_that_lack_one(
+    lake, tmp_path, monkeypatch, entrance
+):
+    monkeypatch.chdir(tmp_path)
+    Path("archive").mkdir()
+
+    def store(day, status):
+        if entrance == "frames":
+            tables = estate() | (whole_status(("APP", status)) if status else {})
+            lake.ingest_frames(tables, f"{day}-{status}", valid_from=at(24 * day + 6))
+            return
+        folder = Path("archive", str(day))
+        if not folder.exists():
+            write_dumps("archive", day, has_status=bool(status))
+        if status:
+            file = folder / "APP.txt"
+            file.write_text(re.sub(r"STATUS\(\w+", f"STATUS({status}", file.read_text()))
+            # Another queue makes these files a correction of the stored capture.
+            (folder / f"H1-{status}.mqsc").write_text(
+                f"* Queue manager name: H1\nDEFINE QLOCAL({status})\n"
+            )
+        lake.daily(folder if entrance == "nightly" else "archive", time_zone="UTC")
+
+    for day, status in enumerate(["RUNNING", None, None]):
+        store(day, status)
+    lake.daily(records=puts(56))
+    assert progress(lake) == {"arrived"}
+    for status, expected in (("RETRYING", "waiting"), ("STARTING", "arrived")):
+        store(0, status)
+        assert (lake.daily().verdict, progress(lake)) == ("unknown", {expected})
+    count = lake.tables.count("snapshots")
+    store(0, "STARTING")
+    assert lake.tables.count("snapshots") == count
+
+
+def test_a_dropped_capture_takes_its_outage_out_of_the_later_ones(lake):
+    lake.ingest_frames(estate(), "first", valid_from=at(0))
+    lake.ingest_frames(estate() | whole_status(("APP", "RETRYING")), "wrong", valid_from=at(24))
+    lake.ingest_frames(estate(), "last", valid_from=at(48))
+    assert last_rows(lake, "channel_status") == {"APP"}
+    lake.drop_snapshot("wrong")
+    assert last_rows(lake, "channel_status") == set()
 
 
 def test_a_start_event_ends_an_outage_that_later_dumps_keep(lake, tmp_path, monkeypatch):

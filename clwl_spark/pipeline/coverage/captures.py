@@ -4,8 +4,8 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime, timedelta
-from itertools import zip_longest
-from typing import Final, NamedTuple, cast
+from itertools import pairwise, zip_longest
+from typing import NamedTuple, cast
 
 import pyarrow.compute as pc
 
@@ -16,9 +16,6 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CAPTURE_LOG, RUNS, SNAPSHOTS, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
-
-_ONE_EXPORT: Final = timedelta(minutes=10)
-"""The tables of one export can be stamped this far apart."""
 
 
 class Capture(NamedTuple):
@@ -51,16 +48,19 @@ def captured_tables(lake: Lake, tables: Sequence[str]) -> dict[str, list[Row]]:
 
 
 def missed_export(times: Sequence[datetime], others: Sequence[datetime]) -> datetime | None:
-    """Return another table's first export after some `times`, if the two always came together.
+    """Return when the export after some `times` was due, if another table's has come without it.
 
-    A weekend or a holiday pauses both tables, so it cannot explain that only one is missing.
+    The two must have come in pairs so far, however far apart their stamps are. A weekend or a
+    holiday pauses both tables, so it cannot explain that only one is missing.
     """
-    first = bisect_left(others, times[0] - _ONE_EXPORT)
-    since_then = others[first : first + len(times) + 1]
-    pairs = zip(times, since_then, strict=False)
-    if len(since_then) <= len(times) or any(abs(own - other) > _ONE_EXPORT for own, other in pairs):
+    # Within this time, no export can be paired with two of the other table.
+    reach = min(later - earlier for earlier, later in pairwise(times)) / 2
+    first = bisect_left(others, times[0] - reach)
+    *paired, following = others[first : first + len(times) + 1] or [times[0]]
+    delays = [own - other for own, other in zip(times, paired, strict=False)]
+    if len(paired) < len(times) or max(map(abs, delays)) > reach or following - times[-1] <= reach:
         return None
-    return since_then[-1] if since_then[-1] - times[-1] > _ONE_EXPORT else None
+    return following + max(*delays, timedelta())
 
 
 def newest_put(lake: Lake) -> datetime | None:

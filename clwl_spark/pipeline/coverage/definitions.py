@@ -198,12 +198,15 @@ def _exports_without(
     exports: Mapping[datetime, Row],
     all_exports: Mapping[str, Mapping[datetime, Row]],
 ) -> Iterator[datetime]:
-    """Yield when each other table was first exported without the one that has these `exports`."""
+    """Yield when the table with these `exports` was due, for each other that came without it."""
     for others in all_exports.values():
-        missed = missed_export(times, sorted(others))
+        due = missed_export(times, sorted(others))
+        if not due:
+            continue
+        missed = others[max(time for time in others if time <= due)]
         # Queue managers can be exported in turn, and some have no rows in this table.
-        if missed and _qmgrs_of(others[missed]) & _qmgrs_of(exports[times[-1]]):
-            yield missed
+        if _qmgrs_of(missed) & _qmgrs_of(exports[times[-1]]):
+            yield due
 
 
 def _qmgrs_of(export: Row) -> set[str]:

@@ -67,7 +67,7 @@ class Evidence:
         `capture` is the period's own snapshot, and `following` is the next one.
         """
         times = FactTimes.read(lake, following.snapshot_id)
-        # Without time zones, the next capture's ALTDATE and ALTTIME cannot date its changes.
+        # A snapshot has no zones if the user has stated that its changes were made at its start.
         if times.zones:
             start = from_epoch_micros(self._period.start)
             end = from_epoch_micros(self._period.end)

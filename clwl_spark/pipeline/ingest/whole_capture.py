@@ -339,6 +339,8 @@ def store_tables(
     name, because neither lacks a queue manager or keeps an earlier status.
     """
     revisions = Revisions(lake, name)
+    # A stated start is also the time of the changes. Otherwise they were made at some earlier time.
+    times = FactTimes() if start or revisions.latest else FactTimes.of_undated_tables(None)
     start = start or _default_start(revisions).time
     tables = {table: as_table(table, ()) for table in CONTENT}
     for table, rows in captured.items():
@@ -350,7 +352,7 @@ def store_tables(
         # `kept_from` names the earlier snapshot whose definitions fill this queue manager's gap.
         if capture.kept_from:
             _add_last_known_rows(tables, search, capture.qmgr)
-    filled, times = with_last_outages(revisions, TimedTables(tables, FactTimes()), start, policy)
+    filled, times = with_last_outages(revisions, TimedTables(tables, times), start, policy)
     if revisions.latest is not None and revisions.latest.snapshot_id == name:
         incomplete = incomplete_captures([*captures, *read_log(lake, name).values()])
         if not (incomplete or times.statuses or _kept_senders(lake, name)):
@@ -576,12 +578,24 @@ def _store(
             times.correct(lake, latest.snapshot_id)
             return StoredCapture(latest.snapshot_id, inspection, incomplete)
 
+    return write_revision(revisions, TimedTables(tables, times), captures, start, source)
+
+
+def write_revision(
+    revisions: Revisions,
+    capture: TimedTables,
+    log: Sequence[QmgrCapture],
+    start: datetime,
+    source: str,
+) -> StoredCapture:
+    """Write a capture under the next unused name. It replaces any snapshot with the same start."""
+    lake = revisions.lake
     name = revisions.unused_name
-    inspection = inspect_tables(lake, name, tables)
-    write_log(lake, name, captures)
-    times.write(lake, name)
+    inspection = inspect_tables(lake, name, capture.tables)
+    write_log(lake, name, log)
+    capture.times.write(lake, name)
     commit_snapshots(lake, inspection, snapshot_frame(lake, SnapshotRow(name, start, source)))
-    return StoredCapture(name, inspection, incomplete)
+    return StoredCapture(name, inspection, incomplete_captures(log))
 
 
 def _with_failed_dumps(tables: Tables, captures: Sequence[QmgrCapture]) -> Tables:
