@@ -20,6 +20,7 @@ from clwl_spark.job.judged_puts import (
     times_of_earlier_input,
 )
 from clwl_spark.job.load import load_records
+from clwl_spark.job.newer_input import find_newer_input
 from clwl_spark.job.outcome_gates import validate_job_outcomes
 from clwl_spark.job.report import write_daily_report
 from clwl_spark.job.restate import restate_and_compact
@@ -40,6 +41,7 @@ from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.parallel import jobs_named
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.tables import MESSAGES
+from clwl_spark.time_options import TimeSpan
 
 
 def run_daily_job(context: Context, settings: JobSettings) -> DailyResult:
@@ -130,6 +132,7 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
             problems = count_problems(current.lake, changes)
     delivery = result.load.summary.feed if result.load else None
     is_quiet = delivery and not delivery.puts and is_stated_quiet(context, delivery.period.times)
+    is_quiet = is_quiet or (judged.newer and judged.newer.is_quiet)
     result = replace(
         result,
         puts=replace(summary.account, may_be_empty=bool(is_quiet)),
@@ -162,18 +165,23 @@ def _puts_to_judge(
     given = NEVER
     if result.load and not feed:
         given = times_of_earlier_input(context.lake, result.load.summary)
+    has_own_period = feed or result.load_error or given
+    newer = None if has_own_period else find_newer_input(context, result)
+    may_repeat = not (result.load_error or given or (newer and newer.is_unreported))
     changes = unreported_changes(
-        context.lake, feed.load_id if feed else None, may_repeat=not (result.load_error or given)
+        context.lake, feed.load_id if feed else None, may_repeat=may_repeat
     )
+    if newer and not changes.since:
+        given = TimeRanges.during(TimeSpan(newer.since))
     if not (feed or changes.runs or changes.changed_since):
         # There is nothing to record, so a job without input still repeats the last full verdict.
         changes = replace(changes, is_repeated=True)
-    judged = choose_puts(context.lake, changes, given)
+    judged = replace(choose_puts(context.lake, changes, given), newer=newer)
     if not settings.scope.span:
         return changes, judged
     stated = TimeRanges.during(settings.scope.stated_period(judged.span if judged.times else None))
     omits_changes = bool(judged.times & ~stated)
-    return changes, JudgedPuts(stated, problems=judged.problems, omits_changes=omits_changes)
+    return changes, replace(judged, times=stated, left_out=None, omits_changes=omits_changes)
 
 
 def mark_reported(context: Context, result: DailyResult) -> None:
