@@ -5,6 +5,7 @@ derive from it. Its *base* is the snapshot from which it copies whatever its own
 message is *held* if it waited, or if MQ's records correct its path. Times are in microseconds.
 """
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -196,8 +197,8 @@ def _status_captured_at(lake: Lake, captures: Sequence[SnapshotHead]) -> int | N
 
 def _last_scrape(lake: Lake, last_put: datetime) -> int | None:
     """Return the time of the last stored scrape of channel status up to a put; None if none is."""
-    times = (time for own in scrape_times(lake).values() for time in own if time <= last_put)
-    last = max(times, default=None)
+    earlier = (times[: bisect_right(times, last_put)] for times in scrape_times(lake).values())
+    last = max((times[-1] for times in earlier if times), default=None)
     return to_epoch_micros(last) if last else None
 
 
