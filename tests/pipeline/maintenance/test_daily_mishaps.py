@@ -96,7 +96,7 @@ def pipeline(spark, tmp_path):
 
 def test_nothing_is_changed_if_one_table_does_not_allow_it(pipeline):
     alter(pipeline, "rejected_messages", "delta.appendOnly")
-    tables = ("messages", "outcomes", "runs")
+    tables = ("messages", "outcomes", "_clwl_ledger")
     versions = [*map(pipeline.lake.version, tables)]
     with pytest.raises(LakeStateError, match="appendOnly"):
         pipeline.api.maintain(expire_before=day(1).date())
@@ -114,7 +114,7 @@ def test_messages_stay_unchanged_if_a_later_table_does_not_allow_it(spark, tmp_p
     before = tables.version("messages")
     commands = {
         "rejected_messages": job.lake.restate,
-        "loads": lambda: job.lake.unload(tmp_path / "1.csv"),
+        "_clwl_ledger": lambda: job.lake.unload(tmp_path / "1.csv"),
     }
     for table, command in commands.items():
         settings = DeltaTable(tables.path(table)).alter
