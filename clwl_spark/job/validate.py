@@ -41,6 +41,7 @@ class GateRequest:
 
     Attributes:
         project: the user's suites, and the Great Expectations project that gets the results.
+        with_unchecked: check those too, although `snapshot` names one.
         span: the puts to check, with `outcomes` or `observed`.
         on_failure: the command to run if a gate fails.
         is_daily: the same gates are given for both the snapshots and the outcomes.
@@ -59,6 +60,7 @@ class GateRequest:
     is_daily: bool = False
     puts: Sequence["PutVolume"] = ()
     inherits_standbys: bool = False
+    with_unchecked: bool = False
 
 
 def validate_new_snapshots(
@@ -118,8 +120,8 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
 
         report = validate_observed(period.lake, settings)
     else:
-        if request.snapshot is None:
-            report = validate_unchecked(context.lake, settings)
+        if request.snapshot is None or request.with_unchecked:
+            report = validate_unchecked(context.lake, settings, request.snapshot)
         else:
             report = validate_snapshot(context.lake, request.snapshot, settings)
         # The events after a quarantined snapshot apply to the one before it, so the snapshots that

@@ -5,6 +5,7 @@ an input. Its `status` is the snapshot's, and is None if something else was vali
 `found` has the number of `failing` rows, the first of these `rows`, and any `error`.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from html import escape
 from typing import Final
@@ -21,6 +22,7 @@ from clwl_spark.checks.gates.results import (
     sort_by_urgency,
 )
 from clwl_spark.checks.gates.suites import Gate
+from clwl_spark.errors import first_names
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.counts.dispositions import describe_undelivered, format_amount
 from clwl_spark.render.output_files import html_page
@@ -263,9 +265,14 @@ def explain_failed_gates(report: ValidationReport, *, brief: bool = False) -> li
     if brief and gates:
         parts.append(Text("\nclwl lint --rules explains why each rule matters.", "dim"))
     # These are the reports on further snapshots that were checked at the same time.
+    # A fault lasts for many snapshots of an hourly status, so each gate is explained only once.
+    explained = {(result.gate, result.verdict) for result in _not_passed(report)}
     for other in report.others:
-        if other.failed or other.broken:
-            parts += ["", *explain_failed_gates(other)]
+        new = [each for each in _not_passed(other) if (each.gate, each.verdict) not in explained]
+        if new and (other.failed or other.broken):
+            parts += ["", _headline(other)]
+            parts += [line for result in new for line in _explain_gate(result, brief=False)]
+            explained.update((result.gate, result.verdict) for result in new)
     return [*parts, *_notes(report)]
 
 
@@ -320,11 +327,13 @@ def _traffic_lines(report: ValidationReport) -> Iterator[str]:
 
 
 def _notes(report: ValidationReport) -> Iterator[Text]:
-    """Yield a validation's notes, and a summary line for each other snapshot that it checked."""
+    """Yield a validation's notes, and a line for the other snapshots with each kind of result."""
     yield from (Text(note, _STYLES["warn"]) for note in report.notes)
-    yield from (
-        Text(f"Also checked {other.subject}: {gates_summary(other)}") for other in report.others
-    )
+    subjects_by_summary = defaultdict(list)
+    for other in report.others:
+        subjects_by_summary[gates_summary(other)].append(other.subject)
+    for summary, subjects in subjects_by_summary.items():
+        yield Text(f"Also checked {first_names(subjects)}: {summary}")
 
 
 def _not_passed(report: ValidationReport) -> list[GateResult]:

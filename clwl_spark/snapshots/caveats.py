@@ -79,6 +79,8 @@ def _attribute_caveats(source: TableSource, snapshot_id: str, table: str) -> Ite
     name_column = OBJECT_TABLES[table].name
     rows = _read_unmodelled_attributes(source, snapshot_id, table)
     for column in columns_with_role(table, Role.CAVEAT):
+        if rows[column].null_count == rows.num_rows:
+            continue
         attribute = ATTRIBUTES[table][column]
         applies_to = ObjectType.TOPIC if column in _ONLY_PUBLICATIONS else None
         for row in rows.filter(pc.field(column) != "").to_pylist():

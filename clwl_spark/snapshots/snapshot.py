@@ -24,6 +24,7 @@ from clwl_spark.snapshots.unique_keys import check_unique_keys
 from clwl_spark.snapshots.views import (
     DEFAULT_OBSERVER,
     FILLED_DEFAULTS,
+    TOPOLOGY_DEFAULTS,
     TopologyFrames,
     read_topology,
 )
@@ -391,7 +392,18 @@ class Snapshot(TableSource):
         if isinstance(self.source, Snapshot):
             self.source.check()
         else:
-            self.memo.get("checked", lambda: bool(read_checked_topology(self, [self.snapshot_id])))
+            self.memo.get("checked", self._check_keys)
+
+    def _check_keys(self) -> None:
+        # Building the DataFrames takes far longer than counting the keys of rows in memory.
+        for table in TOPOLOGY_DEFAULTS:
+            rows = self.held(table)
+            keys = list(TABLES[table].keys)
+            if rows is None or len(rows.group_by(keys, use_threads=False).aggregate([])) < len(
+                rows
+            ):
+                read_checked_topology(self, [self.snapshot_id])
+                return
 
     def topology_for(self, requests: Collection[Request]) -> TopologyFrames:
         """Return only the configuration rows that can affect the routes of these puts.

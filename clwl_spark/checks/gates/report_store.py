@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -37,15 +38,21 @@ class ValidatedSnapshot(NamedTuple):
     report: str | None = None
 
 
-def record_report(
-    lake: Lake, report: ValidationReport, snapshot: ValidatedSnapshot | None = None
-) -> ValidationReport:
-    """Append a validation report to the tables `gate_results` and `gate_failures`; return it."""
-    snapshot = snapshot or ValidatedSnapshot()
-    lake.create([GATE_RESULTS, GATE_FAILURES])
-    lake.append(GATE_RESULTS.name, _gate_result_rows(lake, report, snapshot))
-    lake.append(GATE_FAILURES.name, _gate_failure_rows(lake, report, snapshot.snapshot_id))
+def record_report(lake: Lake, report: ValidationReport) -> ValidationReport:
+    """Store the report of a validation that is not about a snapshot, and return it."""
+    record_reports(lake, [(report, ValidatedSnapshot())])
     return report
+
+
+def record_reports(
+    lake: Lake, validations: Sequence[tuple[ValidationReport, ValidatedSnapshot]]
+) -> None:
+    """Append reports to `gate_results` and `gate_failures`, with at most one commit to each."""
+    lake.create([GATE_RESULTS, GATE_FAILURES])
+    # The failures go first, so that a kill leaves no failed gate without its rows.
+    for table, to_rows in ((GATE_FAILURES, _gate_failure_rows), (GATE_RESULTS, _gate_result_rows)):
+        parts = [to_rows(lake, report, snapshot) for report, snapshot in validations]
+        lake.append(table.name, pa.concat_tables(parts).combine_chunks())
 
 
 def _gate_result_rows(
@@ -81,14 +88,16 @@ def _gate_result_rows(
     return lake.arrow_rows(GATE_RESULTS.name, rows)
 
 
-def _gate_failure_rows(lake: Lake, report: ValidationReport, snapshot_id: str | None) -> pa.Table:
+def _gate_failure_rows(
+    lake: Lake, report: ValidationReport, snapshot: ValidatedSnapshot
+) -> pa.Table:
     """Convert a validation report's sample of failing rows to rows of the table `gate_failures`."""
     rows = [
         (
             report.validation_id,
             result.gate,
             number,
-            snapshot_id,
+            snapshot.snapshot_id,
             result.severity.value,
             str(row.get("detail") or ""),
             json.dumps(row, ensure_ascii=False, default=str),
@@ -121,10 +130,8 @@ def validation_digest(lake: TableSource, rows: SnapshotRows, gates: Gates) -> st
     return digest.hexdigest()
 
 
-def stored_report(lake: TableSource, digest: str | None) -> ValidationReport | None:
+def stored_report(lake: TableSource, digest: str) -> ValidationReport | None:
     """Return the validation report cached in `gate_results` under a content hash, if any."""
-    if digest is None:
-        return None
     rows = lake.in_memory(GATE_RESULTS.name, DIGEST, [digest], names=[REPORT])
     for text in rows[REPORT].to_pylist():
         report = _parse_report(text or "")

@@ -351,9 +351,16 @@ class SnapshotRows:
 
 
 def read_gate_tables(
-    lake: TableSource, snapshot_id: str, max_rows: int, standbys: Standbys = NO_STANDBYS
+    lake: TableSource,
+    snapshot_id: str,
+    max_rows: int,
+    standbys: Standbys = NO_STANDBYS,
+    ordered: Callable[[], pa.Table] | None = None,
 ) -> SnapshotRows:
-    """Read the tables that a snapshot's quality gates query, into memory if all are small."""
+    """Read the tables that a snapshot's quality gates query, into memory if all are small.
+
+    `ordered` lets several snapshots share one `ordered_messages_table`.
+    """
     arrow, frames = _read_snapshot_tables(lake, snapshot_id, max_rows)
     read_previous = _previous_tables(lake, snapshot_id)
     read_current = arrow.__getitem__ if arrow else Snapshot.of(lake, snapshot_id).select
@@ -370,7 +377,7 @@ def read_gate_tables(
         arrow = with_derived_tables(arrow | {losses.TABLE: lost})
         if arrow[QUEUE_STATUS.name].num_rows:
             arrow[QUEUE_STATUS_BEFORE] = to_arrow(_previous_queue_status(lake, snapshot_id, frames))
-        arrow[ORDERED_WORDS] = _ordered_messages_table(lake)
+        arrow[ORDERED_WORDS] = ordered() if ordered else ordered_messages_table(lake)
 
     def open_paths() -> Paths:
         # The path engine holds these rows in the driver's memory.
@@ -444,7 +451,7 @@ def with_derived_tables(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
     }
 
 
-def _ordered_messages_table(lake: TableSource) -> pa.Table:
+def ordered_messages_table(lake: TableSource) -> pa.Table:
     """Return the counts of messages put with MQPMO_LOGICAL_ORDER as a sorted Arrow table."""
     if has_no_ordered_messages(lake):
         return ORDERED_SCHEMA.empty_table()

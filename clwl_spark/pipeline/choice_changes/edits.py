@@ -161,9 +161,13 @@ def _changed_rows(
         else:
             rows = SharingGroups.of(source, names).applied(table, rows)
         for position in batch:
-            old = rows.filter(pc.field(c.SNAPSHOT_ID) == heads[position - 1].snapshot_id)
-            new = rows.filter(pc.field(c.SNAPSHOT_ID) == heads[position].snapshot_id)
-            yield position, effective_values(table).pairs(old, new)
+            old, new = (
+                rows.filter(pc.equal(rows[c.SNAPSHOT_ID], head.snapshot_id))
+                for head in heads[position - 1 : position + 1]
+            )
+            # The snapshots of an hourly status mostly have the very same rows.
+            if not old.drop_columns(c.SNAPSHOT_ID).equals(new.drop_columns(c.SNAPSHOT_ID)):
+                yield position, effective_values(table).pairs(old, new)
 
 
 def _steps(table: str, pairs: Sequence[RowPair]) -> Iterator[_Step]:

@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 from deltalake import DeltaTable
+from support.kills.writes import watching_writes
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError, UsageError
@@ -70,6 +71,24 @@ def test_a_late_snapshot_is_checked_too(lake, tmp_path):
     assert [x["subject"] for x in report["others"]] == ["monday", "wednesday"]
     again = lake.validate().to_json()
     assert (again["subject"], again["errors"], again["others"]) == ("wednesday", 0, [])
+
+
+@pytest.mark.core
+def test_snapshots_are_validated_with_one_commit_and_a_fault_is_explained_once(lake, tmp_path):
+    ingest(lake, tmp_path, "tuesday", "LAA")
+    ingest(lake, tmp_path, "wednesday", "LAA")
+    written = []
+    with watching_writes(after=lambda _lake, table: written.append(table)):
+        result = lake.validate()
+    assert [written.count(x) for x in ("snapshots", "gate_results", "gate_failures")] == [1, 1, 1]
+
+    report = result.to_json()
+    others = [(x["subject"], x["status"], x["used"]) for x in report["others"]]
+    assert others == [("monday", "VALID", None), ("tuesday", "QUARANTINED", "monday")]
+    stored = dict(lake.table("snapshots").select("snapshot_id", "status").collect())
+    assert stored == {"monday": "VALID", "tuesday": "QUARANTINED", "wednesday": "QUARANTINED"}
+    assert lake.table("gate_results").select("validation_id", "snapshot_id").distinct().count() == 3
+    assert str(result).count("Why") == str(lake.validate("wednesday")).count("Why") > 0
 
 
 def test_a_changed_snapshot_or_a_broken_gate_leaves_it_unchecked(lake, tmp_path):
