@@ -28,6 +28,7 @@ from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.private_source import run_privately
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.read_ahead import ReadAhead
 from clwl_spark.tables import PATHS, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 
@@ -83,11 +84,13 @@ class WalkPlanner:
         plan_from = partial(
             _plan_on_copy, plan_cache.export(), rule_set, run.refs, run.hop_limit, puts, bound
         )
+        used = [ref.snapshot_id for ref in run.refs if ref.snapshot_id in versions]
+        source = ReadAhead.over(lake, used)
         # An exit may need the session, and so stays in it.
         if not is_private or rule_set.exit_function:
-            walk, first_ids, extended_plans = plan_from(lake)
+            walk, first_ids, extended_plans = plan_from(source)
         else:
-            walk, first_ids, extended_plans = run_privately(plan_from, lake, may_embed=True)
+            walk, first_ids, extended_plans = run_privately(plan_from, source, may_embed=True)
         plan_cache.restore(extended_plans)
 
         # Planning only appends resets, so the new ones follow those that were stored.
