@@ -5,7 +5,6 @@ from datetime import timedelta
 from random import Random
 
 import pytest
-from deltalake import DeltaTable
 from render.questions.asking import comparable, duck, rows_of, with_views
 from support.estates.small_worlds import (
     NOON,
@@ -22,6 +21,7 @@ from support.estates.small_worlds import (
     topic,
 )
 from support.lakes.checked import mark_checked
+from support.lakes.lake_rows import stored_rows, tables_of
 from support.lakes.waiting_worlds import NEWEST, routed_lake
 from support.random_cases.seed import CASES, SEED
 
@@ -34,7 +34,6 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import TABLES
 from clwl_spark.tables.timestamps import HOUR
 from clwl_spark.time_options import TimeSpan
 
@@ -294,11 +293,7 @@ def check_stretch(stretch, explanation):
 
 
 def test_the_view_has_the_readers_rows_on_the_engine_and_in_duckdb(lake, opened, shares):
-    datasets = {
-        name: DeltaTable(lake.path(name)).to_pyarrow_dataset()
-        for name in TABLES
-        if lake.exists(name)
-    }
+    datasets = {name: stored_rows(lake.root, name) for name in tables_of(lake.root)}
     in_duckdb = rows_of(with_views(duck(datasets)), "SELECT * FROM host_shares")
     on_engine = to_arrow(opened.view("host_shares")).to_pylist()
     read = [{name: getattr(row, name) for name in on_engine[0]} for row in shares.rows]

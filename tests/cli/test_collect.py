@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 import pytest
-from deltalake import DeltaTable
+from support.lakes.lake_rows import stored_rows
 from support.mq_output.mqweb import (
     PASSWORD,
     demo_cluster,
@@ -41,7 +41,7 @@ def clwl(capsys, server, tmp_path, monkeypatch):
 
 
 def rows(table, columns, lake="lake", **wanted):
-    found = DeltaTable(f"{lake}/{table}").to_pyarrow_dataset().to_table().to_pylist()
+    found = stored_rows(lake, table).to_pylist()
     matching = (x for x in found if wanted.items() <= x.items())
     return sorted((tuple(x[name] for name in columns.split()) for x in matching), key=repr)
 

@@ -16,7 +16,7 @@ from clwl_spark.render.route import run_summary_table
 from clwl_spark.spark import doctor
 from clwl_spark.spark.doctor import Check
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import SNAPSHOTS, TABLES
+from clwl_spark.tables import DELTA_TABLES, MAIN_TABLES, SNAPSHOTS
 
 pytestmark = pytest.mark.full
 
@@ -134,12 +134,13 @@ def test_doctor_needs_spark_only_if_it_is_the_engine(capsys, monkeypatch, engine
 
 @pytest.mark.core
 @pytest.mark.usefixtures("spark")
-def test_init_creates_the_tables_that_ddl_prints(capsys, tmp_path):
+def test_init_creates_the_main_tables_and_ddl_prints_all(capsys, tmp_path):
     statements = document(capsys, ["ddl", "--lake", str(tmp_path)])["ddl"]
     assert [*tmp_path.iterdir()] == []
     assert main(["init", "--lake", str(tmp_path)]) == 0
     created = {x.parent.name for x in tmp_path.glob("*/_delta_log")}
-    assert created == statements.keys() == TABLES.keys()
+    assert created == {table.name for table in MAIN_TABLES}
+    assert statements.keys() == {table.name for table in DELTA_TABLES}
 
 
 def next_commands(shown):

@@ -14,6 +14,7 @@ import pytest
 from support.estates.small_worlds import messages, queue, rcvr, tables
 from support.kills.killed_lakes import clwl, complains, environment
 from support.lakes.checked import mark_checked
+from support.lakes.lake_rows import stored_rows
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import put_rows
 
@@ -64,7 +65,7 @@ def stopped(
 
 
 def has_begun(lake: Path) -> Callable[[int], bool]:
-    return lambda _: any(lake.glob("runs/*.parquet"))
+    return lambda _: any(stored_rows(lake, "runs")["run_id"].to_pylist())
 
 
 def has_child(word: str) -> Callable[[int], bool]:

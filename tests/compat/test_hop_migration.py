@@ -10,6 +10,7 @@ from compat import release_hops, release_lake
 from compat.release_hops import clwl
 from deltalake import DeltaTable
 from support.kills.killed_lakes import environment
+from support.lakes.lake_rows import stored_rows
 
 import clwl_spark as cw
 from clwl_spark.pipeline.ledger.state import current_state_rows, states_in
@@ -73,7 +74,7 @@ def test_the_next_day_equals_a_new_lake(name, expected, tmp_path):
     clwl(lake, "route", "--hops", 4)
     assert paths(lake) == expected
     if name.endswith("complete"):  # nothing that was stored is routed again
-        assert not any(release_lake.rows(lake / "runs")["restates"].to_pylist())
+        assert not any(stored_rows(lake, "runs")["restates"].to_pylist())
     with cw.lake(lake) as opened:
         verified = opened.verify_state().value.to_json()
     assert (verified["differences"], verified["untold"]) == ([], {})

@@ -8,9 +8,10 @@ import pandas as pd
 import pyarrow as pa
 import pytest
 from compat.test_releases import RELEASES, unpacked
-from deltalake import DeltaTable
+from deltalake import DeltaTable, write_deltalake
 from support.estates.small_estates import member, write
 from support.kills.writes import killed_after
+from support.lakes.lake_rows import stored_rows
 
 import clwl_spark as cw
 from clwl_spark.pipeline.account.doubt import DoubtKind
@@ -19,7 +20,9 @@ from clwl_spark.pipeline.account.reading import find_doubts
 from clwl_spark.pipeline.account.tolerance import read_tolerance
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
-from clwl_spark.tables import STATUS_EVENTS
+from clwl_spark.store.creation import create_in_folder
+from clwl_spark.tables import IN_LEDGER, STATUS_EVENTS
+from clwl_spark.tables import TABLES as TABLES_OF_A_LAKE
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -53,7 +56,15 @@ def load_day(lake, folder, day):
 
 def as_release(folder, version):
     """Make a lake look as if a release that stored no format had written it."""
-    shutil.rmtree(folder / "_clwl_properties")
+    for name in IN_LEDGER - {"lake_properties", "stored_coverage"}:
+        rows = stored_rows(folder, name)
+        shutil.rmtree(folder / name, ignore_errors=True)
+        if rows.num_rows or name == "runs":
+            create_in_folder(str(folder / name), TABLES_OF_A_LAKE[name])
+            write_deltalake(folder / name, rows, mode="append")
+    shutil.rmtree(folder / "_clwl_ledger")
+    for table in folder.glob("_clwl_*"):
+        table.rename(folder / table.name.removeprefix("_clwl_"))
     versions = f"map(['clwl-spark'], ['{version}'])"
     handles = "'kept'" if version >= "1.4" else "NULL"
     cells = {"versions": versions, "channel_handles": handles, "edition": "2"}
@@ -254,8 +265,8 @@ def test_a_host_that_was_retired_without_proof_is_in_doubt(spark, tmp_path, reme
     lake.upgrade()
     assert doubts(lake) == []
 
-    DeltaTable(folder / "capture_log").update({"is_accepted": "NULL"})
     as_release(folder, "1.6.0")
+    DeltaTable(folder / "capture_log").update({"is_accepted": "NULL"})
     lake.upgrade()
     (doubt,) = doubts(lake)
     assert (doubt.qmgr, doubt.since.day, doubt.until) == ("MILL2", 2, None)

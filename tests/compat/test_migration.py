@@ -12,9 +12,11 @@ from compat import release_hops, release_lake
 from compat.test_hop_migration import unpacked as unpacked_hops
 from compat.test_releases import RELEASES, unpacked
 from deltalake import write_deltalake
+from store.test_ledger import assert_same_everywhere
 from support.kills.writes import killed_after
 from support.lakes.aged import grow_older
 from support.lakes.counted_progress import stored_progress
+from support.lakes.lake_rows import stored_rows
 from support.platforms.spark_jobs import temporary_schema
 
 import clwl_spark as cw
@@ -26,6 +28,7 @@ from clwl_spark.pipeline.migrations.format_11 import hop_rows
 from clwl_spark.pipeline.migrations.replaced import remove_replaced
 from clwl_spark.store.format import FORMAT
 from clwl_spark.store.lake import Lake
+from clwl_spark.tables import IN_LEDGER
 
 pytestmark = [pytest.mark.full, pytest.mark.usefixtures("spark")]
 
@@ -51,7 +54,7 @@ def assert_nothing_lost(before, folder):
     """Every stored value is still there. A column that was null throughout may have been filled."""
     for name, rows in before.items():
         names = [column for column in rows.column_names if rows[column].null_count < len(rows)]
-        now = release_lake.rows(folder / name).select(names)
+        now = stored_rows(folder, name).select(names)
         lost = Counter(map(str, rows.select(names).to_pylist())) - Counter(
             map(str, now.to_pylist())
         )
@@ -117,7 +120,7 @@ def test_a_step_that_would_lose_rows_stops_before_its_commit(spark, tmp_path, mo
     monkeypatch.setattr(hop_rows, "_completed_hops", lambda *args: complete(*args).limit(3))
     with cw.lake(folder, spark=spark) as lake, pytest.raises(LakeStateError, match="3 rows"):
         lake.upgrade()
-    assert stored_format(spark, folder) is None
+    assert int(stored_format(spark, folder)) < FORMAT
     assert_nothing_lost(before, folder)
 
 
@@ -154,12 +157,19 @@ def test_a_lake_in_a_catalog_is_migrated(spark, tmp_path):
             lake.snapshots()
 
         lake.upgrade()
-        assert spark.table(f"{schema}._clwl_properties").where("name = 'format'").count() == 1
+        assert lake.tables.read_property("format") == str(FORMAT)
         assert lake.table("hops").where("happens IS NULL").isEmpty()
         assert "hop_states" in remove_replaced(lake.tables, dry_run=False)
         left = {row["tableName"] for row in spark.sql(f"SHOW TABLES IN {schema}").collect()}
         assert left & {"hop_states", "hop_outcomes", "routed_messages"} == {"routed_messages"}
+
+        # The old tables were external, so their files are still there. The ledger is managed.
+        for name in before.keys() & IN_LEDGER:
+            shutil.rmtree(folder / name)
+            assert_same_everywhere(lake, name)
         assert_nothing_lost(before, folder)
+        lake.create_views()
+        assert spark.table(f"{schema}.traffic").count() == lake.view("traffic").count() > 0
 
 
 def test_a_rejected_record_keeps_only_its_hash(tmp_path):
@@ -210,7 +220,7 @@ def test_an_old_default_is_not_passed_on_to_new_runs(tmp_path):
     folder = unpacked(RELEASES / "071c1c8c.tar.xz", tmp_path)
     release_lake.route_the_same_puts_again(folder)
     release_hops.clwl(folder, "restate", "--from", "2026-01-01")
-    old, *new = release_lake.rows(folder / "runs").sort_by("batch_id")["binding_ttl"].to_pylist()
+    old, *new = stored_rows(folder, "runs").sort_by("batch_id")["binding_ttl"].to_pylist()
     assert old == "1d"
     assert old not in new
 
@@ -218,14 +228,12 @@ def test_an_old_default_is_not_passed_on_to_new_runs(tmp_path):
 def result_of(folder):
     """Return what a migration must leave, whether or not it was interrupted."""
     states = {
-        table: {
-            (row["qmgr"], row["payload"]) for row in release_lake.rows(folder / table).to_pylist()
-        }
+        table: {(row["qmgr"], row["payload"]) for row in stored_rows(folder, table).to_pylist()}
         for table in ("router_memory", "saved_states")
     }
     rows = {
-        table: Counter(map(str, release_lake.rows(folder / table).to_pylist()))
-        for table in ("hops", "outcomes", "runs", "balance_history", "_clwl_properties")
+        table: Counter(map(str, stored_rows(folder, table).to_pylist()))
+        for table in ("hops", "outcomes", "runs", "balance_history", "lake_properties")
     }
     return states, rows, stored_progress(folder)
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from compat import release_lake
+from support.lakes.lake_rows import stored_rows
 
 from clwl_spark.cli import main
 
@@ -27,7 +28,7 @@ def test_a_lake_of_a_release_opens_whole_and_routing_continues(archive, tmp_path
     expected = json.loads((tmp_path / "expected.json").read_text())
     for command in (["upgrade"], ["state", "verify"], ["metrics"]):
         assert main([*command, "--lake", str(lake)]) == 0
-    assert release_lake.row_counts(lake).items() >= expected["rows"].items()
+    assert {name: len(stored_rows(lake, name)) for name in expected["rows"]} == expected["rows"]
     assert release_lake.route_the_same_puts_again(lake) == expected["outcomes"]
     assert main(["state", "verify", "--lake", str(lake)]) == 0
     assert main(["restate", "--from", "2026-01-01", "--lake", str(lake)]) == 0
@@ -44,7 +45,7 @@ def test_a_killed_run_of_the_arrow_engine_resumes_from_its_checkpoint(tmp_path):
     expected = json.loads((tmp_path / "expected.json").read_text())
     assert main(["route", "--lake", str(lake), "--engine", "spark"]) == 0
     assert release_lake.destinations(lake) == expected["outcomes"]
-    runs = release_lake.rows(lake / "runs").sort_by("batch_id").to_pylist()
+    runs = stored_rows(lake, "runs").sort_by("batch_id").to_pylist()
     assert [(x["engine"], x["status"]) for x in runs] == [("arrow", "DONE"), ("spark", "DONE")]
     assert runs[0]["checkpoint"] == runs[1]["checkpoint"]
     assert main(["state", "verify", "--lake", str(lake)]) == 0

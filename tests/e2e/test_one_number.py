@@ -11,9 +11,9 @@ from datetime import timedelta
 
 import pytest
 from cli.readme_commands import ROOT
-from deltalake import DeltaTable
 from render.questions.asking import duck
 from support.estates.week import Week, expected
+from support.lakes.lake_rows import stored_rows, tables_of
 
 from clwl_spark.cli import main
 
@@ -37,8 +37,7 @@ def clwl(spark, week_lake, capsys):  # noqa: ARG001  (commands use the active se
 
 
 def in_duckdb(folder, script):
-    tables = (x.parent for x in folder.glob("*/_delta_log"))
-    rows = {x.name: DeltaTable(x).to_pyarrow_dataset().to_table() for x in tables}
+    rows = {name: stored_rows(folder, name) for name in tables_of(folder)}
     return duck(rows).execute(script)
 
 

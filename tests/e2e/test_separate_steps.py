@@ -12,7 +12,7 @@ from support.estates.nightly_dumps import dump_text, write_capture
 import clwl_spark as cw
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError
-from clwl_spark.tables import TABLES
+from clwl_spark.tables import LEDGER, TABLES
 
 pytestmark = pytest.mark.full
 
@@ -37,7 +37,7 @@ def lake(spark, tmp_path):
 def contents(lake):
     """Return each table's rows, without what says when and in which run they were written."""
     tables = {}
-    for name in TABLES.keys() - OF_THE_VERDICT:
+    for name in TABLES.keys() - OF_THE_VERDICT - {LEDGER.name}:
         rows = lake.tables.in_memory(name) if lake.tables.exists(name) else None
         if rows is None or not rows.num_rows:
             continue

@@ -123,7 +123,7 @@ def test_no_run_starts_if_a_table_forbids_deletes(lake, table):
 
 
 def test_counts_that_were_removed_are_derived_again(lake):
-    for table in ("paths", "path_counts", "count_marks"):
+    for table in ("paths", "path_counts"):
         shutil.rmtree(lake.tables.path(table))
     lake.restate(since=day(3))
     assert_each_put_counts_once(lake)

@@ -18,8 +18,9 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.questions.sql import views_script
 from clwl_spark.render.report.endings import read_endings
 from clwl_spark.spark.conf import with_settings
+from clwl_spark.store.ledger import Ledger
 from clwl_spark.store.marks import read_mark
-from clwl_spark.store.zone import lake_zone, zone_in_folder
+from clwl_spark.store.zone import lake_zone, zone_in_ledger
 from clwl_spark.tables import COUNT_MARKS, TABLES
 from clwl_spark.tables.backlogs import HELD_MARKS
 from clwl_spark.tables.days import date_sql, round_down, round_down_sql
@@ -160,7 +161,9 @@ def test_views_have_the_lakes_days_also_after_its_zone_is_corrected(lake, tmp_pa
     check_days(lake)
 
     stored = {name: lake.tables.in_memory(name) for name in TABLES}
-    database = duck(stored).execute(views_script(zone=zone_in_folder(lake.tables.root)))
+    database = duck(stored).execute(
+        views_script(zone=zone_in_ledger(Ledger.in_folder(lake.tables.root)))
+    )
     database.execute("SET TimeZone = 'Pacific/Auckland'")
     for view, count in COUNTS.items():
         rows = database.execute(f"SELECT put_date, {count} FROM {view} GROUP BY 1").fetchall()  # noqa: S608

@@ -4,11 +4,10 @@ from collections import Counter
 
 import pandas as pd
 import pytest
-from deltalake import DeltaTable
 from render.questions.asking import duck, with_views
+from support.lakes.lake_rows import stored_rows, tables_of
 
 import clwl_spark as cw
-from clwl_spark.tables import TABLES
 
 pytestmark = pytest.mark.core
 
@@ -40,11 +39,7 @@ def load_day(lake, day):
 
 def failures(lake, folder):
     """Count the failures, after checking that both views agree, here and in DuckDB."""
-    stored = {
-        name: DeltaTable(folder / name).to_pyarrow_dataset().to_table()
-        for name in TABLES
-        if (folder / name).exists()
-    }
+    stored = {name: stored_rows(folder, name) for name in tables_of(folder)}
     database = with_views(duck(stored))
     database.execute("SET TimeZone = 'Pacific/Auckland'")
     results = []

@@ -31,8 +31,8 @@ def test_its_outcomes_are_the_plain_router_s(spark, tmp_path):
 
     put_rows(here.lake, "messages", first)
     assert backlog(there.lake) == there.route().messages == size
-    runs = here.lake.version("runs")
-    assert (there.route().messages, here.lake.version("runs")) == (0, runs)
+    runs = here.lake.version("_clwl_ledger")
+    assert (there.route().messages, here.lake.version("_clwl_ledger")) == (0, runs)
 
     shutil.rmtree(here.lake.checkpoint_root)
     put_rows(here.lake, "messages", second)

@@ -116,7 +116,7 @@ def table(name):
 def assert_read_alike(trino):
     """Every cell of every table can be read; texts, numbers and truths are those of delta-rs."""
     names = [x for (x,) in trino("SHOW TABLES")]
-    assert {"messages", "outcomes", "route_candidates", "runs"} <= set(names)
+    assert {"messages", "outcomes", "route_candidates", "_clwl_ledger"} <= set(names)
     for name in names:
         rows, read = table(name), trino(f"SELECT * FROM {name}")
         for at, column in enumerate(rows.columns):

@@ -84,14 +84,14 @@ def test_a_server_that_does_not_answer_keeps_nobody_from_working(tmp_path, monke
 @pytest.mark.parametrize(
     ("root", "expected"),
     [
-        ("/data/lake", ("file", "/data/lake/runs")),
-        ("file:///data/lake", ("file", "/data/lake/runs")),
-        ("s3a://bucket/lake", ("s3://bucket", "lake/runs")),
-        ("hdfs://node:8020/lake", ("hdfs://node:8020", "/lake/runs")),
+        ("/data/lake", ("file", "/data/lake/hops")),
+        ("file:///data/lake", ("file", "/data/lake/hops")),
+        ("s3a://bucket/lake", ("s3://bucket", "lake/hops")),
+        ("hdfs://node:8020/lake", ("hdfs://node:8020", "/lake/hops")),
     ],
 )
 def test_folders_have_the_names_that_other_producers_give_them(root, expected):
-    assert lineage._dataset_name(Lake(None, root), "runs") == expected
+    assert lineage._dataset_name(Lake(None, root), "hops") == expected
 
 
 @pytest.mark.quick
@@ -101,16 +101,16 @@ def test_folders_have_the_names_that_other_producers_give_them(root, expected):
         (
             "main.mq",
             {"spark.sql.catalog.main.uri": "https://uc/api"},
-            ("unitycatalog://uc", "main.mq.runs"),
+            ("unitycatalog://uc", "main.mq.hops"),
         ),
         (
             "spark_catalog.mq",
             {"hive.metastore.uris": "thrift://a:9083,thrift://b:9083"},
-            ("hive://a:9083", "mq.runs"),
+            ("hive://a:9083", "mq.hops"),
         ),
-        ("main.mq", {}, ("unitycatalog", "main.mq.runs")),
+        ("main.mq", {}, ("unitycatalog", "main.mq.hops")),
     ],
 )
 def test_a_catalog_is_named_by_its_server(root, settings, expected):
     lake = Lake(SimpleNamespace(conf=settings), root, in_catalog=True)
-    assert lineage._dataset_name(lake, "runs", lineage._catalog_server(lake)) == expected
+    assert lineage._dataset_name(lake, "hops", lineage._catalog_server(lake)) == expected

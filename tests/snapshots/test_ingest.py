@@ -8,7 +8,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import IngestError, LakeStateError
 from clwl_spark.pipeline.ingest.ingest import STEM, IngestSettings, ingest
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import ROUTE_PLANS, TABLES
+from clwl_spark.tables import IN_LEDGER, ROUTE_PLANS, TABLES
 
 pytestmark = pytest.mark.full
 
@@ -44,7 +44,7 @@ def lake(spark, tmp_path):
 
 
 def versions(lake):
-    return {name: lake.version(name) for name in TABLES if lake.exists(name)}
+    return {name: lake.version(name) for name in TABLES.keys() - IN_LEDGER if lake.exists(name)}
 
 
 def column(lake, table, name):

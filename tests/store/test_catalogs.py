@@ -8,11 +8,11 @@ import pytest
 from pyspark.errors import PySparkException
 
 from clwl_spark.errors import LakeStateError, MissingSchemaError, UsageError
-from clwl_spark.pipeline.migrations.format_11.old_tables import hop_lake_at
 from clwl_spark.spark.conf import private_session
+from clwl_spark.store.delta_tables import DeltaTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.spark_tables import require_permanent_catalog
-from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import MESSAGES, PATHS
 
 KEPT = {
     "spark.sql.catalogImplementation": "hive",
@@ -54,13 +54,16 @@ def test_another_catalog_has_to_be_known(monkeypatch):
 
 
 @pytest.mark.full
-def test_a_table_of_a_later_hop_that_cannot_be_made_is_told_by_its_own_name(spark, monkeypatch):
-    monkeypatch.setattr(Lake, "_create_or_upgrade", Mock(side_effect=PySparkException("no right")))
+def test_a_table_that_cannot_be_created_is_named_as_this_lake_stores_it(spark, monkeypatch):
+    monkeypatch.setattr(
+        DeltaTables, "_create_or_upgrade", Mock(side_effect=PySparkException("no right"))
+    )
     lake = Lake(spark, "main.mq", in_catalog=True)
     with pytest.raises(LakeStateError, match=r"main\.mq\.messages cannot .* prints$"):
         lake.create([MESSAGES])
-    with pytest.raises(LakeStateError, match=r"mq\.messages_hop2 cannot .* for table messages, "):
-        hop_lake_at(lake, 2).create([MESSAGES])
+    # An upgraded lake has no prefix, but `clwl ddl` prints one.
+    with pytest.raises(LakeStateError, match=r"mq\.paths cannot .* with the name paths"):
+        lake.delta_tables.create([PATHS])
 
 
 def test_a_schema_that_is_not_there_is_told_with_its_sql():

@@ -6,7 +6,7 @@ from clwl_spark.errors import EngineError, LakeStateError, UsageError
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import open_table
 from clwl_spark.store.spark_tables import name_in_catalog, name_of_folder
-from clwl_spark.tables import RUNS
+from clwl_spark.tables import LEDGER
 
 pytestmark = pytest.mark.full
 
@@ -15,9 +15,9 @@ pytestmark = pytest.mark.full
 @pytest.mark.parametrize("root", ["/data/lake", "lake", "s3://bucket/lake"])
 def test_slashes_at_the_end_of_a_lake_change_no_name(spark, root, end):
     place = Lake(spark, root + end)
-    assert place.path("runs") == f"{root}/runs"
+    assert place.path("hops") == f"{root}/hops"
     assert place.checkpoint_root == f"{root}/_checkpoints"
-    assert place.sql_name("runs") == f"delta.`{root}/runs`"
+    assert place.sql_name("hops") == f"delta.`{root}/hops`"
 
 
 @pytest.mark.parametrize(("root", "in_catalog"), [("/data/lake", False), ("main.mq", True)])
@@ -28,8 +28,8 @@ def test_checkpoints_are_where_the_setting_says(spark, root, in_catalog):
 
 def test_a_relative_folder_may_have_a_colon(spark, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    Lake(spark, str(tmp_path / "lake-06:00")).create([RUNS])
-    assert open_table("lake-06:00/runs") is not None
+    Lake(spark, str(tmp_path / "lake-06:00")).create([LEDGER])
+    assert open_table("lake-06:00/_clwl_ledger") is not None
 
 
 def test_a_catalog_has_no_folder_for_checkpoints_and_names_the_setting(spark):
@@ -39,7 +39,7 @@ def test_a_catalog_has_no_folder_for_checkpoints_and_names_the_setting(spark):
 
 def test_each_part_of_a_name_in_a_catalog_is_quoted_by_itself(spark):
     place = Lake(spark, "my-catalog.select", in_catalog=True)
-    assert place.sql_name("runs") == "`my-catalog`.`select`.`runs`"
+    assert place.sql_name("hops") == "`my-catalog`.`select`.`hops`"
     assert name_in_catalog("mq", "runs") == "`mq`.`runs`"
 
 
@@ -75,7 +75,7 @@ def test_a_lake_where_a_file_is_is_refused_and_the_file_stays(spark, tmp_path, b
     file = tmp_path / "notes"
     file.write_text("mine")
     with pytest.raises(UsageError, match=f"cannot be written: {why}; choose another folder"):
-        Lake(spark, str(file / below)).create([RUNS])
+        Lake(spark, str(file / below)).create([LEDGER])
     assert file.read_text() == "mine"
 
 
@@ -83,5 +83,5 @@ def test_a_lake_where_a_file_is_is_refused_and_the_file_stays(spark, tmp_path, b
 def test_a_name_that_delta_rs_misreads_is_refused_with_both_ways_out(spark, tmp_path, name):
     lake = Lake(spark, str(tmp_path / name))
     with pytest.raises(EngineError, match=r"\(rename it\); use --engine spark") as refused:
-        lake.frame_as_of(RUNS.name, 0)
+        lake.frame_as_of(LEDGER.name, 0)
     assert str(tmp_path / name) in str(refused.value)

@@ -6,10 +6,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
 from deltalake import ColumnProperties, DeltaTable, WriterProperties, write_deltalake
-from support.lakes.templates import lake_with
 
 from clwl_spark.errors import EngineError, MissingColumnsError, MissingLakeError
-from clwl_spark.store.lake import Lake
+from clwl_spark.store.delta_tables import DeltaTables
 from clwl_spark.store.protocol import NO_TRANSACTION, Transaction
 from clwl_spark.tables import BALANCE_HISTORY
 
@@ -31,24 +30,24 @@ def history(rows: list[tuple]) -> pa.Table:
     return pa.Table.from_pylist([dict(zip(COLUMNS, x, strict=True)) for x in rows])
 
 
-def of_others(spark, folder: Path, rows: pa.Table) -> Lake:
+def of_others(spark, folder: Path, rows: pa.Table) -> DeltaTables:
     """A lake whose history is a table that another program has made."""
     write_deltalake(folder / HISTORY, rows)
-    return Lake(spark, str(folder))
+    return DeltaTables(spark, str(folder))
 
 
 @pytest.fixture(scope="module")
-def reader(spark, tmp_path_factory) -> Lake:
+def reader(spark, tmp_path_factory) -> DeltaTables:
     """Version 1 of its history brings FIRST, 2 brings SECOND, and 3 deletes QM1."""
-    lake = lake_with(spark, tmp_path_factory.mktemp("lake"), [HISTORY, "runs"])
+    lake = DeltaTables(spark, str(tmp_path_factory.mktemp("lake")))
     lake.append(HISTORY, lake.arrow_rows(HISTORY, FIRST), Transaction("ours", 4))
     lake.append(HISTORY, lake.arrow_rows(HISTORY, SECOND), Transaction("ours", 5))
     lake.delete(HISTORY, "qmgr", "QM1")
-    return Lake(spark, lake.root)
+    return DeltaTables(spark, lake.root)
 
 
 @pytest.fixture(scope="module")
-def large(spark, tmp_path_factory) -> Lake:
+def large(spark, tmp_path_factory) -> DeltaTables:
     rows = history([("QM", "A", f"C{x}", x, x % 3) for x in range(MANY)])
     return of_others(spark, tmp_path_factory.mktemp("large"), rows)
 
@@ -151,7 +150,7 @@ def test_a_file_is_read_for_a_moment_that_its_bounds_may_have_lost_the_end_of(sp
         put_time = pa.array([moment], pa.timestamp("us", "UTC"))
         rows = pa.table({"qmgr": ["A"], "put_seq": [1], "put_time": put_time, "object_name": ["Q"]})
         write_deltalake(tmp_path / "messages", rows, mode="append")
-    reader = Lake(spark, str(tmp_path))
+    reader = DeltaTables(spark, str(tmp_path))
     counts = [reader.read_from("messages", {"put_seq": 1, "put_time": x}).count() for x in moments]
     assert counts == [3, 2, 1]
 
@@ -164,7 +163,7 @@ def test_a_file_without_bounds_may_have_rows_from_a_number_on(spark, tmp_path, p
     folder = tmp_path / HISTORY
     write_deltalake(folder, history(FIRST), partition_by=partitions, writer_properties=without)
     write_deltalake(folder, history(SECOND[:1]), mode="append")
-    found = Lake(spark, str(tmp_path)).read_from(HISTORY, {"dest_seq_number": 2}).collect()
+    found = DeltaTables(spark, str(tmp_path)).read_from(HISTORY, {"dest_seq_number": 2}).collect()
     assert set(map(tuple, found)) == {SECOND[0], *FIRST}
 
 
@@ -190,7 +189,7 @@ def test_one_that_is_not_there_or_lacks_a_column_is_named(spark, tmp_path):
 def test_a_table_of_another_name_is_read_like_one_of_the_contract(spark, tmp_path):
     rows = history(FIRST).select(COLUMNS[::-1])
     write_deltalake(tmp_path / "copy", rows)
-    found = Lake(spark, str(tmp_path)).read("copy", "qmgr", ["QM1"], like=BALANCE_HISTORY)
+    found = DeltaTables(spark, str(tmp_path)).read("copy", "qmgr", ["QM1"], like=BALANCE_HISTORY)
     assert [tuple(x) for x in found.collect()] == [FIRST[0]]
 
 
@@ -203,7 +202,7 @@ def test_rows_are_found_in_a_file_whose_statistics_lack_their_column(
         column_properties={column: ColumnProperties(statistics_enabled="NONE")}
     )
     write_deltalake(tmp_path / HISTORY, rows, writer_properties=without)
-    found = Lake(spark, str(tmp_path)).in_memory(HISTORY, column, [value])
+    found = DeltaTables(spark, str(tmp_path)).in_memory(HISTORY, column, [value])
     assert tuples(found) == [("QM", "A", "C7", 7, 1)]
 
 
@@ -215,7 +214,7 @@ def test_so_they_are_in_partitions_and_have_the_values_of_theirs(spark, tmp_path
     )
     by = ["dest_qmgr", "dest_seq_factor"]
     write_deltalake(tmp_path / HISTORY, rows, writer_properties=without, partition_by=by)
-    found = Lake(spark, str(tmp_path)).in_memory(HISTORY, "channel", ["C7"])
+    found = DeltaTables(spark, str(tmp_path)).in_memory(HISTORY, "channel", ["C7"])
     assert {tuple(x.values()) for x in found.to_pylist()} == {
         ("QM", y, "C7", 7, z) for y, z in places
     }
@@ -229,7 +228,7 @@ def test_rows_are_found_in_a_file_that_says_that_its_texts_are_views(spark, tmp_
 
 
 def test_files_are_still_passed_over_where_a_column_has_nothing_but_nulls(spark, tmp_path):
-    lake = lake_with(spark, tmp_path, [HISTORY])
+    lake = DeltaTables(spark, str(tmp_path))
     for qmgr in ("QM1", "QM2"):
         lake.append(HISTORY, lake.arrow_rows(HISTORY, [(qmgr, "A", "TO.A", None, None)]))
     assert len([*lake.dataset(HISTORY).get_fragments(pc.field("qmgr") == "QM2")]) == 1

@@ -14,7 +14,6 @@ from support.random_cases.worlds import frame
 from clwl_spark.errors import MissingColumnsError, MissingLakeError
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import (
-    greatest_rows,
     open_dataset,
 )
 from clwl_spark.tables import SNAPSHOTS, TABLES
@@ -124,33 +123,7 @@ def test_a_folder_that_is_no_delta_table_is_left_to_spark(tmp_path):
     assert open_dataset(str(tmp_path), WANTED) is None
 
 
-def numbered(spark, lake, numbers):
-    rows = [{"run_id": f"R{at}", "batch_id": x} for at, x in enumerate(numbers)]
-    lake.append("runs", frame(spark, "runs", rows).repartition(1))
-
-
-def greatest(lake):
-    """Ids of the rows with the greatest batch, and whether Spark had to look for them."""
-    found = sorted(row["run_id"] for row in lake.greatest("runs", "batch_id"))
-    return found, greatest_rows(lake.path("runs"), "batch_id") is None
-
-
 @pytest.fixture
 def large_tables(monkeypatch):
     """Small tables are searched in memory, so treat every table as large."""
     monkeypatch.setattr("clwl_spark.store.protocol.SMALL_FILES", 0)
-
-
-@pytest.mark.usefixtures("large_tables")
-def test_the_greatest_rows_are_found_by_statistics(spark, tmp_path):
-    lake = lake_with(spark, tmp_path / "lake", ["runs"])
-    assert greatest(lake) == ([], False)
-    numbered(spark, lake, [3, 7, 1])
-    numbered(spark, lake, [2, 7])
-    numbered(spark, lake, [5, None])
-    assert greatest(lake) == (["R1", "R1"], False)
-
-
-def test_a_table_that_is_not_there_has_no_greatest_rows(spark, tmp_path):
-    with pytest.raises(MissingLakeError):
-        Lake(spark, str(tmp_path)).greatest("runs", "batch_id")

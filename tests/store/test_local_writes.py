@@ -16,6 +16,7 @@ from support.lakes.templates import lake_with
 
 from clwl_spark.errors import CannotWriteError, InputError
 from clwl_spark.store.creation import create_in_folder
+from clwl_spark.store.delta_tables import DeltaTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_writes import append_rows, delete_rows, merge_rows
 from clwl_spark.store.protocol import Transaction
@@ -83,8 +84,11 @@ def newest_writer(lake: Lake, name: str) -> str:
 
 @pytest.fixture
 def lakes(spark, tmp_path):
-    """Two lakes with the tables of ROWS, empty."""
-    return [lake_with(spark, tmp_path / name, ROWS) for name in ("ours", "sparks")]
+    """Two folders in which each table of ROWS is an empty Delta table, whatever its name."""
+    folders = [DeltaTables(spark, str(tmp_path / name)) for name in ("ours", "sparks")]
+    for tables in folders:
+        tables.create(TABLES[name] for name in ROWS)
+    return folders
 
 
 @pytest.mark.spark

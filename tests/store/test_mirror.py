@@ -60,9 +60,9 @@ def test_a_second_writers_commits_are_seen_at_once_and_without_a_job(spark, lake
 
 
 def test_a_batch_that_a_second_writer_claims_first_is_not_claimed_again(lake, rival):
-    for table in (RUNS, ROUTER_MEMORY):
-        rival.create([table])
-        register(rival, table.name)
+    rival.create([RUNS, ROUTER_MEMORY])
+    for table in ("_clwl_ledger", "_clwl_router_memory"):
+        register(rival, table)
     ours = begin_run(lake)
     theirs = begin_run(rival)
     claim(rival, theirs)

@@ -12,12 +12,11 @@ from clwl_spark.spark.conf import in_one_task
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.store import lake as lake_module
-from clwl_spark.store import table_copies
+from clwl_spark.store import delta_tables, table_copies
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.store.table_copies import after_append, writing_through
-from clwl_spark.tables import COUNT_MARKS, MESSAGES, QUEUES, SNAPSHOTS
+from clwl_spark.tables import MESSAGES, QUEUES, SNAPSHOTS
 from clwl_spark.tables.counts import MARK, MARK_ID
 
 pytestmark = [pytest.mark.full, pytest.mark.spark]
@@ -137,9 +136,8 @@ def test_a_failed_write_is_not_applied_when_a_rival_takes_its_version(governed, 
     assert names(governed) == ["A", "B"]
 
 
-def test_the_greatest_row_comes_from_the_copy_and_follows_a_rival(governed, rival):
-    rival.create([COUNT_MARKS])
-    register(rival, "count_marks")
+def test_the_ledger_in_a_catalog_follows_a_rival(governed, rival):
+    register(rival, "_clwl_ledger")
     assert governed.greatest("count_marks", MARK_ID) == []
     for number in (2, 1):
         rival.append("count_marks", rival.arrow_rows("count_marks", [(number, "[]")]))
@@ -172,7 +170,7 @@ def test_a_table_that_is_recreated_with_the_same_version_is_read_again(lake, riv
 
 def test_a_table_that_outgrows_its_copy_is_left_to_spark(governed, monkeypatch):
     monkeypatch.setattr(table_copies, "MAX_ROWS", 2)
-    monkeypatch.setattr(lake_module, "MAX_ROWS", 2)
+    monkeypatch.setattr(delta_tables, "MAX_ROWS", 2)
     assert governed.few_in_memory("snapshots").num_rows == 1
     governed.append("snapshots", rows("B", "C"))
     assert governed.few_in_memory("snapshots") is None
@@ -214,13 +212,13 @@ def queues(governed, rival):
 def test_a_snapshot_that_a_rival_stores_at_the_same_time_is_not_doubled(
     governed, rival, queues, monkeypatch
 ):
-    append = lake_module.append_frame
+    append = delta_tables.append_frame
 
     def append_second(*arguments):
         rival.append("queues", queues)
         append(*arguments)
 
-    monkeypatch.setattr(lake_module, "append_frame", append_second)
+    monkeypatch.setattr(delta_tables, "append_frame", append_second)
     governed.replace("queues", queues, "snapshot_id", ["A"])
     assert rival.version("queues") == 3
     assert names(rival, "queues") == names(governed, "queues") == ["A"]

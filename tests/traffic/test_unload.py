@@ -5,6 +5,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from support.kills.writes import killed_copies
+from support.lakes.damaged_lakes import set_column
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError
@@ -95,7 +96,7 @@ def test_a_cumulative_export_keeps_the_puts_of_the_earlier_one(lake, opened, wri
 def test_unloading_fails_if_an_earlier_release_did_not_mark_its_rows(lake, opened, write):
     opened.load(file := write("a", put(1)))
     lake.clear("messages", "load_id", {"qmgr": ["A"]})
-    lake.clear("loads", "transaction_id", {"file": [str(file)]})
+    set_column(lake, "loads", "transaction_id", None)
     with pytest.raises(LakeStateError, match="earlier release"):
         opened.unload(file)
     assert minutes(lake) == [1]

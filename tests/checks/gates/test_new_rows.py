@@ -57,9 +57,9 @@ def test_each_day_is_matched_once(lake):
 @pytest.mark.core
 def test_matching_an_unchanged_lake_writes_nothing(lake):
     reconcile_new_rows(lake.tables)
-    version = lake.tables.version("gate_marks")
+    version = lake.tables.version("_clwl_ledger")
     reconcile_new_rows(lake.tables)
-    assert lake.tables.version("gate_marks") == version
+    assert lake.tables.version("_clwl_ledger") == version
 
 
 @pytest.mark.core

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-from deltalake import DeltaTable
+from support.lakes.lake_rows import stored_rows, tables_of
 
 Clwl = Callable[[list[list[str]]], list[Any]]
 """Runs commands in a process, one after the other, and gives the document of each."""
@@ -98,7 +98,7 @@ def _environment(server: str | None) -> dict[str, str]:
 
 def rows(lake: Path, table: str) -> list[str]:
     """A table's rows in order, without what two runs do not have in common."""
-    found = DeltaTable(lake / table).to_pyarrow_dataset().to_table()
+    found = stored_rows(lake, table)
     ignored = OF_ONE_RUN | JOURNAL_TIMES if table == "job_journal" else OF_ONE_RUN
     kept = [x for x in sorted(found.column_names) if x not in ignored]
     return sorted(map(str, found.select(kept).to_pylist()))
@@ -106,7 +106,7 @@ def rows(lake: Path, table: str) -> list[str]:
 
 def tables(lake: Path) -> list[str]:
     """The lake's tables."""
-    return sorted(x.parent.name for x in lake.glob("*/_delta_log"))
+    return sorted(tables_of(lake))
 
 
 def comparable(document: Any) -> Any:

@@ -8,10 +8,10 @@ import json
 import shutil
 
 import pytest
-from deltalake import DeltaTable
 from e2e.connect.allowed import refused
 from e2e.connect.sides import clwl, comparable, rows, serverless
 from support.estates.nightly import at, write_channel_event, write_dumps, write_puts
+from support.lakes.lake_rows import stored_rows
 
 pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(1800)]
 
@@ -86,7 +86,7 @@ def test_no_temporary_rows_are_left(day):
 
 def test_a_run_records_the_progress_of_its_stream(day):
     folder, _ = day
-    runs = DeltaTable(folder / "remote/lake/runs").to_pyarrow_dataset().to_table().to_pylist()
+    runs = stored_rows(folder / "remote/lake", "runs").to_pylist()
     (run,) = (run for run in runs if run["stream"] is not None)
     progress = dict(run["stream"])
     assert progress["numInputRows"] == run["messages"]

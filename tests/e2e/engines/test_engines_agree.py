@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from deltalake import DeltaTable
 from e2e.connect.in_turn import answer
 from e2e.engines.answers import WHAT_IF, answer_everything, plan_examples, run_command, run_day
 from e2e.engines.history import RETURNS, TRACED_ON_DEPOT2
 from pyspark.sql import Row
 from render.questions.asking import duck, rows_of, select_all
+from support.lakes.lake_rows import stored_rows, tables_of
 from support.lakes.templates import run_embedded
 from support.platforms.spark_jobs import counting_jobs, temporary_schema
 from support.reference.records import number_of
@@ -77,14 +77,8 @@ def history(spark, embedded_folder, tmp_path_factory):
         yield History(schema, folder, options, {"tuesday": result}, {"tuesday": jobs})
 
 
-def stored_table(folder):
-    return DeltaTable(folder).to_pyarrow_dataset().to_table()
-
-
-def stored_rows(folder):
-    if not folder.exists():
-        return Counter()
-    table = stored_table(folder)
+def counted_rows(lake, name):
+    table = stored_rows(lake, name)
     columns = sorted({*table.column_names} - {"run_id", "found_at", "rejected_at"})
     return Counter(map(repr, table.select(columns).to_pylist()))
 
@@ -120,7 +114,7 @@ def test_the_outage_delays_and_fails_the_tutorials_messages(history):
 
 
 def test_unproven_times_and_rejected_puts_are_doubts(history):
-    doubts = stored_table(history.folder / "stored_doubts").to_pylist()
+    doubts = stored_rows(history.folder, "stored_doubts").to_pylist()
     assert sorted((doubt["kind"], doubt["subject"], doubt["size"]) for doubt in doubts) == [
         ("INCOMPLETE_CHANGE", "RETURNS.IN", RETURNS),
         ("REJECTED_PUTS", "NO_SNAPSHOT", 1),
@@ -144,14 +138,14 @@ def test_a_lower_weight_moves_some_of_the_recorded_bindings(history, expected):
 
 @pytest.mark.parametrize("table", [*FILLED_TABLES, *(table.name for table in SNAPSHOT_CONTENT)])
 def test_a_table_has_the_same_rows(history, embedded_folder, table):
-    rows = stored_rows(history.folder / table)
-    assert rows == stored_rows(embedded_folder / "lake" / table)
+    rows = counted_rows(history.folder, table)
+    assert rows == counted_rows(embedded_folder / "lake", table)
     assert rows or table not in FILLED_TABLES
 
 
 def test_every_gate_has_the_same_verdict(history, embedded_folder):
     def verdicts(lake):
-        results = stored_table(lake / "gate_results")
+        results = stored_rows(lake, "gate_results")
         columns = ["gate", "scope", "snapshot_id", "verdict", "failing", "error"]
         return comparable(results.select(columns).to_pylist())
 
@@ -161,8 +155,9 @@ def test_every_gate_has_the_same_verdict(history, embedded_folder):
 @pytest.fixture(scope="module")
 def duckdb_views(history):
     """DuckDB on the catalog's tables, with the views that `clwl ask --sql` prints."""
-    folders = (log.parent for log in history.folder.glob("*/_delta_log"))
-    connection = duck({folder.name: stored_table(folder) for folder in folders})
+    connection = duck(
+        {name: stored_rows(history.folder, name) for name in tables_of(history.folder)}
+    )
     _, script, _ = answer(["ask", "--sql"])
     return connection.execute(script)
 

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from deltalake import DeltaTable
 from pyarrow.fs import copy_files
+from support.lakes.lake_rows import stored_rows
 from support.platforms.object_stores import BUCKET, SECRET
 from support.platforms.store_faults import Fault
 
@@ -78,7 +79,7 @@ FAULTS = {
     ],
     "lost": [
         Fault(of("PUT", COMMIT, x), "lost")
-        for x in ("outcomes", "runs", "router_memory", "balance_history", "route_plans")
+        for x in ("outcomes", "_clwl_ledger", "_clwl_router_memory", "route_plans")
     ],
 }
 
@@ -108,7 +109,7 @@ def assert_routed_once(place):
     outcomes = arrow_dataset(open_table(f"{place}/outcomes")).to_table(["qmgr", "put_seq"])
     assert outcomes.num_rows == 500
     assert outcomes.group_by(["qmgr", "put_seq"]).aggregate([]).num_rows == 500
-    runs = arrow_dataset(open_table(f"{place}/runs")).to_table()
+    runs = stored_rows(place, "runs")
     assert runs["messages"].to_pylist() == [500]
     assert runs["status"].to_pylist() == ["DONE"]
     assert newest_version(f"{place}/outcomes") == 1

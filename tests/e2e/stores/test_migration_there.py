@@ -28,6 +28,7 @@ def test_a_lake_in_a_bucket_is_migrated(server, spark, tmp_path):
         assert not lake.verify_state().failed
         assert "hop_states" in lake.maintain().value.removed_tables
     assert rows_of(place, "hops").total() == hops
-    assert store.list(f"{prefix}/_clwl_properties").collect()
+    assert rows_of(place, "runs")
+    assert not store.list(f"{prefix}/runs/_delta_log").collect()
     assert not store.list(f"{prefix}/hop_states").collect()
     delete_folder(place)

@@ -3,6 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 
+import pyarrow as pa
 import pytest
 from deltalake import CommitProperties, write_deltalake
 from deltalake import Transaction as DeltaTransaction
@@ -15,26 +16,30 @@ from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.routing.plans.plan_maker import check_unchanged, read_versions
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import Transaction
-from clwl_spark.tables import COUNT_MARKS, GATE_MARKS, RUNS, SNAPSHOTS
+from clwl_spark.tables import PATH_COUNTS, PATHS, SNAPSHOTS
 
 pytestmark = pytest.mark.full
 
-WATCHED = COUNT_MARKS.name
-OTHER = GATE_MARKS.name
+WATCHED = PATHS.name
+OTHER = PATH_COUNTS.name
 
 
 @pytest.fixture
 def lake(spark, proxy, tmp_path):
     proxy.seen.clear()
     lake = Lake(spark, f"s3://{BUCKET}/{tmp_path.name}")
-    lake.create([COUNT_MARKS, GATE_MARKS, RUNS, SNAPSHOTS])
+    lake.create([PATHS, PATH_COUNTS, SNAPSHOTS])
     append(lake, WATCHED, 1)
     yield lake
     delete_folder(lake.root)
 
 
+def row(lake, table, number):
+    return pa.Table.from_pylist([{"path_id": number}], lake.arrow_schema(table))
+
+
 def append(lake, table, number, transaction=None):
-    lake.append(table, lake.arrow_rows(table, [(number, "")]), transaction)
+    lake.append(table, row(lake, table, number), transaction)
 
 
 def write_elsewhere(lake, table, rows, **options):
@@ -44,11 +49,11 @@ def write_elsewhere(lake, table, rows, **options):
 
 
 def append_elsewhere(lake, table, number, **options):
-    write_elsewhere(lake, table, lake.arrow_rows(table, [(number, "")]), **options)
+    write_elsewhere(lake, table, row(lake, table, number), **options)
 
 
 def numbers(lake, table=WATCHED):
-    return sorted(lake.in_memory(table)["mark_id"].to_pylist())
+    return sorted(lake.in_memory(table)["path_id"].to_pylist())
 
 
 def test_repeated_reads_of_present_and_absent_tables_send_no_request(lake, proxy):
@@ -92,7 +97,7 @@ def test_step_sees_commits_and_new_tables_after(lake, action):
     with lake.remembering_looks():
         assert (numbers(lake), lake.exists("new")) == ([1], False)
         append_elsewhere(lake, WATCHED, 2)
-        write_elsewhere(lake, "new", lake.arrow_rows(WATCHED, [(1, "")]))
+        write_elsewhere(lake, "new", row(lake, WATCHED, 1))
         assert numbers(lake) == [1]
         action(lake)
         assert (numbers(lake), lake.exists("new")) == ([1, 2], True)

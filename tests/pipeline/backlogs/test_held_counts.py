@@ -9,6 +9,7 @@ from deltalake import DeltaTable
 from pyspark.errors import PySparkException
 from support.estates.outage_estate import Capture, at, load, put
 from support.lakes.counted_progress import progress_of, stored_progress
+from support.lakes.lake_rows import table_folder
 
 import clwl_spark as cw
 from clwl_spark.checks.gates.progress import miscounted_messages
@@ -52,7 +53,7 @@ def lake(spark, folder):
 
 
 def double(folder, table):
-    DeltaTable(folder / table.name).update({"messages": "messages * 2"})
+    DeltaTable(table_folder(folder, table.name)).update({"messages": "messages * 2"})
 
 
 def mark_as_valid(lake, marks, table):

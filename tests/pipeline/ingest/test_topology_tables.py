@@ -133,7 +133,7 @@ def states(lake):
 
 def commits(lake):
     root = Path(lake.tables.root)
-    names = ("snapshots", "queues", "channel_status", "table_captures")
+    names = ("snapshots", "queues", "channel_status", "_clwl_ledger")
     return [len(list((root / name).glob("_delta_log/*.json"))) for name in names]
 
 

@@ -29,6 +29,7 @@ from clwl_spark.pipeline.ledger.runs import (
 from clwl_spark.pipeline.maintenance.compaction import maintain, parse_keep
 from clwl_spark.pipeline.route.run import RouteOptions, route
 from clwl_spark.store.lake import Lake
+from clwl_spark.tables import LEDGER
 
 pytestmark = pytest.mark.full
 
@@ -97,24 +98,24 @@ def test_an_older_copy_of_runs_is_refused(lake: Lake, routed: Routed) -> None:
 
 @pytest.mark.slow
 def test_tables_rolled_back_by_restore_fail_with_a_remedy(lake: Lake, routed: Routed) -> None:
-    for name in ("outcomes", "router_memory", "runs"):
+    for name in ("outcomes", "router_memory", LEDGER.name):
         DeltaTable(lake.path(name)).restore(routed.after[0].version(name))
     refused(lake, "outcomes already has batch 1.*folders of all the lake's tables")
 
 
 @pytest.mark.slow
-def test_an_unfinished_run_is_no_loss_after_delta_rs_has_compacted_runs(
+def test_an_unfinished_run_is_no_loss_after_delta_rs_has_compacted_the_ledger(
     lake: Lake, routed: Routed
 ) -> None:
     append(lake, routed.world)
     claim(lake, begin_run(lake))
-    DeltaTable(lake.path("runs")).optimize.compact()
+    DeltaTable(lake.path(LEDGER.name)).optimize.compact()
     assert find_losses(lake).batches == []
 
 
 @pytest.mark.slow
-def test_a_deleted_runs_table_is_an_error(lake: Lake) -> None:
-    shutil.rmtree(lake.path("runs"))
+def test_a_deleted_ledger_is_an_error(lake: Lake) -> None:
+    shutil.rmtree(lake.path(LEDGER.name))
     with pytest.raises(LakeStateError, match=r"table runs .* is behind the other tables"):
         route(lake, RouteOptions())
 

@@ -8,10 +8,10 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-from deltalake import DeltaTable, write_deltalake
+from deltalake import DeltaTable
 from pyspark.sql import SparkSession
 
-from clwl_spark.errors import LakeStateError, MissingColumnsError
+from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.ingest.drop import drop_snapshot
 from clwl_spark.pipeline.ledger import runs
 from clwl_spark.pipeline.ledger.run_record import RunSummary
@@ -20,6 +20,7 @@ from clwl_spark.pipeline.snapshots.listing import KnownSnapshots, known_snapshot
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.store import local_reads as reads
 from clwl_spark.store import maintenance, protocol
+from clwl_spark.store.delta_tables import DeltaTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import ROUTER_MEMORY, RUNS, SNAPSHOTS
 
@@ -29,7 +30,7 @@ START = datetime(2026, 1, 1, tzinfo=UTC)
 HOURS = [f"h{x}" for x in range(20)]
 
 
-def _append(lake: Lake, lists: dict[int, list[str]]) -> None:
+def _append(lake: DeltaTables, lists: dict[int, list[str]]) -> None:
     """A file with a run for each batch; their ids are as far apart as random ones."""
     same = {"status": "DONE", "algorithm": "v9", "router_id": "R", "by_reason": [("0", 1)]}
     rows = [
@@ -39,7 +40,7 @@ def _append(lake: Lake, lists: dict[int, list[str]]) -> None:
     lake.append(RUNS.name, pa.Table.from_pylist(rows, lake.arrow_schema(RUNS.name)))
 
 
-def _compact(lake: Lake) -> Path:
+def _compact(lake: DeltaTables) -> Path:
     folder = lake.path(RUNS.name)
     table = DeltaTable(folder)
     maintenance.compact(folder, table, maintenance.group_small_files(table))
@@ -55,22 +56,18 @@ def lake(spark: SparkSession, tmp_path: Path) -> Lake:
     return made
 
 
-def test_a_run_is_stored_and_read_without_the_files_of_earlier_ones(lake: Lake) -> None:
-    run = runs.run_after(lake.greatest(RUNS.name, "batch_id")[0])
-    for file in Path(lake.path(RUNS.name)).glob("*.parquet"):
-        file.write_bytes(bytes(file.stat().st_size))
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(protocol, "SMALL_ROWS", 0)
-        runs.claim(lake, run)
-        assert runs.written_end(lake, run) is None
-        runs.finish(lake, run, RunSummary(run.run_id, messages=3))
-        assert runs.stored_summary(lake, run).messages == 3
-        assert lake.in_memory(RUNS.name, "batch_id", [20])["status"].to_pylist() == ["DONE"]
+@pytest.fixture
+def table_with_lists(lake: Lake) -> DeltaTables:
+    """The same rows as a Delta table of their own, which is how a migration finds them."""
+    for first in (0, 10):
+        _append(lake.delta_tables, {x: HOURS[: x + 1] for x in range(first, first + 10)})
+    return lake.delta_tables
 
 
 def test_files_of_compaction_and_of_an_append_are_read_together(
-    lake: Lake, monkeypatch: pytest.MonkeyPatch
+    table_with_lists: DeltaTables, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    lake = table_with_lists
     monkeypatch.setattr(reads, "INLINE_ROWS", 0)
     _compact(lake)
     _append(lake, {20: HOURS})
@@ -79,8 +76,9 @@ def test_files_of_compaction_and_of_an_append_are_read_together(
 
 @pytest.mark.parametrize(("few", "is_held"), [(210, True), (209, False)])
 def test_a_table_is_held_in_memory_only_if_its_lists_are_short(
-    lake: Lake, monkeypatch: pytest.MonkeyPatch, few: int, is_held: bool
+    table_with_lists: DeltaTables, monkeypatch: pytest.MonkeyPatch, few: int, is_held: bool
 ) -> None:
+    lake = table_with_lists
     monkeypatch.setattr(protocol, "FEW_VALUES", few)
     table = DeltaTable(lake.path(RUNS.name))
     assert (protocol.cached_rows(table) is not None) is is_held
@@ -89,8 +87,9 @@ def test_a_table_is_held_in_memory_only_if_its_lists_are_short(
 
 
 def test_compaction_writes_runs_in_small_row_groups(
-    lake: Lake, monkeypatch: pytest.MonkeyPatch
+    table_with_lists: DeltaTables, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    lake = table_with_lists
     monkeypatch.setattr(maintenance, "FEW_VALUES", 60)
     before = sorted(lake.rows(RUNS.name), key=lambda x: x["batch_id"])
     file = pq.read_metadata(_compact(lake))
@@ -207,12 +206,3 @@ def test_deleted_runs_do_not_matter_after_a_run_that_lists_all_snapshots(hourly:
     assert _run(hourly) == used
     batches, _ = verify._resets_by_batch(hourly, [{"batch_id": 3}])
     assert [*batches[3].snapshots] == used
-
-
-def test_a_runs_table_without_batch_numbers_is_reported(
-    spark: SparkSession, tmp_path: Path
-) -> None:
-    made = Lake(spark, str(tmp_path))
-    write_deltalake(made.path(RUNS.name), pa.table({"run_id": ["a"]}))
-    with pytest.raises(MissingColumnsError, match="batch_id"):
-        runs.newest_run(made)

@@ -12,7 +12,7 @@ from deltalake import DeltaTable, write_deltalake
 from clwl_spark.cli import main
 from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, QUEUES, TABLES
+from clwl_spark.tables import DELTA_TABLES, MAIN_TABLES, MESSAGES, QUEUES, TABLES
 
 pytestmark = pytest.mark.full
 
@@ -84,13 +84,17 @@ def check_appended(lake, append):
     assert one == other == dict.fromkeys(MESSAGES.names) | ROW
 
 
-def test_init_makes_every_table_with_constraints_and_comments(capsys, spark, tmp_path):
+def test_init_makes_the_main_tables_with_constraints_and_comments(capsys, spark, tmp_path):
     folder = tmp_path / "a lake, made"
     told = document(capsys, ["init", "--lake", str(folder)])
-    assert (told["made"], told["there"], told["added_columns"]) == ([*TABLES], [], {})
+    assert (told["made"], told["there"], told["added_columns"]) == (
+        [x.name for x in MAIN_TABLES],
+        [],
+        {},
+    )
     assert told["engine"] == "embedded"
     lake = Lake(spark, str(folder))
-    assert [name for name in TABLES if lake.rows(name)] == ["_clwl_properties"]
+    assert [name for name in TABLES if lake.rows(name)] == ["lake_properties", "_clwl_ledger"]
     assert DeltaTable(folder / "queues").metadata().description == QUEUES.comment
     fields = DeltaTable(folder / "queues").schema().fields
     assert {x.name: x.metadata.get("comment") for x in fields} == {
@@ -116,14 +120,14 @@ def test_existing_tables_keep_their_rows_and_get_the_optional_columns(capsys, la
     again = document(capsys, ["init", "--lake", lake.root])
     assert (again["made"], again["added_columns"]) == ([], {})
     assert main(["init", "--lake", lake.root]) == 0
-    assert f"Created 0 tables in {lake.root}; {len(TABLES)} already" in capsys.readouterr().out
+    assert f"Created 0 tables in {lake.root}; {len(MAIN_TABLES)} already" in capsys.readouterr().out
 
 
 def test_ddl_is_printed_as_json_and_needs_a_named_lake(capsys):
     told = document(capsys, ["ddl", "--catalog", "a.b"])
-    assert told["ddl"].keys() == TABLES.keys()
+    assert told["ddl"].keys() == {table.name for table in DELTA_TABLES}
     assert told["schema"] == "CREATE SCHEMA IF NOT EXISTS `a`.`b`"
-    assert told["views"].keys() == all_views().keys()
+    assert told["views"].keys() >= {*all_views(), "runs", "loads"}
     assert main(["ddl"]) == 2
     assert "no lake specified" in capsys.readouterr().err
 

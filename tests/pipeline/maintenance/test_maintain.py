@@ -43,7 +43,10 @@ def append(lake, table, *rows):
     schema = lake.arrow_schema(table, TABLES[table].as_stored().names)
     for row in rows:
         values = pa.Table.from_pylist([row], schema=schema)
-        write_deltalake(lake.path(table), values, mode="append")
+        if lake.is_in_ledger(table):
+            lake.append(table, values)
+        else:
+            write_deltalake(lake.path(table), values, mode="append")
 
 
 def messages(first, last):
@@ -98,7 +101,7 @@ def data_files(lake, table):
 
 @pytest.fixture
 def lake(spark, tmp_path):
-    names = ("snapshots", "queues", "messages", "outcomes", "balance_history", "runs")
+    names = ("snapshots", "queues", "messages", "outcomes", "router_memory", "runs")
     return lake_with(spark, tmp_path / "a lake ü", names)
 
 
@@ -117,7 +120,7 @@ def test_small_files_become_one_with_the_same_rows(lake):
     assert again["outcomes"].files_before == again["outcomes"].files_after == 1
 
 
-TABLES_HERE = ("messages", "outcomes", "runs", "queues")
+TABLES_HERE = ("messages", "outcomes", "_clwl_ledger", "queues")
 
 
 @pytest.mark.fault(13)
@@ -310,7 +313,7 @@ def test_the_tables_of_an_unfinished_run_are_left_unchanged(lake):
     assert {x: after[x] for x in before} == before
     assert {x.partition("/")[0] for x in after.keys() - before.keys()} == {"snapshots"}
     assert found["snapshots"].files_after == 1
-    for table in ("outcomes", "runs", "balance_history"):
+    for table in ("outcomes", "router_memory"):
         assert found[table].note.startswith("skipped: a routing run is in progress or was killed")
     assert found["queues"].note.startswith("no file was deleted: a routing run is in progress")
     assert whole.checkpoints == ()

@@ -6,9 +6,8 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from deltalake import DeltaTable
 from support.lakes.checked import mark_checked
-from support.lakes.damaged_lakes import lose_newest_commit, restore, tables
+from support.lakes.damaged_lakes import lose_newest_commit, restore, set_column, tables
 from support.lakes.routed import Routed
 
 from clwl_spark.cli import main
@@ -44,8 +43,9 @@ def test_repair_restores_the_newest_batch_of_a_table(
 
 
 def test_repair_recreates_a_deleted_table(lake: Lake, routed: Routed) -> None:
-    for table in (*LOST, "route_plans", "balance_history"):
+    for table in (*LOST, "route_plans"):
         shutil.rmtree(lake.path(table))
+    lake.overwrite("balance_history", lake.arrow_rows("balance_history", []))
     assert [x for x, _ in repaired(lake)] == [0, 1, 2]
     assert tables(lake) == routed.expected
 
@@ -60,7 +60,7 @@ def test_repair_restores_tables_that_lost_different_batches(lake: Lake, routed: 
 def test_repair_fails_with_other_options_than_the_batch_had(lake: Lake) -> None:
     lose_newest_commit(lake, "outcomes")
     # A repair uses the recorded value, so only an unknown one can be wrong.
-    DeltaTable(lake.path("runs")).update({"binding_ttl": "NULL"})
+    set_column(lake, "runs", "binding_ttl", None)
     before = tables(lake)
     remedy = r"gave different results .*binding_ttl, exit and message_exit"
     with pytest.raises(LakeStateError, match=remedy):

@@ -11,11 +11,10 @@ from deltalake import DeltaTable
 import clwl_spark as cw
 from clwl_spark.cli import main
 from clwl_spark.errors import EngineError
-from clwl_spark.pipeline.maintenance.creation import upgrade_tables
 from clwl_spark.store.creation import outdated_checks
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_writes import append_rows, merge_rows, needs_spark_writer
-from clwl_spark.tables import TABLES
+from clwl_spark.tables import IN_LEDGER, TABLES
 
 pytestmark = pytest.mark.full
 
@@ -36,7 +35,7 @@ def document(capsys, words):
 
 
 def tables_of(lake):
-    return {x.name: DeltaTable(x) for x in lake.iterdir() if x.name in TABLES}
+    return {x.name: DeltaTable(x) for x in lake.iterdir() if x.name in TABLES.keys() - IN_LEDGER}
 
 
 def test_an_upgrade_first_adds_the_missing_columns_and_changes_no_row(spark, lake, capsys):
@@ -49,7 +48,7 @@ def test_an_upgrade_first_adds_the_missing_columns_and_changes_no_row(spark, lak
         name: x.version() for name, x in before.items()
     }
     lacked = {x["table"]: x for x in told["tables"]}
-    assert "memory_version" in lacked["runs"]["columns"]
+    assert lacked["snapshots"]["columns"]
     # The embedded engine cannot go further, because the routing state is in Spark's checkpoint.
     with cw.lake(lake, spark=spark) as opened, pytest.raises(EngineError, match="--engine spark"):
         opened.upgrade()
@@ -71,7 +70,7 @@ def test_an_upgrade_first_adds_the_missing_columns_and_changes_no_row(spark, lak
 @pytest.mark.slow
 @pytest.mark.parametrize("lake", ["state-2"], indirect=True)
 def test_rows_are_written_by_column_name_if_columns_were_added_later(spark, lake):
-    upgrade_tables(Lake(spark, str(lake)), dry_run=False)
+    Lake(spark, str(lake)).delta_tables.create([TABLES["runs"]])
     table, folder = TABLES["runs"], str(lake / "runs")
     assert [x.name for x in DeltaTable(folder).schema().fields] != [*table.names]
     schema = table.arrow(table.names)

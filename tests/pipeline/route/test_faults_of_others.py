@@ -45,7 +45,7 @@ def test_a_killed_batch_without_results_resumes_by_key_if_messages_was_recreated
     killed: Killed, tmp_path: Path
 ) -> None:
     world = killed.copy(tmp_path / "lake")
-    waiting = count_waiting(world.lake.path("messages"), world.lake.path("runs"))
+    waiting = count_waiting(world.lake.path("messages"), world.lake.in_memory("runs"))
     claim(world.lake, replace(begin_run(world.lake), upto=newest_mark(world.lake)))
     made_anew(world, tmp_path / "old")
     assert world.route().messages == waiting

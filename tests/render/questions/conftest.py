@@ -25,6 +25,7 @@ from support.estates.small_worlds import (
     snapshot,
     tables,
 )
+from support.lakes.lake_rows import stored_rows
 from support.lakes.waiting_worlds import routed_lake
 from support.random_cases.worlds import put_rows
 
@@ -119,7 +120,7 @@ def sizes(lake):
 
 @pytest.fixture(scope="package")
 def duckdb_lake(lake):
-    read = {name: DeltaTable(lake.path(name)).to_pyarrow_dataset() for name in TABLES}
+    read = {name: stored_rows(lake.root, name) for name in TABLES}
     return with_views(duck(read))
 
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pyarrow as pa
 import pytest
-from deltalake import DeltaTable
 from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
+from support.lakes.lake_rows import stored_rows
 from support.platforms.standalone import standalone_cluster
 
 from clwl_spark.pipeline.route.run import RouteOptions, route
@@ -95,11 +95,8 @@ def test_two_workers_write_the_tables_that_one_process_writes(
 
 def _rows(lake: Path, table: Table) -> pa.Table:
     """All rows of a table in one order, less the moment of the run."""
-    rows = (
-        DeltaTable(str(lake / table.name))
-        .to_pyarrow_dataset()
-        .to_table()
-        .drop_columns([name for name in table.names if name in OF_THE_RUN])
+    rows = stored_rows(lake, table.name).drop_columns(
+        [name for name in table.names if name in OF_THE_RUN]
     )
     simple = [f.name for f in rows.schema if not pa.types.is_nested(f.type)]
     assert rows.num_rows

@@ -57,7 +57,7 @@ SHARED = (
     "outcomes",
     "rejected_messages",
     "router_memory",
-    "runs",
+    "_clwl_ledger",
 )
 KILL_POINTS = ("runs", *RESULTS, "balance_history", "router_memory")
 PROPERTIES = {

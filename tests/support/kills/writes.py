@@ -4,6 +4,7 @@ A kill is an exception here. `killed_lakes` uses the same hooks to kill a real p
 """
 
 import shutil
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from itertools import count
@@ -15,6 +16,8 @@ from pyspark.sql import SparkSession
 
 import clwl_spark as cw
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.ledger import Ledger
+from clwl_spark.tables import LEDGER
 
 Hook = Callable[[Lake, str], object]
 """Is called with the lake and the name of the table."""
@@ -24,6 +27,7 @@ Point = str | int | Callable[[str], bool]
 _WRITERS = (
     "add_files",
     "append",
+    "append_if_new",
     "change",
     "clear",
     "delete",
@@ -49,12 +53,21 @@ class _Killed(BaseException):
 @contextmanager
 def watching_writes(before: Hook | None = None, after: Hook | None = None) -> Iterator[None]:
     """Call a function before or after each write to a table."""
+    within = threading.local()
 
     def watched(write: Callable[..., None]) -> Callable[..., None]:
         def method(lake: Lake, table: str, *arguments: Any, **options: Any) -> None:
+            # One write can lead to others, as to the ledger. Only the outermost counts.
+            if getattr(within, "write", False):
+                write(lake, table, *arguments, **options)
+                return
             if before:
                 before(lake, table)
-            write(lake, table, *arguments, **options)
+            within.write = True
+            try:
+                write(lake, table, *arguments, **options)
+            finally:
+                within.write = False
             if after:
                 after(lake, table)
 
@@ -89,7 +102,7 @@ class Kill:
 def killed_after(point: Point) -> Iterator[Kill]:
     """End the block right after a write."""
     kill = Kill(point)
-    with _surviving(), watching_writes(before=kill.stop_if_dead, after=kill.strike_if_due):
+    with _surviving(kill), watching_writes(before=kill.stop_if_dead, after=kill.strike_if_due):
         yield kill
 
 
@@ -97,14 +110,22 @@ def killed_after(point: Point) -> Iterator[Kill]:
 def killed_before(point: Point) -> Iterator[Kill]:
     """End the block right before a write."""
     kill = Kill(point)
-    with _surviving(), watching_writes(before=kill.strike_if_due):
+    with _surviving(kill), watching_writes(before=kill.strike_if_due):
         yield kill
 
 
 @contextmanager
-def _surviving() -> Iterator[None]:
+def _surviving(kill: Kill) -> Iterator[None]:
+    """Catch the kill, which also loses the ledger's deferred changes."""
+    commit = Ledger._commit
+
+    def commit_if_alive(ledger: Ledger, lake: Lake, **options: Any) -> None:
+        kill.stop_if_dead(lake, LEDGER.name)
+        commit(ledger, lake, **options)
+
     try:
-        yield
+        with mock.patch.object(Ledger, "_commit", commit_if_alive):
+            yield
     except _Killed:
         pass
     except Exception as error:

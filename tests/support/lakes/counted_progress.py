@@ -3,11 +3,9 @@
 from collections import Counter
 
 import duckdb
-from deltalake import DeltaTable
 
 from clwl_spark.pipeline.views.definitions import required_tables, required_views
-from clwl_spark.render.questions.sql import empty_table_sql
-from clwl_spark.tables import TABLES
+from support.lakes.lake_rows import stored_rows
 
 
 def progress_of(lake):
@@ -29,10 +27,7 @@ def stored_progress(folder):
     query = "SELECT progress, sum(messages) FROM traffic GROUP BY progress"
     with duckdb.connect() as database:
         for table in required_tables(query):
-            if (folder / table).exists():
-                database.register(table, DeltaTable(folder / table).to_pyarrow_dataset().to_table())
-            else:  # The printed script does the same for a lake of an earlier release.
-                database.execute(f"CREATE TEMP VIEW {table} AS {empty_table_sql(TABLES[table])}")
+            database.register(table, stored_rows(folder, table))
         for view in required_views(query):
             database.execute(f"CREATE TEMP VIEW {view.name} AS {view.sql}")
         return dict(database.execute(query).fetchall())

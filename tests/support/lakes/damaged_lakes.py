@@ -5,6 +5,7 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
+import pyarrow as pa
 from deltalake import DeltaTable
 
 from clwl_spark.store.lake import Lake
@@ -49,7 +50,7 @@ def lose_newest_commit(lake: Lake, table: str) -> None:
 
 def compact_and_vacuum(lake: Lake, table: str) -> None:
     """Put a table's files together, and delete them at once."""
-    found = DeltaTable(lake.path(table))
+    found = DeltaTable(lake.path(lake.holder_of(table)))
     found.optimize.compact()
     assert found.vacuum(0, dry_run=False, enforce_retention_duration=False)
 
@@ -60,9 +61,17 @@ def newest_commit(lake: Lake, table: str) -> Path:
 
 
 def restore(lake: Lake, table: str, older: Lake) -> None:
-    """Put an older copy of a table in its place."""
-    shutil.rmtree(lake.path(table))
-    shutil.copytree(older.path(table), lake.path(table))
+    """Put an older copy of a table in its place, or of the whole ledger if it is there."""
+    holder = lake.holder_of(table)
+    shutil.rmtree(lake.path(holder))
+    shutil.copytree(older.path(holder), lake.path(holder))
+
+
+def set_column(lake: Lake, table: str, column: str, value: object) -> None:
+    """Give a column of a table in the ledger one value in all rows."""
+    rows = lake.in_memory(table)
+    changed = [row | {column: value} for row in rows.to_pylist()]
+    lake.overwrite(table, pa.Table.from_pylist(changed, rows.schema))
 
 
 def rows(lake: Lake, table: str) -> Counter[str]:

@@ -1,15 +1,14 @@
 """Rows of two lakes, compared whatever they lie in: a folder, or an object store."""
 
 from collections import Counter
-from pathlib import Path
 
 import pyarrow.compute as pc
 from deltalake import DeltaTable
 
 from clwl_spark.filesystem import access
-from clwl_spark.filesystem.files import is_file
-from clwl_spark.filesystem.locations import is_store
-from clwl_spark.tables import TABLES
+from clwl_spark.store.creation import has_log
+from clwl_spark.store.ledger import Ledger
+from clwl_spark.tables import IN_LEDGER, LEDGER, TABLES
 
 OF_A_RUN = {
     "run_id",
@@ -25,14 +24,27 @@ OF_A_RUN = {
 """Columns that are other ones in each run, or lake."""
 
 
+def table_folder(lake, table):
+    """Return the folder of the Delta table that has a table's rows, in a lake of any format."""
+    if has_log(f"{lake}/{table}"):
+        return f"{lake}/{table}"
+    return f"{lake}/{LEDGER.name if table in IN_LEDGER else Ledger().stored_name(table)}"
+
+
+def stored_rows(lake, table):
+    """Read a table of a lake in any format without a session. A missing table has no rows."""
+    place = table_folder(lake, table)
+    if not has_log(place):
+        return TABLES[table].arrow(TABLES[table].names).empty_table()
+    if table in IN_LEDGER and place.endswith(LEDGER.name):
+        return Ledger.in_folder(str(lake)).rows(table)
+    delta = DeltaTable(place, storage_options=access.delta_options(place))
+    return delta.to_pyarrow_dataset().to_table()
+
+
 def rows_of(lake, table):
     """The rows of a lake's table as text, how often each is there."""
-    place = f"{lake}/{table}"
-    found = (
-        DeltaTable(place, storage_options=access.delta_options(place))
-        .to_pyarrow_dataset()
-        .to_table()
-    )
+    found = stored_rows(lake, table)
     kept = found.select([x for x in found.column_names if x not in OF_A_RUN])
     return Counter(map(repr, kept.to_pylist())) if kept.num_rows < 5_000 else kept
 
@@ -52,12 +64,7 @@ COUNTED = (
 
 def unmatched_tables(left, right):
     """Return the names of the tables that only one of two lakes has."""
-    found = tables_of(left) ^ tables_of(right)
-    # In a store, that table exists even without a doubt, for the DuckDB scripts.
-    for lake in (left, right):
-        if "stored_doubts" in found & tables_of(lake) and not rows_of(lake, "stored_doubts"):
-            found.remove("stored_doubts")
-    return found
+    return tables_of(left) ^ tables_of(right)
 
 
 def differing(left, right):
@@ -73,13 +80,7 @@ def differing(left, right):
 def _comparable(lake, table):
     if table != "runs":
         return rows_of(lake, table)
-    place = f"{lake}/{table}"
-    found = (
-        DeltaTable(place, storage_options=access.delta_options(place))
-        .to_pyarrow_dataset()
-        .to_table()
-    )
-    return Counter(map(repr, found.select(COUNTED).to_pylist()))
+    return Counter(map(repr, stored_rows(lake, table).select(COUNTED).to_pylist()))
 
 
 def same(left, right):
@@ -92,8 +93,8 @@ def same(left, right):
 
 
 def tables_of(lake):
-    """The names of a lake's tables."""
-    lake = Path(lake) if not is_store(str(lake)) else str(lake)
-    if is_store(str(lake)):
-        return {x for x in TABLES if is_file(f"{lake}/{x}/_delta_log/{0:020}.json")}
-    return {x.name for x in lake.iterdir() if x.name in TABLES}
+    """Return the names of a lake's tables. In place of the ledger come its tables with rows."""
+    ledger = Ledger.in_folder(str(lake))
+    stored = {name for name in TABLES if has_log(f"{lake}/{name}")}
+    stored |= {name for name in TABLES if has_log(f"{lake}/{ledger.stored_name(name)}")}
+    return (stored - {LEDGER.name}) | {name for name in IN_LEDGER if len(ledger.rows(name))}

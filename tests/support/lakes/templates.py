@@ -18,12 +18,13 @@ from clwl_spark.spark.embedded import embedded_session, is_embedded
 from clwl_spark.store.format import HISTORY
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
-    LAKE_PROPERTIES,
+    LEDGER,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
     SNAPSHOT_RESETS,
     TABLES,
 )
+from support.lakes.lake_rows import table_folder
 
 DAILY_HOPS = 8
 
@@ -38,10 +39,10 @@ def lake_with(spark: SparkSession, folder: Path | str, tables: Iterable[str] = T
     """A lake in a folder with these tables, empty, and with its format if it needs one."""
     tables = set(tables)
     if tables & {table.name for table in HISTORY}:
-        tables.add(LAKE_PROPERTIES.name)
+        tables.add(LEDGER.name)
     empty = template("empty tables", lambda x: Lake(spark, str(x)).create([*TABLES.values()]))
-    for name in tables:
-        shutil.copytree(empty / name, Path(folder) / name)
+    for source in {Path(table_folder(empty, name)) for name in tables}:
+        shutil.copytree(source, Path(folder) / source.name)
     return Lake(spark, str(folder))
 
 

@@ -24,7 +24,7 @@ from clwl_spark.filesystem import access
 from clwl_spark.settings import read_settings
 from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.store.sessions import choose_engine, lake_from_settings, session_for
-from clwl_spark.tables import TABLES
+from clwl_spark.tables import LEDGER, TABLES
 from support.lakes.lake_rows import unmatched_tables
 
 TESTS = Path(__file__).parents[2]
@@ -171,7 +171,7 @@ def _type(assignments: list[str]) -> None:
             told = {"command": command.strip(), "code": code, "out": out, "err": err}
             print(json.dumps(told | {"seconds": time.monotonic() - began}), file=answers)
         lake = lake_from_settings(session, settings)
-        for table in filter(lake.exists, TABLES):
+        for table in filter(lake.exists, TABLES.keys() - {LEDGER.name}):
             write_deltalake(Path("tables", table), lake.in_memory(table))
 
 

@@ -100,8 +100,9 @@ def test_a_cut_last_line_is_loaded_once_it_is_complete(lake, load, tmp_path, tex
     """Nothing of it is lost, and no number of which digits are missing is taken."""
     load([text])
     whole = sorted(counts(lake))
-    for table in ("observed_counts", "counter_readings", "loads"):
+    for table in ("observed_counts", "counter_readings"):
         shutil.rmtree(lake.path(table), ignore_errors=True)
+    lake.overwrite("loads", lake.arrow_rows("loads", []))
     file = tmp_path / "grows"
     file.write_text(text[: text.rindex(mark) + 1])
     document, _ = load([], file)

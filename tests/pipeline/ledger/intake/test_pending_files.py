@@ -257,7 +257,7 @@ def test_rows_are_counted_from_footers_if_the_log_has_no_statistics(lake, run, s
     commit.write_text("\n".join(map(json.dumps, actions)))
     assert pending(lake, run) == [THREE, FOUR]
     assert sorted(pending(lake, FIRST_RUN)) == [ONE, TWO, THREE, FOUR]
-    assert count_waiting(lake.path("messages"), lake.path("runs")) == 4
+    assert count_waiting(lake.path("messages"), lake.in_memory("runs")) == 4
 
 
 def test_a_commit_with_unusual_line_breaks_and_actions_is_read(lake, run):
