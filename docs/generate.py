@@ -24,8 +24,9 @@ from clwl_spark import api, settings
 from clwl_spark.api import arguments as api_arguments
 from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import Gates, load_gates
-from clwl_spark.cli.parser import PANELS, build_app
+from clwl_spark.cli.parser import build_app
 from clwl_spark.commands.base.runner import Common
+from clwl_spark.commands.command_list import PANELS
 from clwl_spark.filesystem.access import Storage
 from clwl_spark.mq import vocabulary
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, ORDER

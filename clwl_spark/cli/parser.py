@@ -5,9 +5,7 @@ import sys
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, Field, fields
 from functools import cache
-from importlib import import_module
 from pathlib import Path
-from types import ModuleType
 from typing import Annotated, Any, Final, get_type_hints
 
 import typer
@@ -16,40 +14,16 @@ from typer.core import TyperCommand, TyperGroup, TyperOption
 from clwl_spark.commands.base.exit_codes import WRONG_USAGE
 from clwl_spark.commands.base.options import Flag, declared_flags
 from clwl_spark.commands.base.runner import collector_paused
+from clwl_spark.commands.command_list import COMMANDS, command_module
 from clwl_spark.filesystem.locations import local_path
 from clwl_spark.version import __version__
 
-PANELS: Final = {
-    "Main commands": (
-        "demo", "daily", "ask", "report", "serve", "explain", "diagnose", "what-if", "review",
-        "lint",
-    ),
-    "The daily job's steps": ("ingest", "validate", "load", "route", "restate", "unload"),
-    "Cluster configuration": (
-        "collect", "snapshots", "diff", "export", "assert", "repository", "topics",
-    ),
-    "Routing analysis": ("trace", "incident", "conform", "shares", "advise", "insights"),
-    "Transmission queues and shared queues": (
-        "where", "xmitq", "reallocate", "explain-reallocation", "separation", "share-queue",
-    ),
-    "Setup and maintenance": (
-        "doctor", "generate", "init", "ddl", "maintain", "upgrade", "state", "metrics",
-    ),
-}  # fmt: skip
-"""The commands under each heading of `clwl --help`."""
-COMMANDS: Final = {name: panel for panel, names in PANELS.items() for name in names}
-_OTHER_MODULES: Final = {"assert": "clwl_spark.commands.assert_", "serve": "clwl_spark.web.serve"}
 _PLACEHOLDERS: Final[Mapping[str, str]] = {
     "<bool>": "",
     "<int>": "N",
     "<float>": "X",
     "<str>": "TEXT",
 }
-
-
-def command_module(name: str) -> ModuleType:
-    """Import and return the module that implements a `clwl` subcommand."""
-    return import_module(_OTHER_MODULES.get(name, f"clwl_spark.commands.{name.replace('-', '_')}"))
 
 
 @cache

@@ -11,7 +11,7 @@ from operator import or_
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from clwl_spark.commands import ingest, load, report, restate, route, validate
+from clwl_spark.commands import ingest, load, restate, route, validate
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, same_flag
 from clwl_spark.commands.base.runner import (
@@ -21,6 +21,7 @@ from clwl_spark.commands.base.runner import (
     print_result,
     showing_progress,
 )
+from clwl_spark.commands.command_list import command_module, job_tool
 from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import Location, parse_locations, parse_output_folder
 from clwl_spark.mq.vocabulary import DAILY_HOPS
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from clwl_spark.job.failures import Failure
     from clwl_spark.job.load import LoadResult
     from clwl_spark.job.result import DailyResult
-    from clwl_spark.job.settings import JobSettings, Scope
+    from clwl_spark.job.settings import JobSettings, ReportWriter, Scope
     from clwl_spark.job.topology_tables import TableOptions
     from clwl_spark.pipeline.context import Context
     from clwl_spark.spark.user_frames import Frame
@@ -228,7 +229,7 @@ class DailyOptions(Options):
             gates,
             self.scope(zones.of_dates),
             self.hops,
-            self.report,
+            _report_writer(self.report) if self.report else None,
             None if self.fail_on == _NEVER else Verdict(self.fail_on),
             accepted,
             tables=self.table_options(),
@@ -301,6 +302,12 @@ class DailyOptions(Options):
             suite_parameters=self.suite_parameters,
         )
 
+    def _reporting(self, since: datetime | None) -> Options | None:
+        if not self.report:
+            return None
+        options: Options = command_module("report").ReportOptions(self.report, since=since)
+        return options
+
     def scope(self, zone: tzinfo) -> Scope:
         """Parse --since, whose date is a day of `zone`."""
         from clwl_spark.job.settings import Scope
@@ -333,10 +340,20 @@ class DailyOptions(Options):
             route.RouteRunOptions(hops=self.hops),
             restate.RestateOptions(),
             self.validating(outcomes=True, since=since),
-            report.ReportOptions(self.report, since=since) if self.report else None,
+            self._reporting(since),
         )
         access = reduce(or_, (step.table_access() for step in steps if step))
         return replace(access, is_much=access.is_much or bool(self.topology_table))
+
+
+def _report_writer(folder: Location) -> ReportWriter:
+    from clwl_spark.job.settings import ReportWriter
+
+    report = job_tool("report")
+    return ReportWriter(
+        write_page=lambda context, changes: report.write_report(context, folder, changes).file,
+        write_text=lambda paragraphs: report.write_text_report(folder, paragraphs),
+    )
 
 
 def run(context: Context, options: DailyOptions) -> DailyResult:

@@ -1,6 +1,6 @@
 """What the daily job is given."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from clwl_spark.filesystem.locations import Location
@@ -9,6 +9,8 @@ from clwl_spark.job.load import Records
 from clwl_spark.job.topology_tables import TableOptions
 from clwl_spark.job.validate import GateRequest
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.pipeline.choice_changes.listing import ChoiceChange
+from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.time_zone import CallZones
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -40,6 +42,14 @@ class Scope:
 
 
 @dataclass(frozen=True, slots=True)
+class ReportWriter:
+    """Writes report.html and returns its location: the whole page, or only some paragraphs."""
+
+    write_page: Callable[[Context, Sequence[ChoiceChange]], Location]
+    write_text: Callable[[Sequence[str]], Location]
+
+
+@dataclass(frozen=True, slots=True)
 class JobSettings:
     """The parsed options of `clwl daily`.
 
@@ -47,7 +57,6 @@ class JobSettings:
         captures: None = use the stored snapshots.
         records: None = route the messages that wait in the lake.
         hops: None = the lake's limit, or the default if it has none.
-        report: the folder for report.html.
         fail_on: the verdict from which the job fails; None = no verdict fails it.
         on_failure: the command to run if the job fails.
         accept: the keys, names of puts and queue managers of --accept and its file.
@@ -59,7 +68,7 @@ class JobSettings:
     gates: GateRequest
     scope: Scope
     hops: int | None = None
-    report: Location | None = None
+    report: ReportWriter | None = None
     fail_on: Verdict | None = Verdict.UNKNOWN
     accept: Sequence[str] = ()
     tables: TableOptions = field(default_factory=TableOptions)

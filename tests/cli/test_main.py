@@ -8,8 +8,8 @@ from dataclasses import fields
 import pytest
 
 from clwl_spark import __version__, cli
-from clwl_spark.cli.parser import PANELS
 from clwl_spark.commands import doctor
+from clwl_spark.commands.command_list import PANELS
 from clwl_spark.commands.generate import GenerateOptions
 from clwl_spark.errors import GateError
 from clwl_spark.traffic.synthetic.spec import GenerateSpec

@@ -24,9 +24,9 @@ import clwl_spark as cw
 from clwl_spark import api, cli
 from clwl_spark.api import OpenLake
 from clwl_spark.api.arguments import parameter_types
-from clwl_spark.cli.parser import command_module
-from clwl_spark.commands.base.options import command_name, declared_flags
+from clwl_spark.commands.base.options import declared_flags
 from clwl_spark.commands.base.runner import Common
+from clwl_spark.commands.command_list import command_module, command_name
 from clwl_spark.spark import doctor
 from clwl_spark.spark.doctor import check_embedded
 from clwl_spark.traffic.samples import samples_folder
@@ -86,7 +86,7 @@ def options_class(command):
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_a_command_is_named_after_its_module(command):
+def test_a_command_declares_its_options_in_its_own_module(command):
     assert command_name(options_class(command).__module__) == command
 
 

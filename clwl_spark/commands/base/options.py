@@ -5,6 +5,8 @@ from copy import copy
 from dataclasses import MISSING, dataclass, field, fields
 from typing import TYPE_CHECKING, Any, Final
 
+from clwl_spark.commands.command_list import command_name
+
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
@@ -85,11 +87,6 @@ def same_flag(options_class: type, name: str) -> Any:  # noqa: ANN401
 def declared_flags(options_class: type) -> dict[str, Flag]:
     """Return the command-line flags that an options dataclass declares, by field name."""
     return {x.name: x.metadata[Flag] for x in fields(options_class) if Flag in x.metadata}
-
-
-def command_name(module: str) -> str:
-    """Return the name of the command that a module declares, such as `what-if`."""
-    return module.rpartition(".")[2].strip("_").replace("_", "-")
 
 
 def _topology_tables() -> Collection[str]:

@@ -28,7 +28,7 @@ with atheris.instrument_imports(
         "clwl_spark.analyses.diagnose",
     ]
 ):
-    from checks.diagnosis.evidence_laws import check_evidence
+    from analyses.diagnose.evidence_laws import check_evidence
     from mq.read.reading_laws import check_reading
     from traffic.loading_laws import check_loading
     from traffic.reader_samples import SAMPLES
