@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from functools import cached_property
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -13,12 +13,14 @@ from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, collector_paused, open_lake, showing_progress
 from clwl_spark.commands.base.stated_puts import put_volumes, stated_puts
+from clwl_spark.commands.command_list import job_tool
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
     from clwl_spark.analyses.shares.expected import PutVolume
     from clwl_spark.checks.gates.gx_project import GxProject
     from clwl_spark.checks.gates.results import ValidationReport
+    from clwl_spark.checks.gates.validate import ValidationSettings
     from clwl_spark.job.validate import GateRequest
     from clwl_spark.pipeline.context import Context
 
@@ -144,15 +146,33 @@ class ValidateOptions(flags.PeriodOptions):
             self.project,
             snapshot=self.snapshot,
             outcomes=self.outcomes,
-            observed=self.observed,
+            observed=job_tool("observed").validate_observed if self.observed else None,
             span=self.span_in(context.zone) if context else self.span,
             suite_table=self.suite_table,
-            html=self.html,
             on_failure=self.on_failure,
             is_daily=self.is_daily,
-            puts=put_volumes(self.puts),
-            inherits_standbys=not (self.is_daily or self.outcomes),
+            add_intent=None if self.observed else self._with_intent,
+            write_page=None if self.html is None else partial(_write_page, self.html),
         )
+
+    def _with_intent(self, settings: ValidationSettings, period: Context) -> ValidationSettings:
+        """Add the assertions among the user's gates, and their standbys."""
+        from clwl_spark.checks.gates.suite_files import assertion_files
+
+        files = assertion_files(self.project.suites)
+        puts = put_volumes(self.puts)
+        if files:
+            tool = job_tool("assertions")
+            gates = tool.AssertionGates(period, files, puts, is_daily=self.is_daily)
+            return replace(settings, assertions=gates, standbys=gates.standbys)
+        if puts:
+            raise UsageError(
+                "--put states the traffic for assertions. Pass their file with --gates"
+            )
+        if self.is_daily or self.outcomes:
+            return settings
+        # The standbys are then those that the last job has declared.
+        return replace(settings, standbys=job_tool("standbys").declared_standbys(period.source))
 
     def _gates_need_detail(self) -> bool:
         if not (self.gates or self.gx_context or self.gx_checkpoint):
@@ -194,6 +214,13 @@ class ValidateOptions(flags.PeriodOptions):
         return TableAccess(
             writes=(*written, SNAPSHOTS.name), scans_messages=True, needs=SNAPSHOTS.name
         )
+
+
+def _write_page(file: Path, report: ValidationReport) -> None:
+    from clwl_spark.render.gates import gates_page
+    from clwl_spark.render.output_files import write_output_file
+
+    write_output_file(file, gates_page(report), "--html")
 
 
 def run(context: Context, options: ValidateOptions) -> ValidationReport:

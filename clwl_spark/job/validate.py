@@ -5,34 +5,28 @@ evaluated. A report's *subject* is the snapshot that it is about, and its `other
 of further snapshots that were checked with it.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cache
-from pathlib import Path
-from typing import TYPE_CHECKING
 
 import structlog
 
 from clwl_spark.checks.gates.evaluate import require_evaluated
 from clwl_spark.checks.gates.gx_project import GxProject
 from clwl_spark.checks.gates.results import ValidationReport
-from clwl_spark.checks.gates.suite_files import assertion_files
 from clwl_spark.checks.gates.validate import (
     ValidationSettings,
     validate_outcomes,
     validate_snapshot,
     validate_unchecked,
 )
-from clwl_spark.errors import UsageError
 from clwl_spark.job.alert import alert_of_validation
 from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.derived import Derived, DoubtCheck, Inputs, refresh
 from clwl_spark.pipeline.ingest.ingest import IngestSummary
+from clwl_spark.store.lake import Lake
 from clwl_spark.time_options import ALL_TIME, TimeSpan
-
-if TYPE_CHECKING:
-    from clwl_spark.analyses.shares.expected import PutVolume
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,22 +39,27 @@ class GateRequest:
         span: the puts to check, with `outcomes` or `observed`.
         on_failure: the command to run if a gate fails.
         is_daily: the same gates are given for both the snapshots and the outcomes.
-        puts: an hour's traffic for the assertions about a snapshot, instead of the lake's.
-        inherits_standbys: without assertions, the standbys are those that the last job declared.
+        observed: the gates on MQ's own records, if those are to be checked.
+        add_intent: adds the user's assertions, and their standbys, for the period of a context.
+        write_page: writes the --html page.
     """
 
     project: GxProject
     snapshot: str | None = None
     outcomes: bool = False
-    observed: bool = False
+    observed: Callable[[Lake, ValidationSettings], ValidationReport] | None = None
     span: TimeSpan = ALL_TIME
     suite_table: str | None = None
-    html: Path | None = None
     on_failure: str | None = None
     is_daily: bool = False
+<<<<<<< Updated upstream
     puts: Sequence["PutVolume"] = ()
     inherits_standbys: bool = False
     with_unchecked: bool = False
+=======
+    add_intent: Callable[[ValidationSettings, Context], ValidationSettings] | None = None
+    write_page: Callable[[ValidationReport], None] | None = None
+>>>>>>> Stashed changes
 
 
 def validate_new_snapshots(
@@ -107,18 +106,15 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
     )
     context.progress("gates", 0, 1)
     period = context.during(request.span)
-    if not request.observed:
-        settings = _with_intent(settings, period, request)
+    if request.add_intent:
+        settings = request.add_intent(settings, period)
     if request.outcomes:
         # The gates read the stored doubts, which only the daily job has just brought up to date.
         if not request.is_daily:
             refresh(Inputs(context.lake, doubts=DoubtCheck(Inquiry(period))), Derived.DOUBTS)
         report = validate_outcomes(period.lake, settings)
     elif request.observed:
-        # This is imported late, so that a job which runs only the other gates loads no analysis.
-        from clwl_spark.analyses.conform.gates import validate_observed  # noqa: PLC0415
-
-        report = validate_observed(period.lake, settings)
+        report = request.observed(period.lake, settings)
     else:
         if request.snapshot is None or request.with_unchecked:
             report = validate_unchecked(context.lake, settings, request.snapshot)
@@ -134,34 +130,10 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
     return report
 
 
-def _with_intent(
-    settings: ValidationSettings, period: Context, request: GateRequest
-) -> ValidationSettings:
-    """Add the assertions among the user's gates, and their standbys."""
-    # These are imported late, so that a job without assertions loads none of their code.
-    files = assertion_files(request.project.suites)
-    if files:
-        from clwl_spark.analyses.intent_checks.gates import AssertionGates  # noqa: PLC0415
-
-        gates = AssertionGates(period, files, request.puts, is_daily=request.is_daily)
-        return replace(settings, assertions=gates, standbys=gates.standbys)
-    if request.puts:
-        raise UsageError("--put states the traffic for assertions. Pass their file with --gates")
-    if not request.inherits_standbys:
-        return settings
-    from clwl_spark.analyses.intent import declared_standbys  # noqa: PLC0415
-
-    return replace(settings, standbys=declared_standbys(period.source))
-
-
 def deliver_report(context: Context, request: GateRequest, report: ValidationReport) -> None:
     """Write the --html page, run --on-failure if needed, and publish to Great Expectations."""
-    if request.html is not None:
-        # These are imported late, so that a job without a page does not load the renderers.
-        from clwl_spark.render.gates import gates_page  # noqa: PLC0415
-        from clwl_spark.render.output_files import write_output_file  # noqa: PLC0415
-
-        write_output_file(request.html, gates_page(report), "--html")
+    if request.write_page:
+        request.write_page(report)
     # The report is the worst of its validation, so the others have passed if it has.
     if request.on_failure and (report.failed or report.broken):
         alert_of_validation(request.on_failure, context.source.root, report)
