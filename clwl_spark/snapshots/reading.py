@@ -40,12 +40,19 @@ from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, RowKey, row_key, r
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, UpdatedRows, apply_qmgr_files
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
-from clwl_spark.tables import ADMINISTRATION, CAPTURES, DEFINITIONS, INGEST_REJECTS, TABLES
+from clwl_spark.tables import (
+    ADMINISTRATION,
+    CAPTURES,
+    CLUSTER_SENDERS,
+    DEFINITIONS,
+    INGEST_REJECTS,
+    TABLES,
+)
 from clwl_spark.tables import columns as c
 
 Tables = Mapping[str, pa.Table]
 
-ON_DEMAND: Final = frozenset(table.name for table in ADMINISTRATION)
+ON_DEMAND: Final = frozenset(table.name for table in (CLUSTER_SENDERS, *ADMINISTRATION))
 """Tables that are created and reported only once a file gives them a row."""
 _COUNTED: Final = [table for table in CONTENT if table not in UNCOUNTED]
 _LINE_AND_NOTES: Final = re.compile(r":\d+(?:, .*)?$")
@@ -150,7 +157,8 @@ def read_snapshot(
 
 def reported_counts(given: Counter[str]) -> dict[str, int]:
     """Select the row counts per table that an ingest summary shows."""
-    return {table: given[table] for table in _COUNTED if given[table] or table not in ON_DEMAND}
+    rare = {table.name for table in ADMINISTRATION}
+    return {table: given[table] for table in _COUNTED if given[table] or table not in rare}
 
 
 def _repeatable_files(

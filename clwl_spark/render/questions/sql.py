@@ -7,6 +7,7 @@ when they are read. For other tables, `TRUE /* time: COLUMN */` selects the rows
 columns to a query of `puts`.
 """
 
+import glob
 import json
 import re
 from collections.abc import Callable, Iterable, Mapping
@@ -317,7 +318,8 @@ def _table_scan_sql(lake: str, ledger: Ledger | None, table: str) -> str:
     if (Path(lake).is_dir() or (ledger and is_store(lake))) and not has_log(folder):
         # The table is created at its first write, and the script must not overlook those rows.
         problem = f"the lake now has the table {table}. Print this script again. Found "
-        has_appeared = f"FROM glob('{quoted}/_delta_log/*.json') WHERE error('{problem}' || file)"
+        pattern = quoted if is_uri(lake) else glob.escape(quoted)
+        has_appeared = f"FROM glob('{pattern}/_delta_log/*.json') WHERE error('{problem}' || file)"
         return empty_table_sql(TABLES[table]).replace("WHERE false", has_appeared)
     if table in IN_LEDGER:
         types = json.dumps({column.name: _TYPES[column.type] for column in TABLES[table].columns})

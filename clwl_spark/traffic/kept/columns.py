@@ -317,7 +317,6 @@ def store_types(lake: Lake, columns: Sequence[KeptColumn], changes: KeptTypes) -
     if not (changes or any(column.stored_type for column in columns)):
         return
     # The view reads `kept_values` as soon as a column is recorded.
-    lake.create([REPEATED_PUTS, KEPT_COLUMNS])
     _add_kept_values(lake)
     if changes:
         lake.merge(KEPT_COLUMNS.name, lake.arrow_rows(KEPT_COLUMNS.name, changes.items()))

@@ -135,7 +135,7 @@ def undecided_hops(counts: Counts, *, after_waits: bool = False) -> DataFrame:
     # Without any results, no message has to be left out, so the stored counts can be used.
     if not _count_results(counts):
         return counts.current if after_waits else counts.hops
-    decided = counts.lake.read(RECORDED_RESULTS.name).where(SHOWS_END)
+    decided = counts.lake.read_or_empty(RECORDED_RESULTS.name).where(SHOWS_END)
     # The stored counts do not identify messages, so the rows per message are read.
     detail = Counts.of_detail(counts.lake, counts.condition)
     hops = (detail.current if after_waits else detail.hops).withColumn(PUT_KEY, put_key())

@@ -2,13 +2,15 @@
 
 import json
 import shutil
+from collections.abc import Container
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyspark.errors import PySparkException
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.filesystem.locations import is_uri
+from clwl_spark.filesystem.files import write_new
+from clwl_spark.filesystem.locations import is_uri, join_path
 from clwl_spark.pipeline.migrations.upgrade import UNNUMBERED, Upgrade, require_row_count
 from clwl_spark.pipeline.views.stored import create_ledger_views
 from clwl_spark.spark.frames import to_arrow
@@ -16,11 +18,31 @@ from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.store.creation import LOG
 from clwl_spark.store.format import FORMAT_PROPERTY
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import IN_LEDGER, INTERNAL, LEDGER, ROUTER_MEMORY, RUNS, TABLES
-from clwl_spark.tables.ledger import OWN_PREFIX, PLAIN_NAMES
+from clwl_spark.tables import (
+    IN_LEDGER,
+    INTERNAL,
+    LEDGER,
+    LOADS,
+    MESSAGES,
+    ROUTER_MEMORY,
+    RUNS,
+    TABLES,
+    Table,
+)
+from clwl_spark.tables.ledger import PLAIN_NAMES
+from clwl_spark.tables.loading import LOAD_ID
 
 _MOVED: Final = "moved_tables"
-"""The lake's property with the Delta version of each table whose rows were copied."""
+"""The lake's property with a `_Copy` for each table whose rows were copied."""
+_SIGNPOST: Final = "MOVED.txt"
+
+
+class _Copy(NamedTuple):
+    """The Delta ID of the table that was copied first, and the ID and version of the last copy."""
+
+    first_id: str
+    table_id: str
+    version: int
 
 
 def copy_rows(upgrade: Upgrade) -> None:
@@ -31,63 +53,95 @@ def copy_rows(upgrade: Upgrade) -> None:
     """
     lake = upgrade.lake
     old = lake.delta_tables
-    if lake.read_property(FORMAT_PROPERTY) is None:
-        _require_no_lost_ledger(lake)
     present = [name for name in sorted(IN_LEDGER | INTERNAL) if old.owns(TABLES[name])]
-    versions = _moved_versions(lake)
+    if lake.read_property(FORMAT_PROPERTY) is None:
+        _require_no_lost_ledger(lake, present)
+    copies = _copies(lake)
     with lake.deferring_commits():
         for name in filter(IN_LEDGER.__contains__, present):
-            version = old.version(name)
-            if versions.get(name) != version:
-                rows = to_arrow(old.read(name))
-                lake.overwrite(name, rows)
-                require_row_count(lake, TABLES[name], lake.count(name), old.count(name))
-                versions[name] = version
-        lake.write_property(_MOVED, json.dumps(versions))
+            copies[name] = _copy_table(lake, TABLES[name], copies.get(name))
+        lake.write_property(_MOVED, json.dumps(copies))
         lake.write_property(FORMAT_PROPERTY, str(UNNUMBERED))
         if present:
             lake.write_property(PLAIN_NAMES, "true")
 
 
-def _require_no_lost_ledger(lake: Lake) -> None:
-    """Raise if this release has routed the lake. Without its runs, all would be routed twice."""
-    state = OWN_PREFIX + ROUTER_MEMORY.name
-    if lake.delta_tables.backend.has_table(state) and lake.count(ROUTER_MEMORY.name):
+def _copy_table(lake: Lake, table: Table, earlier: _Copy | None) -> _Copy:
+    old = lake.delta_tables
+    table_id, version = old.backend.identity(table.name) or ("", old.version(table.name))
+    copy = _Copy(earlier.first_id if earlier else table_id, table_id, version)
+    if copy == earlier:
+        return copy
+    rows = to_arrow(old.read(table.name))
+    if copy.first_id == table_id:
+        lake.overwrite(table.name, rows)
+        require_row_count(lake, table, lake.count(table.name), old.count(table.name))
+    else:
+        # The table was dropped, and an earlier release has begun a new one with only later rows.
+        add = lake.merge if table.keys else lake.append
+        add(table.name, rows)
+    return copy
+
+
+def _require_no_lost_ledger(lake: Lake, present: Container[str]) -> None:
+    """Raise if puts were routed or loaded, and no table records it. That would happen twice."""
+    old = lake.delta_tables
+    is_routed = lake.count(ROUTER_MEMORY.name) or old.count(ROUTER_MEMORY.name)
+    has_lost_runs = is_routed and RUNS.name not in present
+    has_lost_loads = (
+        not (LOADS.name in present or lake.exists(LEDGER.name))
+        and not old.read_or_empty(MESSAGES.name).dropna(subset=[LOAD_ID]).isEmpty()
+    )
+    if has_lost_runs or has_lost_loads:
         raise LakeStateError(
-            f"lake {lake.root} has lost its table {LEDGER.name}, which records what is loaded and "
-            "routed. Restore all its tables from the same backup, or start again in a new lake"
+            f"lake {lake.root} has lost the record of what is loaded and routed: its table "
+            f"{LEDGER.name}, or before release 2.0 {LOADS.name} and {RUNS.name}. Restore all its "
+            "tables from the same backup, or start again in a new lake"
         )
 
 
 def drop_copied_tables(upgrade: Upgrade) -> None:
-    """Drop the old tables, whose readers would get old rows. In a catalog, views replace them."""
+    """Drop the old tables, whose readers would get old rows. In a catalog, views replace them.
+
+    Raises:
+        LakeStateError: one cannot be dropped. A view such as `doubts` would never change again.
+    """
     lake = upgrade.lake
     # The earlier steps have deleted rows that can quote a user's data.
     lake.commit_ledger(rewrites=True)
-    for name in _moved_versions(lake):
+    remaining = []
+    for name in _copies(lake):
         try:
             _drop(lake, name)
         except (PySparkException, Py4JJavaError):  # A job that writes a table need not own it.
-            upgrade.note(
-                f"The table {name} is no longer updated. Ask its owner to drop it, and then run "
-                f"`{upgrade.context.command_line('ask', '--create-views')}`."
-            )
+            remaining.append(name)
+    if remaining:
+        raise LakeStateError(
+            f"the upgrade of lake {lake.root} could not drop these tables, whose rows it has "
+            f"copied to {LEDGER.name}: {', '.join(remaining)}. Run "
+            f"`{upgrade.context.command_line('upgrade')}` as their owner"
+        )
     create_ledger_views(lake)
 
 
 def _drop(lake: Lake, name: str) -> None:
     old = lake.delta_tables
-    if name != RUNS.name or lake.in_catalog or is_uri(lake.root):
-        if not lake.in_catalog or old.backend.copy(name):  # A view has no copy.
-            old.drop(name)
-        return
-    # This folder is the lock that the migration holds, so only its content goes.
-    folder = Path(old.path(name))
-    shutil.rmtree(folder / LOG, ignore_errors=True)
-    for file in folder.glob("*.parquet*"):
-        file.unlink()
+    if name == RUNS.name and not (lake.in_catalog or is_uri(lake.root)):
+        # This folder is the lock that the migration holds, so only its content goes.
+        folder = Path(old.path(name))
+        shutil.rmtree(folder / LOG, ignore_errors=True)
+        for file in folder.glob("*.parquet*"):
+            file.unlink()
+    elif not lake.in_catalog or old.backend.copy(name):  # A view has no copy.
+        old.drop(name)
+    if name not in INTERNAL and lake.uses_delta_rs:
+        # This also keeps an earlier release from creating the table, and loading every file again.
+        text = (
+            f"The rows of this table are in {LEDGER.name}. Read them with lake.table('{name}').\n"
+        )
+        write_new(join_path(old.path(name), _SIGNPOST), text)
 
 
-def _moved_versions(lake: Lake) -> dict[str, int]:
-    versions: dict[str, int] = json.loads(lake.read_property(_MOVED) or "{}")
-    return {name: version for name, version in versions.items() if name in IN_LEDGER}
+def _copies(lake: Lake) -> dict[str, _Copy]:
+    copies = json.loads(lake.read_property(_MOVED) or "{}")
+    return {name: _Copy(*cells) for name, cells in copies.items() if name in IN_LEDGER}

@@ -23,18 +23,22 @@ sources:
       - name: hops
         config:
           delta_table_path: "{{ env_var('CLWL_LAKE') }}/hops"
+      # For a lake that was upgraded from a release before 2.0, set CLWL_PREFIX to an empty text.
       - name: held_messages
         config:
-          delta_table_path: "{{ env_var('CLWL_LAKE') }}/held_messages"
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/{{ env_var('CLWL_PREFIX', '_clwl_') }}held_messages"
       - name: held_paths
         config:
-          delta_table_path: "{{ env_var('CLWL_LAKE') }}/held_paths"
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/{{ env_var('CLWL_PREFIX', '_clwl_') }}held_paths"
       - name: hop_endings
         config:
           delta_table_path: "{{ env_var('CLWL_LAKE') }}/hop_endings"
       - name: route_plans
         config:
           delta_table_path: "{{ env_var('CLWL_LAKE') }}/route_plans"
+      - name: snapshots
+        config:
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/snapshots"
       - name: rejected_messages
         config:
           delta_table_path: "{{ env_var('CLWL_LAKE') }}/rejected_messages"
