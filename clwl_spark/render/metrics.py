@@ -130,10 +130,9 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
     by_engine = _totals_by_engine(done)
     outcomes = _outcomes_by_reason(done)
     rejected = _rejects_by_error(lake)
-    # A lake with messages but no `runs` table is only new. If it has neither, `newest_run` fails on
-    # the missing table.
-    is_never_routed = not lake.exists(RUNS.name) and lake.exists(MESSAGES.name)
-    last_run = None if is_never_routed else newest_run(lake)
+    if not lake.exists(RUNS.name):  # A wrong folder must not pass for a lake that is only new.
+        lake.expect(MESSAGES.name)
+    last_run = newest_run(lake)
 
     def of_engine(name: str) -> list[Sample]:
         """Return one total of the runs as a sample per engine."""
