@@ -52,14 +52,9 @@ class GateRequest:
     suite_table: str | None = None
     on_failure: str | None = None
     is_daily: bool = False
-<<<<<<< Updated upstream
-    puts: Sequence["PutVolume"] = ()
-    inherits_standbys: bool = False
     with_unchecked: bool = False
-=======
     add_intent: Callable[[ValidationSettings, Context], ValidationSettings] | None = None
     write_page: Callable[[ValidationReport], None] | None = None
->>>>>>> Stashed changes
 
 
 def validate_new_snapshots(
