@@ -168,8 +168,8 @@ def _require_own_views(lake: Lake) -> None:
 
 
 def _create_tables_of_views(lake: Lake) -> None:
-    names = required_tables(*(view.sql for view in all_views().values()))
-    lake.create([TABLES[name] for name in names])
+    views = views_with(read_kept_types(lake)).values()
+    lake.create([TABLES[name] for name in required_tables(*(view.sql for view in views))])
 
 
 def _replace_view(lake: Lake, view: View) -> None:
