@@ -35,7 +35,7 @@ from clwl_spark.render.questions.sql import all_questions
 from clwl_spark.render.report.page import why_rejected
 from clwl_spark.rules import exit as workload_exit
 from clwl_spark.rules import exit_examples
-from clwl_spark.tables import TABLES, TOPOLOGY, Table
+from clwl_spark.tables import IN_LEDGER, INTERNAL, LEDGER, TABLES, TOPOLOGY, Table
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column
 
 COMMON: Final = frozenset(x.name for x in fields(Common))
@@ -63,47 +63,6 @@ GUIDE_VIEWS: Final = (
     "waits",
 )
 """The further views that the guides query. The rest serve the built-in questions."""
-INTERNAL_TABLES: Final = frozenset(
-    {
-        "_clwl_coverage",
-        "_clwl_properties",
-        "archive_files",
-        "capture_times",
-        "table_captures",
-        "closed_handles",
-        "count_marks",
-        "counter_readings",
-        "data_changes",
-        "event_marks",
-        "failed_starts",
-        "fetched_files",
-        "gate_marks",
-        "held_counts",
-        "held_marks",
-        "held_messages",
-        "held_paths",
-        "ingested_files",
-        "job_journal",
-        "kept_columns",
-        "open_handles",
-        "path_counts",
-        "paths",
-        "pending_puts",
-        "reallocation_choices",
-        "recorded_counts",
-        "recorded_results",
-        "repeated_puts",
-        "router_memory",
-        "saved_states",
-        "snapshot_replacements",
-        "snapshot_resets",
-        "stored_doubts",
-        "timeline_gaps",
-        "tolerances",
-        "unit_ends",
-    }
-)
-"""The tables that hold clwl's bookkeeping."""
 OUTLINED_TABLES: Final = frozenset(
     {
         "config_events",
@@ -216,14 +175,15 @@ valid name. A duration is a number and a unit: `500ms`, `5s`, `90m`, `24h` or `7
 units, as in `1h30m`."""
 _TABLES: Final = """\
 A lake is a folder with one subfolder per Delta table, or a schema in a catalog. `clwl init` creates
-all tables empty. `clwl ddl` prints the SQL, which has the columns in their order. The
-descriptions are also stored as table and column comments.
+the main tables empty, and any other is created at its first write. `clwl ddl` prints the SQL for
+all of them, which has the columns in their order. The descriptions are also stored as table and column comments.
 
 A column is a string, unless it has another Spark SQL type in parentheses. An *optional* column may
 be missing and then reads as null. A *checked* column has a CHECK constraint."""
 _INTERNAL_TABLES: Final = """\
-These are clwl's bookkeeping. The views read them for you. Do not change their rows. Their columns
-are described in the tables' own comments, which `clwl ddl` prints."""
+These are clwl's bookkeeping. The views read them for you. Do not change their rows. They are
+[stored](../contract.md#the-ledger) in the ledger, or as Delta tables whose names start with
+`_clwl_`. `clwl ddl` prints the comments that describe the columns of the Delta tables."""
 _VIEWS: Final = """\
 The same SQL runs in Spark and DuckDB. `clwl ask NAME` answers a [question](#questions), and `--sql`
 prints its query with the views it needs. `clwl ask --create-views` creates permanent views in a
@@ -498,7 +458,7 @@ _COLUMN_HEAD: Final = ("column", "description")
 
 def tables() -> str:
     """Return the page of the lake's tables and their columns, with the main ones first."""
-    public = [x for x in TABLES.values() if x.name not in INTERNAL_TABLES]
+    public = [x for x in TABLES.values() if x.name not in INTERNAL and x is not LEDGER]
     main = [x for x in public if x.comment.startswith(FOR_ANALYSTS)]
     outlined = [x for x in public if x.name in OUTLINED_TABLES]
     others = [x for x in public if x not in (*main, *outlined)]
@@ -528,7 +488,8 @@ def tables() -> str:
         *(part for declared in outlined for part in _table_outline(declared)),
         "## Internal tables",
         _INTERNAL_TABLES,
-        f"{_code_list(sorted(INTERNAL_TABLES))}.",
+        f"In the ledger: {_code_list(sorted(INTERNAL & IN_LEDGER))}.",
+        f"Delta tables: {_code_list(sorted({*INTERNAL - IN_LEDGER, LEDGER.name}))}.",
     ]
     return _join_paragraphs(parts)
 
@@ -537,6 +498,8 @@ def _table_section(declared: Table, shared: Sequence[Row]) -> Iterable[str]:
     sentences = [f"{_as_markdown(declared.comment.removeprefix(FOR_ANALYSTS))}."]
     if declared.keys:
         sentences.append(f"Key: {_code_list(declared.keys)}.")
+    if declared.name in IN_LEDGER:
+        sentences.append("Its rows are in [the ledger](../contract.md#the-ledger).")
     if declared.by_anyone:
         sentences.append(
             "Your own programs can write this table: "
@@ -645,7 +608,7 @@ def _borrowed_columns(name: str) -> dict[str, list[str]]:
     by_source: dict[str, list[str]] = {}
     for column, comment in all_views()[name].columns.items():
         reference = _AS_IN.fullmatch(comment)
-        if reference and not reference[2] and reference[1] not in INTERNAL_TABLES:
+        if reference and not reference[2] and reference[1] not in INTERNAL:
             by_source.setdefault(reference[1], []).append(column)
     # A single column is as short to describe as to refer to.
     return {source: columns for source, columns in by_source.items() if len(columns) > 1}

@@ -19,7 +19,7 @@ from clwl_spark.mq.vocabulary import DAILY_HOPS, REASON_TEXTS, Algorithm, Reject
 from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.render.questions.sql import all_questions
 from clwl_spark.settings import Settings
-from clwl_spark.tables import TABLES
+from clwl_spark.tables import IN_LEDGER, INTERNAL, LEDGER, TABLES
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
@@ -64,8 +64,8 @@ def test_the_reference_has_all_that_the_code_has(made):
     assert named(made["reference/settings.md"], Settings.model_fields) == []
     for kind, names in (("tables", TABLES), ("views", all_views())):
         page = made[f"reference/{kind}.md"]
-        internal = re.findall(r"`(\w+)`", section(page, f"Internal {kind}"))
-        assert sorted(named(page, names)) == internal
+        internal = set(re.findall(r"`(\w+)`", section(page, f"Internal {kind}"))) - {"_clwl_"}
+        assert set(named(page, names)) == internal
     assert named(made["reference/views.md"], all_questions(), "| `{0}` |") == []
     gates = [x for scope in GateScope for x in load_gates(scope).ids]
     assert named(made["reference/gates.md"], gates, "| `{0}` |") == []
@@ -94,7 +94,7 @@ def test_guides_templates_and_messages_use_the_daily_hop_limit():
 
 
 def test_each_public_table_and_view_lists_all_its_columns(made, generator):
-    for name in TABLES.keys() - generator["INTERNAL_TABLES"]:
+    for name in TABLES.keys() - INTERNAL - {LEDGER.name}:
         columns = [column.name for column in TABLES[name].columns]
         assert named(section(made["reference/tables.md"], name), columns, "`{0}`") == [], name
     for name, view in all_views().items():
@@ -111,7 +111,7 @@ def test_the_main_views_describe_each_column_in_place(made, generator):
 
 def test_the_sql_describes_the_columns_that_the_reference_only_names(generator):
     statements = cw.ddl("lake").to_json()["ddl"]
-    for name in generator["INTERNAL_TABLES"] | generator["OUTLINED_TABLES"]:
+    for name in (INTERNAL - IN_LEDGER) | {LEDGER.name} | generator["OUTLINED_TABLES"]:
         assert statements[name].count(" COMMENT ") >= len(TABLES[name].columns), name
 
 
