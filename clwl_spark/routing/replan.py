@@ -18,6 +18,8 @@ from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.plans.classes import (
     MEMBER_SCHEMA,
     collect_puts,
+    copy_for_members,
+    distinct_members,
     new_members,
     requests_in,
     with_copies,
@@ -26,7 +28,7 @@ from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.routing.router import Router
 from clwl_spark.routing.transport.blocks import CLASS_ID, NAMES
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand
 from clwl_spark.tables import ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
@@ -78,6 +80,10 @@ def with_members(
     """Return plans or candidates, with copies for the names that were planned by class."""
     if members is None:
         return frame_from_arrow(spark, rows)
+    at_hand = rows_at_hand(members)
+    if at_hand is not None:  # No query that reads the result then needs Python workers.
+        copies = copy_for_members(rows, plans, distinct_members(at_hand.cast(MEMBER_SCHEMA), plans))
+        return frame_from_arrow(spark, pa.concat_tables([rows, copies]))
     plan_ids = frame_from_arrow(spark, plans.select([c.PLAN_ID]))
     return with_copies(rows, rows, plans, new_members(members, plan_ids))
 

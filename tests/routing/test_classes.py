@@ -5,11 +5,16 @@ from collections import Counter
 from datetime import UTC, datetime
 
 import pytest
+from pyspark.sql import functions as F
 from support.random_cases.seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.planning.name_classes import _MAX_TOPIC_CLASSES, TopicClasses
+from clwl_spark.planning.plans import RuleSet
 from clwl_spark.planning.topic_strings import topic_matches
+from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.routing.intake.survey import survey_batch
+from clwl_spark.routing.intake.user_frame import UserFrame
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -95,3 +100,12 @@ def test_replies_to_dynamic_queues_arrive_and_misspelled_ones_do_not(spark, esta
     (failure,) = topology.endings().where("disposition = 'dead_lettered'").collect()
     assert failure.cause_object == "RECIEPT"
     assert topology.endings().count() < 20
+
+
+def test_the_lengths_of_a_class_are_surveyed_by_power_of_two(spark, estate):
+    rows = [("MILL", f"AMQ.{x:016X}", "TILL") for x in range(300)]
+    messages = puts(spark, rows).withColumn("msg_length", (F.col("put_seq") + 900).cast("int"))
+    source = cw.topology(estate, spark=spark)._router().snapshots
+    _, found = survey_batch(UserFrame.of(messages), source.refs, source.source, RuleSet(), hops=3)
+    ranges = found.rows.select(["object_name", "shortest", "longest", "count"]).sort_by("longest")
+    assert list(as_tuples(ranges)) == [("AMQ.*", 900, 1022, 123), ("AMQ.*", 1023, 1199, 177)]

@@ -15,12 +15,13 @@ from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.routing.plans.classes import (
     MEMBER_SCHEMA,
     copy_for_members,
+    distinct_members,
     new_members,
     with_copies,
 )
 from clwl_spark.routing.plans.plan_cache import UnstoredPlans
 from clwl_spark.routing.plans.plan_maker import check_unchanged
-from clwl_spark.routing.transport.blocks import CLASS_ID, NAMES
+from clwl_spark.routing.transport.blocks import CLASS_ID
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.frames import distinct_rows, frame_from_arrow, to_arrow
 from clwl_spark.spark.materialize import checkpoint
@@ -116,10 +117,8 @@ def _class_rows(lake: Lake, new: PlanRows, class_ids: Collection[int]) -> dict[s
 
 def _with_few_copies(lake: Lake, new: PlanRows, members: pa.Table) -> dict[str, pa.Table]:
     """Add the members' copies in memory. The lake then need not read its tables back."""
-    distinct = members.group_by([c.PLAN_ID, *NAMES]).aggregate([(CLASS_ID, "min")])
-    distinct = distinct.rename_columns([c.PLAN_ID, *NAMES, CLASS_ID])
+    distinct = distinct_members(members, new[ROUTE_PLANS.name])
     member_ids = set(distinct[c.PLAN_ID].to_pylist())
-    member_ids.difference_update(new[ROUTE_PLANS.name][c.PLAN_ID].to_pylist())
     unstored = select_rows(distinct, c.PLAN_ID, _without_stored(lake, member_ids))
 
     classes = _class_rows(lake, new, unstored[CLASS_ID].unique().to_pylist())

@@ -51,7 +51,11 @@ the explanation of a misspelled name can then suggest the right one."""
 COUNT: Final = "count"
 LEAST: Final = "least_value"
 GREATEST: Final = "greatest_value"
-_AGGREGATES: Final = {COUNT: "sum", LEAST: "min", GREATEST: "max"}
+SHORTEST: Final = "shortest"
+LONGEST: Final = "longest"
+"""The range of the lengths of a walk's first puts, within one power of two."""
+_MAGNITUDE: Final = "magnitude"
+_AGGREGATES: Final = {COUNT: "sum", LEAST: "min", GREATEST: "max", SHORTEST: "min", LONGEST: "max"}
 REQUEST_SCHEMA: Final = ROUTE_PLANS.arrow(REQUEST)
 OTHER_SENDER: Final = "<sender>"
 """In a stream's plans, it stands for every queue manager that the snapshots do not mention."""
@@ -157,12 +161,18 @@ def combine_puts(
 
 
 def _classify(classes: NameClasses, tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
-    """Yield the puts with placeholders, and just over FEW_NAMES of the members behind each."""
+    """Yield the puts with placeholders, and just over FEW_NAMES of the members behind each.
+
+    Every batch repeats the same classes, so they are merged into at most one table.
+    """
     members: dict[str, set[Request]] = defaultdict(set)
+    merged: list[pa.Table] = []
     for table in tables:
         for batch in table.to_batches(ROWS_AT_ONCE):
             if batch.num_rows:
-                yield _classify_rows(classes, pa.table(batch), members)
+                rows = _classify_rows(classes, pa.table(batch), members)
+                merged = [_merge_equal_puts(pa.concat_tables([*merged, rows]))]
+    yield from merged
 
 
 def _classify_rows(
@@ -181,7 +191,7 @@ def _classify_rows(
     columns = {name: repeated[name] for name in repeated.column_names}
     for name, column in zip((*NAMES, _PLACEHOLDER, _ROLE), role_columns, strict=True):
         columns[name] = column.take(role_of_row)
-    return _merge_equal_puts(pa.table(columns))
+    return pa.table(columns)
 
 
 def _list_roles(
@@ -218,11 +228,15 @@ def _keep_members_or_classes(classes: NameClasses, classified: pa.Table) -> Dist
 
 
 def _merge_equal_puts(rows: pa.Table) -> pa.Table:
-    """Merge the rows that differ only in COUNT, LEAST and GREATEST."""
-    aggregates = {name: how for name, how in _AGGREGATES.items() if name in rows.column_names}
+    """Merge the rows that differ only in their `_AGGREGATES`."""
+    columns = rows.column_names
+    if LONGEST in columns:  # Each name of a class has a range of its own.
+        _, magnitude = np.frexp(rows[LONGEST].to_numpy() + 1.0)
+        rows = rows.append_column(_MAGNITUDE, pa.array(magnitude))
+    aggregates = {name: how for name, how in _AGGREGATES.items() if name in columns}
     keys = [name for name in rows.column_names if name not in aggregates]
     merged = rows.group_by(keys, use_threads=False).aggregate(list(aggregates.items()))
-    return merged.rename_columns([*keys, *aggregates]).select(rows.column_names)
+    return merged.rename_columns([*keys, *aggregates]).select(columns)
 
 
 @dataclass(frozen=True, slots=True)
@@ -458,6 +472,13 @@ def new_members(members: DataFrame, plans: DataFrame) -> DataFrame:
     """Return the members without a plan of their own, once even if several classes routed them."""
     distinct = members.groupBy(c.PLAN_ID, *NAMES).agg(F.min(CLASS_ID).alias(CLASS_ID))
     return distinct.join(plans.select(c.PLAN_ID), c.PLAN_ID, "left_anti")
+
+
+def distinct_members(members: pa.Table, plans: pa.Table) -> pa.Table:
+    """Do what `new_members` does, for members in memory."""
+    is_new = ~pc.field(c.PLAN_ID).isin(plans[c.PLAN_ID].combine_chunks())
+    groups = members.filter(is_new).group_by([c.PLAN_ID, *NAMES], use_threads=False)
+    return groups.aggregate([(CLASS_ID, "min")]).rename_columns([c.PLAN_ID, *NAMES, CLASS_ID])
 
 
 def copy_for_members(rows: pa.Table, plans: pa.Table, members: pa.Table) -> pa.Table:
