@@ -171,7 +171,8 @@ def _classify(classes: NameClasses, tables: Iterable[pa.Table]) -> Iterator[pa.T
         for batch in table.to_batches(ROWS_AT_ONCE):
             if batch.num_rows:
                 rows = _classify_rows(classes, pa.table(batch), members)
-                merged = [_merge_equal_puts(pa.concat_tables([*merged, rows]))]
+                rows = pa.concat_tables([*merged, rows], promote_options="permissive")
+                merged = [_merge_equal_puts(rows)]
     yield from merged
 
 
