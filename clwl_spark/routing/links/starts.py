@@ -20,7 +20,7 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.algorithm.walk import NO_NODE, OPTION_CODES, PAIR
 from clwl_spark.mq.vocabulary import Persistence
-from clwl_spark.routing.plans.classes import COUNT, REQUEST_SCHEMA, ClassMap
+from clwl_spark.routing.plans.classes import COUNT, LONGEST, REQUEST_SCHEMA, SHORTEST, ClassMap
 from clwl_spark.routing.transport.blocks import BIND_CODES, CLASS_ID, FOR_WALK, START, TRAITS
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import columns as c
@@ -34,8 +34,6 @@ IN_GROUP: Final = 8
 NONPERSISTENT: Final = 16
 PERSISTENT: Final = 32
 """The last two exclude each other, so `options // NONPERSISTENT` is a `Persistence`."""
-SHORTEST: Final = "shortest"
-LONGEST: Final = "longest"
 START_SCHEMA: Final = pa.schema(
     [
         *REQUEST_SCHEMA,

@@ -37,14 +37,8 @@ from clwl_spark.routing.links.leg_cases import (
 )
 from clwl_spark.routing.links.leg_graph import GraphLeg, LegGraph, Node, with_dest_object
 from clwl_spark.routing.links.legs import SETTLED
-from clwl_spark.routing.links.starts import (
-    LONGEST,
-    OPTIONS,
-    POSITION,
-    SHORTEST,
-    StartMap,
-)
-from clwl_spark.routing.plans.classes import DistinctPuts, requests_in
+from clwl_spark.routing.links.starts import OPTIONS, POSITION, StartMap
+from clwl_spark.routing.plans.classes import LONGEST, SHORTEST, DistinctPuts, requests_in
 from clwl_spark.routing.plans.plan_cache import InMemoryPlans, UnstoredPlans
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.results.answers import dictionary_encode
