@@ -31,19 +31,22 @@ from clwl_spark.store.marks import Mark, current_versions, read_mark, write_mark
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     COUNT_MARKS,
+    IN_LEDGER,
+    LEDGER,
     MESSAGES,
     PATH_COUNTS,
     PATHS,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
     ROUTER_MEMORY,
-    RUNS,
     SNAPSHOT_RESETS,
     TABLES,
 )
 
 FIRST_DAY: Final = date(2026, 3, 2)
 HOPS: Final = 8
+LOGS: Final = sorted(name for name in IN_LEDGER if not name.endswith("_marks"))
+"""The tables in the ledger whose rows of a day are repeated."""
 
 
 def build(lakes: Mapping[int, Path], messages: int) -> None:
@@ -67,9 +70,13 @@ def build(lakes: Mapping[int, Path], messages: int) -> None:
 
     with cw.lake(root := folder / "lake", engine="embedded", create=True) as growing:
         add_day(root, 0)
-        first = data_files(root)
+        first = data_files(growing.tables)
+        logged = {name: growing.tables.rows(name) for name in LOGS}
         add_day(root, 1)
-        second = [(x, pq.read_table(y)) for x, y in sorted(data_files(root) - first)]
+        second = [(x, pq.read_table(y)) for x, y in sorted(data_files(growing.tables) - first)]
+        for name, earlier in logged.items():
+            added = [row for row in growing.tables.rows(name) if row not in earlier]
+            second.append((name, pa.Table.from_pylist(added, growing.tables.arrow_schema(name))))
         for day in range(2, max(lakes) - 2):
             repeat_day(growing.tables, second, day - 1, len(puts))
             if day + 3 in lakes:
@@ -84,15 +91,16 @@ def name_of(day: int) -> str:
     return str(FIRST_DAY + timedelta(days=day))
 
 
-def data_files(lake: Path) -> set[tuple[str, str]]:
+def data_files(lake: Lake) -> set[tuple[str, str]]:
     """Return (table, file) of a lake's current data."""
-    return {(x, y) for x in TABLES for y in DeltaTable(lake / x).file_uris()}
+    names = filter(lake.exists, TABLES.keys() - IN_LEDGER - {LEDGER.name})
+    return {(name, file) for name in names for file in DeltaTable(lake.path(name)).file_uris()}
 
 
 def repeat_day(lake: Lake, files: Sequence[tuple[str, pa.Table]], days: int, puts: int) -> None:
     """Commit each of the second day's files again, as the next run would some days later."""
     run, written = run_after(newest_run(lake) or {}), set()
-    for table, rows in (x for x in files if x[0] != COUNT_MARKS.name):
+    for table, rows in files:
         write = lake.merge if table in (ROUTER_MEMORY.name, BALANCE_HISTORY.name) else lake.append
         later = shifted(rows.cast(lake.arrow_schema(table)), days, puts)
         write(table, later, None if table in written else run.once(table))
@@ -100,7 +108,7 @@ def repeat_day(lake: Lake, files: Sequence[tuple[str, pa.Table]], days: int, put
     last = read_mark(lake, COUNT_MARKS)
     versions = current_versions(lake, (TABLES[x] for x in last.versions))
     write_mark(lake, COUNT_MARKS, Mark(versions, last.pending, last.number + 1))
-    for small in (RUNS, PATHS, PATH_COUNTS, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS):
+    for small in (PATHS, PATH_COUNTS, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS):
         lake.backend.compact_small_files(small.name)
 
 

@@ -37,6 +37,7 @@ from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.machine import prepare_long_run
 from clwl_spark.store.creation import create_in_folder
 from clwl_spark.store.lake import Lake
+from clwl_spark.store.ledger import Ledger
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 DAYS = 30
@@ -228,15 +229,16 @@ def read(lake: Path, table: tables.Table) -> pa.Table:
 
 def add_runs(lake: Path, count: int) -> None:
     """Add finished runs without messages after the lake's only run, until there are `count`."""
-    (first,) = read(lake, tables.RUNS).to_pylist()
+    (first,) = Ledger.in_folder(str(lake)).rows(tables.RUNS.name).to_pylist()
     names = first["snapshots"]
     omitted = omissible(first, names)
     row = first | {"messages": 0, "outcomes": 0, "by_reason": [], "snapshots": names[omitted:]}
     row |= {"omitted_snapshots": omitted or None, "omitted_hash": omitted_hash(names[:omitted])}
     row["messages_from"] = row["messages_version"]
-    columns = {name: [x] * (count - 1) for name, x in row.items()}
-    batches = range(1, count)
-    append(lake, tables.RUNS, columns | {"batch_id": batches, "run_id": [*map(str, batches)]})
+    rows = [row | {"batch_id": batch, "run_id": str(batch)} for batch in range(1, count)]
+    with embedded_session() as spark:
+        runs = pa.Table.from_pylist(rows, tables.RUNS.arrow(tables.RUNS.names))
+        Lake(spark, str(lake)).append(tables.RUNS.name, runs)
 
 
 def add_commits(lake: Path, count: int) -> None:
@@ -290,7 +292,7 @@ def generated(lake: Path, *arguments: object) -> Path:
 def routed_lake(work: Path, messages: int) -> Path:
     """Return a routed lake of 50 queue managers."""
     lake = generated(work / f"plain-{messages}", "--messages", messages)
-    if not (lake / tables.RUNS.name).exists():
+    if not (lake / tables.OUTCOMES.name).exists():
         clwl(lake, "route", "--hops=0")
     return lake
 
