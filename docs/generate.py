@@ -176,7 +176,8 @@ units, as in `1h30m`."""
 _TABLES: Final = """\
 A lake is a folder with one subfolder per Delta table, or a schema in a catalog. `clwl init` creates
 the main tables empty, and any other is created at its first write. `clwl ddl` prints the SQL for
-all of them, which has the columns in their order. The descriptions are also stored as table and column comments.
+all of them, which has the columns in their order. The descriptions are also stored as table
+and column comments.
 
 A column is a string, unless it has another Spark SQL type in parentheses. An *optional* column may
 be missing and then reads as null. A *checked* column has a CHECK constraint."""
