@@ -17,6 +17,7 @@ from typing import NamedTuple
 import pyarrow as pa
 
 from clwl_spark.pipeline.ledger.run_record import Run
+from clwl_spark.pipeline.route.last_walk import keep_plans
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.links.hops import paths_by_snapshot
@@ -69,6 +70,7 @@ class WalkPlanner:
                 jobs.
         """
         requests = puts.requests
+        snapshots = lake.in_memory(SNAPSHOTS.name)
         versions = read_versions(lake, {request.snapshot_id for request in requests.values()})
         # The cache has the rules of later hops, so it takes these plans from the lake.
         PlanMaker(lake, run.refs, rule_set).make_in_parts(received_publications(requests))
@@ -102,6 +104,7 @@ class WalkPlanner:
             table: plan_cache.tables.in_memory(table, c.PLAN_ID, plan_ids)
             for table in (ROUTE_CANDIDATES.name, ROUTE_PLANS.name)
         }
+        keep_plans(lake, snapshots, rule_set, rows)
         unstored = UnstoredPlans(rows, first_ids, versions)
         return walk._replace(plan=replace(walk.plan, plans=unstored))
 
