@@ -12,8 +12,8 @@ Each folder is a stage that a message passes through:
 4. `transport` packs the message into a *block* with others of its *bucket*, a group of senders that
    share a task. That task sorts its blocks one *window* of messages at a time.
 5. `choice` drops duplicates, looks up bindings and runs MQ's choice for each sender. With hops,
-   `walk` extends it: a gateway's choices depend on the messages of all senders, so one task merges
-   them by time and follows each to its end. Both produce only integers.
+   `walk` extends it: a gateway's choices depend on the messages of all senders. So tasks sort
+   slices of time, and one task follows each message to its end. Both produce only integers.
 6. `results` turns those integers into rows of `outcomes` and `hops`, in any number of tasks.
 
 The other modules:

@@ -78,7 +78,8 @@ class StateFrame:
         states = self.sender_states()
         if states is None:
             return None
-        return states.mapInArrow(_read_last_put_seqs, f"{c.QMGR} string, {LAST_PUT_SEQ} bigint")
+        # A gateway that has only forwarded messages has a negative one.
+        return last_put_seqs(states).withColumn(LAST_PUT_SEQ, F.greatest(LAST_PUT_SEQ, F.lit(0)))
 
     def bound_routes(self) -> pa.Table:
         """Collect the distinct routes of the stored bindings."""
@@ -119,11 +120,15 @@ def collect_bound_routes(states: DataFrame) -> pa.Table:
     return to_arrow(states.mapInArrow(read, from_arrow_schema(BOUND_ROUTES)))
 
 
+def last_put_seqs(states: DataFrame) -> DataFrame:
+    """Turn rows of (qmgr, serialized state) into (qmgr, LAST_PUT_SEQ)."""
+    return states.mapInArrow(_read_last_put_seqs, f"{c.QMGR} string, {LAST_PUT_SEQ} bigint")
+
+
 def _read_last_put_seqs(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
     """Replace each serialized state by its highest put_seq; runs in `mapInArrow`."""
     for batch in batches:
-        # A gateway that has only forwarded messages has a negative one.
-        last = [max(read_state_position(state, qmgr)[0], 0) for qmgr, state in as_tuples(batch)]
+        last = [read_state_position(state, qmgr)[0] for qmgr, state in as_tuples(batch)]
         yield batch.select([c.QMGR]).append_column(LAST_PUT_SEQ, pa.array(last, pa.int64()))
 
 

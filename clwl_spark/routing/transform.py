@@ -5,15 +5,18 @@ operator only for streams, so a batch runs the same function, `_route_rows`, thr
 
 The plans and the starting state reach that function as rows, together with the blocks. A bucket
 that lacks a plan routes nothing and reports it.
+
+A walk has one bucket. If it has several slices, tasks before and after that function run the other
+two of its `walk.stages`.
 """
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import partial
 from itertools import chain
-from typing import IO, Any, Final, NamedTuple
+from typing import IO, Any, Final, NamedTuple, cast
 
 import pandas as pd
 import pyarrow as pa
@@ -24,9 +27,10 @@ from pyspark.sql.types import StructType
 
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.planning.facts import FACTS, parse_facts
+from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.choice.bindings import BindingRules
 from clwl_spark.routing.choice.bucket import Bucket
-from clwl_spark.routing.choice.duplicates import IS_LOOKED_UP, RoutedKeys
+from clwl_spark.routing.choice.duplicates import RoutedKeys
 from clwl_spark.routing.choice.recent_puts import RECENT_PUTS, RecentPuts
 from clwl_spark.routing.links.transitions import Transitions
 from clwl_spark.routing.options import RouteOptions
@@ -47,23 +51,28 @@ from clwl_spark.routing.transport.blocks import (
     KIND_FACTS,
     KIND_MESSAGES,
     KIND_REJECTS,
-    KIND_USER_COLUMNS,
     MESSAGES,
     PAYLOAD,
     SPLIT,
     WITH_IDS,
     AddKeys,
     BlockForm,
+    BlockRow,
+    block_rows,
+    fact_requests,
     from_ipc,
     pack_blocks,
     padding_rows,
     to_ipc,
 )
-from clwl_spark.routing.transport.bypass import address_block
+from clwl_spark.routing.transport.bypass import WALK_BUCKET, bypass_bucket, spread_blocks
 from clwl_spark.routing.transport.scratch import scratch_file
 from clwl_spark.routing.transport.side_groups import bucket_of_side_key
 from clwl_spark.routing.transport.stateful_operators import StateFunction, apply_with_state
-from clwl_spark.routing.walk.walker import Walker
+from clwl_spark.routing.walk.slices import Slices
+from clwl_spark.routing.walk.sorter import KIND_RUN
+from clwl_spark.routing.walk.stages import TimeSlice, Walk, highest_put_seqs
+from clwl_spark.routing.walk.steps import join_steps
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.conf import setting
 from clwl_spark.spark.frames import repartition_by_number
@@ -84,9 +93,7 @@ _ROUTED: Final = pa.schema(
 )
 """The columns of a `RoutedBlock`."""
 ROUTED_SCHEMA: Final = from_arrow_schema(_ROUTED)
-_INPUT_COLUMNS: Final = (
-    c.QMGR, KIND, KEYS, PAYLOAD, MESSAGES, FACTS, SENDER_STATE, IS_LOOKED_UP, SPLIT,
-)  # fmt: skip
+_INPUT_COLUMNS: Final = (c.QMGR, KIND, KEYS, PAYLOAD, MESSAGES, FACTS, SENDER_STATE, SPLIT)
 """The columns of an `_InputRow`, in the order of its fields."""
 
 ARROW_ROWS: Final = "spark.sql.execution.arrow.maxRecordsPerBatch"
@@ -117,13 +124,15 @@ class BucketOptions:
     Attributes:
         buckets: how many there are. A stream's checkpoint depends on it.
         memory_mib: what a worker may use.
+        is_looked_up: the possible duplicates have been looked up in earlier batches.
         message_exit: `module:function` that is called for each message; blank = none.
         operator: keeps the state of a stream, APPLY or TRANSFORM; None for a batch.
         other_sender: the facts for queue managers that have none of their own; blank = none.
         transitions: to follow all hops. There must then be only one bucket.
-        passed_qmgrs: the facts of each queue manager that a stream's walk can pass.
-        bypass_tasks: how many tasks build a batch's rows after a walk; 0 = the walk's own task.
-        user_columns: the columns that go to those tasks without passing the walk.
+        passed_qmgrs: the facts of each queue manager that the walk can pass.
+        slices: those of the walk. As many tasks build its results.
+        highest: each sender's highest put_seq in earlier batches, with which the tasks that sort
+            slices find possible duplicates.
         saves_days: whether to save the states at the end of each day, as a lake does.
         state_schema: the schema of a bucket's row in a stream's state store.
         recent_puts: how many messages a stream's bucket keeps, to reject duplicates; 0 = none.
@@ -135,16 +144,42 @@ class BucketOptions:
     memory_mib: int
     rejects_duplicates: bool = False
     duplicates_by_id: bool = False
+    is_looked_up: bool = False
     message_exit: str = ""
     operator: str | None = None
     other_sender: str = ""
     transitions: Transitions | None = None
     passed_qmgrs: Mapping[str, str] = field(default_factory=dict)
-    bypass_tasks: int = 0
-    user_columns: Sequence[str] = ()
+    slices: Slices = field(default_factory=Slices)
+    highest: Mapping[str, int] = field(default_factory=dict)
     saves_days: bool = True
     state_schema: str = STATE_SCHEMA
     recent_puts: int = 0
+
+    @property
+    def sorts_apart(self) -> bool:
+        """Whether other tasks sort the slices of a walk. A message exit needs whole messages."""
+        return self.slices.count > 1 and not self.message_exit
+
+    def walk(self, form: BlockForm) -> Walk:
+        """Return a task's part in the walk."""
+        transitions = cast("Transitions", self.transitions)
+        return Walk(
+            transitions,
+            self.passed_qmgrs,
+            self.refs,
+            self.binding,
+            self.memory_mib,
+            form,
+            self.message_exit,
+        )
+
+    def routed_keys(self, senders: Iterable[str]) -> RoutedKeys | None:
+        """Return how some senders' duplicates are found in a lake; None if they are kept."""
+        if not self.rejects_duplicates:
+            return None
+        looked_up = dict.fromkeys(senders if self.is_looked_up else (), ())
+        return RoutedKeys(looked_up, self.duplicates_by_id, is_joined=True)
 
 
 class _InputRow(NamedTuple):
@@ -152,7 +187,6 @@ class _InputRow(NamedTuple):
 
     Attributes:
         state: the sender's serialized routing state, if it has one.
-        is_looked_up: the sender's possible duplicates have been looked up in earlier batches.
     """
 
     qmgr: str
@@ -162,8 +196,13 @@ class _InputRow(NamedTuple):
     messages: int = 0
     facts: str | None = None
     state: bytes | None = None
-    is_looked_up: bool = False
     split: str = ""
+
+    def passed_on(self) -> RoutedBlock:
+        """Return the block as an output row. Its keys become the data."""
+        return RoutedBlock(
+            self.kind, self.messages, self.keys, payload=self.payload, split=self.split
+        )
 
 
 def route_blocks(
@@ -177,13 +216,10 @@ def route_blocks(
 
     Args:
         messages: the result of `select_block_columns`.
-        facts: by `qmgr`, its FACTS, the SENDER_STATE to start from unless a stream's state has one,
-            and optionally IS_LOOKED_UP. Any of these can be null.
-        unpacker: turns the blocks into rows. In a batch it runs in the worker that routed them.
+        facts: by `qmgr`, its FACTS, and the SENDER_STATE to start from unless a stream's state has
+            one. Either can be null.
+        unpacker: turns the blocks into rows, in the tasks that complete them.
     """
-    if IS_LOOKED_UP not in facts.columns:
-        facts = facts.withColumn(IS_LOOKED_UP, F.lit(None).cast("boolean"))
-
     # Spark limits an Arrow batch by rows, not by bytes. So each block is followed by empty rows
     # in proportion to its size, which keeps a batch within its share of the worker's memory.
     arrow_rows = int(setting(messages.sparkSession, ARROW_ROWS, _DEFAULT_ARROW_ROWS))
@@ -193,22 +229,31 @@ def route_blocks(
 
     if options.operator is None:
         input_rows_per_byte = max(input_rows_per_byte, arrow_rows / _BATCH_BYTES)
-        blocks = pack_messages(messages, options, input_rows_per_byte, add_keys)
-        return _route_batch(blocks, facts, options, unpacker)
-
     blocks = pack_messages(messages, options, input_rows_per_byte, add_keys)
-    rows = blocks.join(F.broadcast(facts), c.QMGR, "left").select(BUCKET, *_INPUT_COLUMNS)
-    routed = apply_with_state(
-        rows.groupBy(BUCKET),
-        bucket_state_function(options, output_rows_per_byte),
-        operator=options.operator,
-        output_schema=ROUTED_SCHEMA,
-        state_schema=options.state_schema,
-    )
-    routed = routed.where(F.col(KIND).isNotNull())  # Padding rows have no kind.
-    if unpacker is None:
+    if options.sorts_apart:
+        numbered = blocks.withColumn(BUCKET, F.col(BUCKET).cast("int"))
+        by_slice = repartition_by_number(numbered, options.slices.count, BUCKET)
+        sort = partial(_sort_partition, options, input_rows_per_byte)
+        blocks = by_slice.mapInArrow(sort, BLOCK_SCHEMA)
+
+    is_spread = options.slices.count > 1
+    if options.operator is None:
+        # Padding is needed only if the blocks go on to other Python tasks.
+        rows_per_byte = output_rows_per_byte if is_spread else 0.0
+        routed = _route_batch(
+            blocks, facts, options, rows_per_byte, None if is_spread else unpacker
+        )
+    else:
+        routed = _route_stream(blocks, facts, options, output_rows_per_byte)
+
+    if is_spread:
+        join = partial(_join_partition, options, unpacker and unpacker.function)
+        schema = unpacker.schema if unpacker else ROUTED_SCHEMA
+        return spread_blocks(routed, options.slices.count).mapInArrow(join, schema)
+    if options.operator is None:
         return routed
-    return routed.mapInArrow(unpacker.function, unpacker.schema)
+    routed = routed.where(F.col(KIND).isNotNull())  # Padding rows have no kind.
+    return routed.mapInArrow(unpacker.function, unpacker.schema) if unpacker else routed
 
 
 def binding_rules(options: RouteOptions, semantics: Semantics) -> BindingRules:
@@ -227,21 +272,97 @@ def pack_messages(
     add_keys: AddKeys | None = None,
 ) -> DataFrame:
     """Pack a DataFrame of messages into a DataFrame of blocks and padding rows."""
-    pack = partial(
-        pack_blocks,
-        buckets=options.buckets,
-        rows_per_byte=rows_per_byte,
-        add_keys=add_keys,
-        has_side_groups=options.operator is not None,
-        user_columns=options.user_columns,
-        address=partial(address_block, options.bypass_tasks) if options.bypass_tasks else None,
-        passed_qmgrs=list(options.passed_qmgrs),
+    if options.sorts_apart:
+        slicing = partial(options.slices.add_after, cast("AddKeys", add_keys))
+        pack = partial(
+            pack_blocks, buckets=options.slices.count, add_keys=slicing, has_side_groups=False
+        )
+    else:
+        pack = partial(
+            pack_blocks,
+            buckets=options.buckets,
+            add_keys=add_keys,
+            has_side_groups=options.operator is not None,
+            passed_qmgrs=list(options.passed_qmgrs),
+        )
+    return messages.mapInArrow(partial(pack, rows_per_byte=rows_per_byte), BLOCK_SCHEMA)
+
+
+def _sort_partition(
+    options: BucketOptions, rows_per_byte: float, batches: Iterable[pa.RecordBatch]
+) -> Iterator[pa.RecordBatch]:
+    """Sort the slices in one partition. Address the runs to the walk, and the rest past it."""
+    is_stream = options.operator is not None
+    bypass_tasks = None if is_stream else options.slices.count
+
+    def send(block: RoutedBlock) -> Iterator[pa.RecordBatch]:
+        is_run = block.kind == KIND_RUN
+        contents = block.data + block.payload
+        row: BlockRow = {
+            BUCKET: WALK_BUCKET if is_run else bypass_bucket(contents, bypass_tasks),
+            KIND: block.kind,
+            MESSAGES: block.messages,
+            KEYS: block.data,
+            PAYLOAD: block.payload,
+            SPLIT: block.split,
+        }
+        return block_rows([row], rows_per_byte, has_side_groups=is_stream and is_run)
+
+    # Unless Spark can partition by number, a partition can have several slices.
+    slices: dict[int, TimeSlice] = {}
+    for batch in batches:
+        for row in batch.filter(batch[KIND].is_valid()).to_pylist():
+            number = row[BUCKET]
+            if row[KIND] == KIND_REJECTS:
+                yield from send(
+                    RoutedBlock(
+                        KIND_REJECTS, row[MESSAGES], payload=row[PAYLOAD], split=str(number)
+                    )
+                )
+            elif row[KIND] == KIND_MESSAGES:
+                if number not in slices:
+                    slices[number] = TimeSlice(number, options.memory_mib)
+                slices[number].add(row[KEYS], row[PAYLOAD])
+
+    if is_stream and slices:  # These rows fetch the states from which a new checkpoint starts.
+        yield from block_rows(list(fact_requests(options.passed_qmgrs, 1, set())), rows_per_byte)
+    walk = options.walk(WITH_IDS)
+    for messages in slices.values():
+        for block in walk.sort(messages, options.routed_keys(walk.facts), options.highest):
+            yield from send(block)
+
+
+def _join_partition(
+    options: BucketOptions, unpack: ArrowFunction | None, batches: Iterable[pa.RecordBatch]
+) -> Iterator[pa.RecordBatch]:
+    """Give one partition's sorted blocks their steps, and unpack the results if asked."""
+    rows = (row for batch in batches for row in batch.filter(batch[KIND].is_valid()).to_pylist())
+    transitions = cast("Transitions", options.transitions)
+    blocks = join_steps(transitions, (RoutedBlock(**row) for row in rows), compress=unpack is None)
+    routed = map(_block_to_arrow, blocks)
+    return routed if unpack is None else unpack(routed)
+
+
+def _route_stream(
+    blocks: DataFrame, facts: DataFrame, options: BucketOptions, rows_per_byte: float
+) -> DataFrame:
+    """Route each bucket of a stream in the stateful operator. The result has padding rows."""
+    rows = blocks.join(F.broadcast(facts), c.QMGR, "left").select(BUCKET, *_INPUT_COLUMNS)
+    return apply_with_state(
+        rows.groupBy(BUCKET),
+        bucket_state_function(options, rows_per_byte),
+        operator=cast("str", options.operator),
+        output_schema=ROUTED_SCHEMA,
+        state_schema=options.state_schema,
     )
-    return messages.mapInArrow(pack, BLOCK_SCHEMA)
 
 
 def _route_batch(
-    blocks: DataFrame, facts: DataFrame, options: BucketOptions, unpacker: Unpacker | None
+    blocks: DataFrame,
+    facts: DataFrame,
+    options: BucketOptions,
+    rows_per_byte: float,
+    unpacker: Unpacker | None,
 ) -> DataFrame:
     """Shuffle each bucket's blocks and facts into one partition, and route them there."""
     # This must agree with `bucket_for_qmgr`, which gave the blocks their buckets.
@@ -249,21 +370,25 @@ def _route_batch(
     facts = facts.withColumns({BUCKET: bucket.cast("int"), KIND: F.lit(KIND_FACTS)})
     blocks = blocks.withColumn(BUCKET, F.col(BUCKET).cast("int"))
     rows = blocks.unionByName(facts, allowMissingColumns=True)
-    rows = repartition_by_number(rows, options.buckets + options.bypass_tasks, BUCKET)
+    bypass_tasks = options.slices.count if options.sorts_apart else 0
+    rows = repartition_by_number(rows, options.buckets + bypass_tasks, BUCKET)
 
-    route = partial(_route_partition, options, unpacker.function if unpacker else None)
+    route = partial(_route_partition, options, rows_per_byte, unpacker and unpacker.function)
     schema = unpacker.schema if unpacker else ROUTED_SCHEMA
     return rows.select(*_INPUT_COLUMNS).mapInArrow(route, schema)
 
 
 def _route_partition(
-    options: BucketOptions, unpack: ArrowFunction | None, batches: Iterable[pa.RecordBatch]
+    options: BucketOptions,
+    rows_per_byte: float,
+    unpack: ArrowFunction | None,
+    batches: Iterable[pa.RecordBatch],
 ) -> Iterator[pa.RecordBatch]:
     """Route the bucket in one partition of a batch, and unpack the results if asked."""
     # Results that are unpacked right here never travel, so compressing them would only cost time.
     form = BlockForm(compresses=unpack is None)
     blocks = _route_rows(options, {}, _rows_from_arrow(batches), form)
-    routed = map(_block_to_arrow, blocks)
+    routed = (_block_to_arrow(block, rows_per_byte) for block in blocks)
     return routed if unpack is None else unpack(routed)
 
 
@@ -275,37 +400,66 @@ def _route_rows(
     This updates `states`, each sender's serialized routing state, and yields the changed ones last.
     """
     form = replace(form, saves_days=options.saves_days)
-    bucket = Bucket(
-        states, options.refs, options.binding, options.memory_mib, form, options.message_exit
-    )
-    senders = _Senders(states)
-    passed_qmgrs = (
-        _InputRow(qmgr, KIND_FACTS, facts=facts) for qmgr, facts in options.passed_qmgrs.items()
-    )
-    for row in chain(rows, passed_qmgrs):
-        if row.kind in (KIND_REJECTS, KIND_USER_COLUMNS):
-            yield RoutedBlock(row.kind, row.messages, payload=row.payload, split=row.split)
-        elif row.kind == KIND_MESSAGES:
-            # Keys are read once per window, so they are decompressed here.
-            bucket.add(to_ipc(from_ipc(row.keys)), row.payload, row.split)
-        elif row.kind == KIND_FACTS:
-            senders.add(row)
-    if options.other_sender:
-        senders.fill_missing_facts(options.other_sender)
-
-    recent = RecentPuts(states.get(RECENT_PUTS, b""), options.recent_puts)
-    earlier_keys: RoutedKeys | RecentPuts | None = recent if options.recent_puts else None
-    if options.rejects_duplicates:
-        looked_up = dict.fromkeys(senders.looked_up, ())
-        earlier_keys = RoutedKeys(looked_up, options.duplicates_by_id, is_joined=True)
-    walker = partial(Walker, options.transitions) if options.transitions else None
-    yield from bucket.route(senders.facts, earlier_keys, walker)
-    if recent.hashes:
+    recent = None
+    if options.recent_puts:
+        recent = RecentPuts(states.get(RECENT_PUTS, b""), options.recent_puts)
+    route = _walk_rows if options.transitions else _route_first_hops
+    changed = yield from route(options, _Senders(states), rows, form, recent)
+    if recent and recent.hashes:
         states[RECENT_PUTS] = recent.hashes
 
-    changed_states = ((qmgr, states[qmgr]) for qmgr in sorted(bucket.routed))
-    for group in in_bounded_groups(changed_states):
+    for group in in_bounded_groups((qmgr, states[qmgr]) for qmgr in sorted(changed)):
         yield RoutedBlock(KIND_STATE, data=pack_bucket_state(dict(group)).payload)
+
+
+def _route_first_hops(
+    options: BucketOptions,
+    senders: "_Senders",
+    rows: Iterable[_InputRow],
+    form: BlockForm,
+    recent: RecentPuts | None,
+) -> Generator[RoutedBlock, None, Iterable[str]]:
+    """Yield a bucket's outcomes, and return the senders whose states have changed."""
+    bucket = Bucket(
+        senders.states,
+        options.refs,
+        options.binding,
+        options.memory_mib,
+        form,
+        options.message_exit,
+    )
+    yield from senders.sort_out(rows, bucket.add)
+    if options.other_sender:
+        senders.fill_missing_facts(options.other_sender)
+    yield from bucket.route(senders.facts, options.routed_keys(senders.names) or recent)
+    return bucket.routed
+
+
+def _walk_rows(
+    options: BucketOptions,
+    senders: "_Senders",
+    rows: Iterable[_InputRow],
+    form: BlockForm,
+    recent: RecentPuts | None,
+) -> Generator[RoutedBlock, None, Iterable[str]]:
+    """Choose a walk's steps, and run the stages that have no tasks of their own.
+
+    Return the queue managers whose states have changed.
+    """
+    walk = options.walk(form)
+
+    def sorted_blocks() -> Iterator[RoutedBlock]:
+        unsorted = TimeSlice(0, options.memory_mib)
+        yield from senders.sort_out(rows, unsorted.add)
+        highest = highest_put_seqs(senders.states, walk.facts) if options.rejects_duplicates else {}
+        yield from walk.sort(unsorted, options.routed_keys(walk.facts), highest)
+
+    blocks = walk.choose(sorted_blocks(), senders.states, recent)
+    if options.slices.count == 1:
+        blocks = join_steps(walk.transitions, blocks, compress=form.compresses)
+    yield from blocks
+    senders.states.update(walk.changed_states)
+    return walk.changed_states
 
 
 @dataclass
@@ -315,9 +469,21 @@ class _Senders:
     states: dict[str, bytes]
     names: set[str] = field(default_factory=set)
     facts: dict[str, Mapping[str, Any]] = field(default_factory=dict)
-    looked_up: set[str] = field(default_factory=set)
 
-    def add(self, row: _InputRow) -> None:
+    def sort_out(
+        self, rows: Iterable[_InputRow], add_block: Callable[[bytes, bytes, str], None]
+    ) -> Iterator[RoutedBlock]:
+        """Keep the facts among a bucket's rows, add its unsorted blocks, and yield the others."""
+        for row in rows:
+            if row.kind == KIND_FACTS:
+                self._add(row)
+            elif row.kind == KIND_MESSAGES:
+                # Keys are read once per window, so they are decompressed here.
+                add_block(to_ipc(from_ipc(row.keys)), row.payload, row.split)
+            else:
+                yield row.passed_on()
+
+    def _add(self, row: _InputRow) -> None:
         """Take in one row. A sender can have several, and a state that is already known wins."""
         self.names.add(row.qmgr)
         # pandas has several forms of null, so these test the type.
@@ -325,8 +491,6 @@ class _Senders:
             self.facts[row.qmgr] = parse_facts(row.facts)
         if isinstance(row.state, bytes | bytearray):  # An empty state is damaged, not absent.
             self.states.setdefault(row.qmgr, bytes(row.state))
-        if row.is_looked_up:
-            self.looked_up.add(row.qmgr)
 
     def fill_missing_facts(self, default_facts: str) -> None:
         """Give the default facts to the senders that have none of their own."""
@@ -383,12 +547,15 @@ def _route_with_state(
 
 
 class _SpilledBlock(NamedTuple):
-    """Where a block is in the file of `_SpilledBlocks`. Its payload follows its keys."""
+    """Where a block is in the file of `_SpilledBlocks`. Its payload follows its keys.
+
+    `row` has its other columns.
+    """
 
     offset: int
     key_bytes: int
     payload_bytes: int
-    messages: int
+    row: _InputRow
 
 
 class _SpilledBlocks:
@@ -402,13 +569,13 @@ class _SpilledBlocks:
         """Write blocks of messages to disk, and yield their counts. Rejects are passed on."""
         for row in rows:
             if row.kind == KIND_REJECTS:
-                yield RoutedBlock(KIND_REJECTS, row.messages, payload=row.payload)
-            elif row.kind == KIND_MESSAGES:
+                yield row.passed_on()
+            else:
                 self._write(bucket, row)
                 yield RoutedBlock(KIND_HELD, row.messages)
 
     def count_messages(self, bucket: str) -> int:
-        return sum(block.messages for block in self._by_bucket.get(bucket, ()))
+        return sum(block.row.messages for block in self._by_bucket.get(bucket, ()))
 
     def release(self, bucket: str) -> Iterator[_InputRow]:
         """Yield and forget a bucket's blocks. The file is deleted when no bucket has any left."""
@@ -418,7 +585,7 @@ class _SpilledBlocks:
             self._file.seek(block.offset)
             keys = self._file.read(block.key_bytes)
             payload = self._file.read(block.payload_bytes)
-            yield _InputRow("", KIND_MESSAGES, keys, payload, block.messages)
+            yield block.row._replace(keys=keys, payload=payload)
         if not self._by_bucket:
             self._file.close()
             self._file = None
@@ -429,7 +596,7 @@ class _SpilledBlocks:
         offset = self._file.seek(0, os.SEEK_END)
         key_bytes = self._file.write(row.keys)
         payload_bytes = self._file.write(row.payload)
-        block = _SpilledBlock(offset, key_bytes, payload_bytes, row.messages)
+        block = _SpilledBlock(offset, key_bytes, payload_bytes, row._replace(keys=b"", payload=b""))
         self._by_bucket.setdefault(bucket, []).append(block)
 
 
@@ -448,22 +615,16 @@ def _rows_from_pandas(frames: Iterable[pd.DataFrame]) -> Iterator[_InputRow]:
                 yield _InputRow._make(getattr(row, name) for name in _INPUT_COLUMNS)
 
 
-def _block_cells(block: RoutedBlock) -> tuple[str | int | bytes, ...]:
-    """Return a routed block's fields in the order of ROUTED_SCHEMA."""
-    return (
-        block.kind,
-        block.messages,
-        block.data,
-        block.answers,
-        block.payload,
-        block.statistics,
-        block.split,
-    )
+def _padded_rows(block: RoutedBlock, rows_per_byte: float) -> list[tuple[object, ...]]:
+    """Return a block as a row of ROUTED_SCHEMA, and its padding, which goes where it goes."""
+    cells = tuple(getattr(block, name) for name in _ROUTED.names)
+    empty_row = tuple(block.split if name == SPLIT else None for name in _ROUTED.names)
+    return [cells, *[empty_row] * padding_rows(block.size, rows_per_byte)]
 
 
-def _block_to_arrow(block: RoutedBlock) -> pa.RecordBatch:
-    row = dict(zip(_ROUTED.names, _block_cells(block), strict=True))
-    return pa.RecordBatch.from_pylist([row], _ROUTED)
+def _block_to_arrow(block: RoutedBlock, rows_per_byte: float = 0.0) -> pa.RecordBatch:
+    (batch,) = table_from_tuples(_padded_rows(block, rows_per_byte), _ROUTED).to_batches()
+    return batch
 
 
 def _blocks_to_pandas(
@@ -473,14 +634,11 @@ def _blocks_to_pandas(
 
     A frame costs a third of a millisecond whatever is in it, so small blocks share one.
     """
-    empty_row = (None,) * len(_ROUTED)
     rows: list[tuple[object, ...]] = []
     frame_bytes = 0
     for block in blocks:
-        block_bytes = len(block.data) + len(block.answers) + len(block.payload)
-        rows.append(_block_cells(block))
-        rows += [empty_row] * padding_rows(block_bytes, rows_per_byte)
-        frame_bytes += block_bytes
+        rows += _padded_rows(block, rows_per_byte)
+        frame_bytes += block.size
         if frame_bytes >= _FRAME_BYTES:
             yield pd.DataFrame(rows, columns=_ROUTED.names, dtype=object)
             rows = []

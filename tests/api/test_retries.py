@@ -77,19 +77,27 @@ def test_a_stream_fails_if_a_block_misses_its_task(spark, topology, tmp_path, mo
     assert [x.dest_qmgr for x in spark.read.parquet(str(tmp_path / "out")).collect()] == ["ONE"]
 
 
-def test_a_repeated_walk_gives_the_same_bytes_in_any_order_of_blocks(spark, topology, monkeypatch):
+def test_a_repeated_walk_gives_the_same_bytes_in_any_order_of_blocks(
+    spark, topology, monkeypatch, tmp_path
+):
     """Spark fails a write if the checksum of a repeated task's shuffled rows has changed."""
-    route, walks = transform._route_rows, []
 
-    def record(options, states, rows, form):
-        rows = [*rows]
-        for order in (rows, rows[::-1]):
-            blocks = [x for x in route(options, {}, order, form) if x.kind == "WALKED"]
-            if blocks:
-                walks.append({(x.data, x.answers, x.payload, x.split) for x in blocks})
-        return route(options, states, rows, form)
+    def in_both_orders(stage):
+        def repeated(options, _rows_per_byte, *arguments):
+            *others, batches = arguments
+            rows = [
+                x.slice(row, 1) for x in batches for row in range(len(x)) if x["kind"][row].is_valid
+            ]
+            first, second = ([*stage(options, 0.0, *others, order)] for order in (rows, rows[::-1]))
+            found = [sorted(str(y) for x in z for y in x.to_pylist()) for z in (first, second)]
+            assert found[0] == found[1]
+            (tmp_path / stage.__name__).touch()
+            return iter(first)
 
-    monkeypatch.setattr(transform, "_route_rows", record)
+        return repeated
+
+    for name in ("_sort_partition", "_route_partition"):
+        monkeypatch.setattr(transform, name, in_both_orders(getattr(transform, name)))
     monkeypatch.setattr("clwl_spark.routing.transport.blocks.BLOCK_ROWS", 37)
     monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 100)
     messages = spark.range(301).selectExpr(
@@ -100,6 +108,4 @@ def test_a_repeated_walk_gives_the_same_bytes_in_any_order_of_blocks(spark, topo
         "id order_no",
     )
     assert cw.route(messages, topology, hops=2).where("hop = 1").count() == 301
-    first, second = walks
-    assert len(first) > 2
-    assert len(first - second) == 0
+    assert len([*tmp_path.glob("_*_partition")]) == 2

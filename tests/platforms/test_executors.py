@@ -78,7 +78,7 @@ def test_a_standalone_cluster_writes_what_one_process_writes(tmp_path):
     assert differing(alone, wide) == set()
 
 
-def test_hops_and_state_are_the_same_after_an_executor_is_killed(tmp_path):
+def test_hops_and_state_are_the_same_after_executors_are_killed_in_a_walk(tmp_path):
     host = "ALTER QMGR REPOS(C)\nDEFINE QLOCAL(WORK) CLUSTER(C) DEFBIND(NOTFIXED)"
     gateway = "DEFINE QALIAS(FAR) TARGET(WORK) CLUSTER(C) DEFBIND(NOTFIXED)"
     (exports := tmp_path / "exports").mkdir()
@@ -86,11 +86,11 @@ def test_hops_and_state_are_the_same_after_an_executor_is_killed(tmp_path):
         channel = f"DEFINE CHANNEL(TO.{name}) CHLTYPE(CLUSRCVR) CLUSTER(C) CONNAME('{name}')"
         (exports / f"{name}.mqsc").write_text(f"{channel}\n{text}\n")
     words = [routing_jobs.__file__, "{}", "losing_an_executor", exports, tmp_path]
-    # With one worker, the executor that is killed holds every cached block.
-    with standalone_cluster(tmp_path / "cluster", workers=1) as master:
+    with standalone_cluster(tmp_path / "cluster", workers=2) as master:
         done = submitted(tmp_path, master, sys.executable, *FEW_TASKS, *words)
     assert done.returncode == 0, done.stdout[:3000] + done.stderr[-3000:]
-    assert "Lost executor 0" in done.stdout + done.stderr
+    assert len([*tmp_path.glob("killed*")]) == 2
+    assert (done.stdout + done.stderr).count("Lost executor") >= 2
 
     def rows(run, table, *key):
         return pq.read_table(tmp_path / run / table).sort_by([(x, "ascending") for x in key])

@@ -67,11 +67,13 @@ def test_own_columns_bypass_the_walk_and_stay_with_their_messages(topology, monk
 
 
 @pytest.mark.slow
-def test_a_message_exit_sees_the_shared_history_and_changes_later_hops(topology):
+def test_a_message_exit_sees_the_shared_history_and_changes_later_hops(topology, monkeypatch):
     puts = in_turn("APP", 12)
     assert on_gateway(topology, puts, message_exit="support.message_exits:by_hand") == on_gateway(
         topology, puts
     )
+    monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 5)
+    monkeypatch.setattr("clwl_spark.routing.transport.blocks.BLOCK_ROWS", 5)
     rows = on_gateway(topology, puts, message_exit="support.message_exits:to_the_last")
     assert "".join(x.dest_qmgr for x in rows) == "BC" * 6
 

@@ -3,8 +3,10 @@
 import random
 from collections import Counter
 from datetime import timedelta
+from functools import partial
 from itertools import product
 
+import numpy as np
 import pytest
 from analyses.trace.reference_journeys import OF_OUTCOME, ReferenceJourneys
 from support.estates.small_worlds import (
@@ -21,11 +23,13 @@ from support.estates.small_worlds import (
 )
 from support.lakes.checked import mark_checked
 from support.random_cases.clusters import SNAPSHOTS, START, Case
-from support.random_cases.seed import SEED
+from support.random_cases.seed import CASES, SEED
 from support.random_cases.worlds import World, frame
 
 import clwl_spark as cw
 from clwl_spark.routing.options import TRANSFORM
+from clwl_spark.routing.state import parse_state
+from clwl_spark.routing.walk.slices import Slices
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -118,20 +122,88 @@ def assert_same_paths(rows, references):
     assert not found - expected, SEED
 
 
+def slice_at_random(monkeypatch, rng):
+    """Give each batch any number of slices, with small runs and blocks. Return those numbers.
+
+    A sender's cuts are those of the sample, or arbitrary, or missing as in a stream.
+    """
+    of_sample, counts = Slices.of_sample, []
+
+    def at_random(_, sample):
+        count = rng.choice((2, 3, 5, 8))
+        cuts = {}
+        for name, sampled in sorted(of_sample(count, sample).cuts.items()):
+            arbitrary = np.sort(rng.choices(range(160), k=count - 1))
+            if (chosen := rng.choice((sampled, sampled, arbitrary, None))) is not None:
+                cuts[name] = chosen
+        counts.append(count)
+        return Slices(count, cuts)
+
+    monkeypatch.setattr(Slices, "of_sample", at_random)
+    monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 1)
+    monkeypatch.setattr(
+        "clwl_spark.pipeline.route.engines.embedded._EmbeddedBatch._slice_count", lambda *_: 2
+    )
+    monkeypatch.setattr("clwl_spark.routing.transport.window.SAMPLE_EVERY", 4)
+    monkeypatch.setattr("clwl_spark.routing.transport.window._FASTEST_WINDOW", rng.randint(20, 90))
+    monkeypatch.setattr("clwl_spark.routing.transport.blocks.BLOCK_ROWS", rng.randint(15, 60))
+    return counts
+
+
+def topology_of(spark, rows):
+    frames = {x: frame(spark, x, y) for x, y in rows.items() if x != "snapshots"}
+    return cw.topology(frames, name="S1", valid_from=START)
+
+
 @pytest.mark.quick
-def test_requests_and_replies_through_gateways_take_the_reference_paths(spark):
-    rng = random.Random(SEED)
+@pytest.mark.parametrize("number", range(1 + CASES // 100))
+def test_any_slices_give_the_reference_paths_from_a_stored_state(spark, monkeypatch, number):
+    """The first batch is one slice. The second has puts that should have been in the first."""
+    rng = random.Random(SEED + number)
     rows = tables(*chain_of_clusters(rng))
     puts = [x for x in gateway_case(rng).messages if x["object_type"] == "QUEUE"]
+    first = [x for x in puts[:150] if rng.random() < 0.95]
+    later = [x for x in puts if x not in first]
+    rng.shuffle(later)
     reference = ReferenceJourneys(rows | {"snapshots": SNAPSHOTS[:1]}, HOPS)
-    reference.route(puts)
-    frames = {x: frame(spark, x, y) for x, y in rows.items() if x != "snapshots"}
-    topology = cw.topology(frames, name="S1", valid_from=START)
-    hops = cw.route(frame(spark, "messages", puts), topology, hops=HOPS)
-    assert_same_paths(rows_of(hops), [reference])
+    reference.route(first)
+    reference.route(later)
+
+    route = partial(cw.route, topology=topology_of(spark, rows), hops=HOPS, return_state=True)
+    first_hops, state = route(frame(spark, "messages", first))
+    _, state_of_one_slice = route(frame(spark, "messages", later), state=state)
+    counts = slice_at_random(monkeypatch, rng)
+    later_hops, state_of_slices = route(frame(spark, "messages", later), state=state)
+
+    assert counts
+    assert_same_paths(rows_of(first_hops) + rows_of(later_hops), [reference])
+    assert states_in(state_of_slices) == states_in(state_of_one_slice)
 
 
-def test_an_embedded_lake_has_the_reference_paths_and_histories(spark, world):
+def states_in(state):
+    parsed = {x.qmgr: parse_state(bytes(x.payload)) for x in state.collect()}
+    return {name: (x, [*x.bindings], x.span, x.forwarded) for name, x in parsed.items()}
+
+
+def test_a_wrong_clock_at_the_start_of_a_slice_delays_no_later_put(spark, monkeypatch):
+    rows = tables(*chain_of_clusters(random.Random(SEED)))
+    puts = [
+        {"qmgr": name, "put_seq": x, "object_name": "ORDER", "put_time": START + timedelta(days=x)}
+        for x, name in enumerate(["TILL", "RELAY1"] * 6)
+    ]
+    puts[0]["put_time"] = START.replace(year=2999)
+    route = partial(cw.route, frame(spark, "messages", puts), topology_of(spark, rows), hops=HOPS)
+    in_one_slice = sorted(route().collect())
+    monkeypatch.setattr(Slices, "of_sample", lambda *_: Slices(2, {"TILL": np.array([1])}))
+    assert sorted(route().collect()) == in_one_slice
+
+
+@pytest.mark.parametrize("is_sliced", [False, True])
+def test_an_embedded_lake_has_the_reference_paths_and_histories(
+    spark, world, monkeypatch, is_sliced
+):
+    if is_sliced:
+        slice_at_random(monkeypatch, random.Random(SEED))
     mark_checked(world.lake)
     lake = cw.lake(world.lake.root, spark=spark, settings={"engine": "embedded"})
     for batch in map(world.batch, world.batches()):
@@ -144,6 +216,7 @@ def test_an_embedded_lake_has_the_reference_paths_and_histories(spark, world):
 def test_transform_with_state_gives_the_reference_paths_and_histories(spark, world, monkeypatch):
     """The second batch takes over the embedded engine's state, and the third reads its own."""
     monkeypatch.setattr("clwl_spark.routing.plans.classes.FEW_NAMES", 0)
+    monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 100)  # Two slices.
     mark_checked(world.lake)
     for number, engine in enumerate(["embedded", "spark", "spark"]):
         world.append("messages", world.batch(number), files=2)

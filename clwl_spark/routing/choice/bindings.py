@@ -8,7 +8,7 @@ with a batch, and to store it again.
 Source: SEMANTICS 6, P15.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from functools import cached_property, partial
@@ -44,7 +44,6 @@ from clwl_spark.routing.stored_bindings import (
 )
 from clwl_spark.routing.transport.blocks import BIND_CODES, NAMES, equal_runs
 from clwl_spark.routing.transport.scratch import ArrayFile, Extent, TableFile
-from clwl_spark.routing.transport.window import Spool
 from clwl_spark.tables import columns as c
 
 LATEST_KEPT: Final = 10_000
@@ -153,12 +152,11 @@ class Bindings:
             for qmgr, planned_count in zip(plans.qmgrs, planned_counts, strict=True)
         ]
 
-    def match_stored(self, batch: Spool) -> None:
-        """Index the stored bindings that a batch's messages may use."""
+    def match_stored(self, keys: Iterable[pa.Table], messages: int) -> None:
+        """Index the stored bindings that a batch may use. `keys` has its open and group IDs."""
         if not self._log_rows:
             return
-        keys_by_block = map(batch.read_keys, range(len(batch.blocks)))
-        ids = IdFilter(keys_by_block, sum(block.messages for block in batch.blocks))
+        ids = IdFilter(keys, messages)
         for sender, log in enumerate(self._logs):
             for part in log:
                 self._index_stored(sender, part, ids)
@@ -202,7 +200,7 @@ class Bindings:
         ]
         kind = np.concatenate([kinds.kind for kinds in by_slice])
         key = np.full(len(kind), NO_KEY, dtype=np.int32)
-        self._window_keys = _KEYS.empty_table()
+        self.forget_keys()
 
         for bound_by, id_column in _ID_COLUMNS.items():
             is_bound = kind == bound_by
@@ -216,6 +214,10 @@ class Bindings:
             targets = self._targets(slices, plans, is_bound)
             key[is_bound] = self._add_keys(id_column, pa.concat_arrays(ids), targets)
         return key, [kinds.separate_opens for kinds in by_slice]
+
+    def forget_keys(self) -> None:
+        """Start a window that has no keys yet."""
+        self._window_keys = _KEYS.empty_table()
 
     @contextmanager
     def lend_to_kernel(self, key: NDArray[np.int32]) -> Iterator[BoundTo]:

@@ -8,7 +8,7 @@ Source: SEMANTICS 5, 6, C2, P15, P25.
 
 import json
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from itertools import pairwise
@@ -19,8 +19,7 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Puts
-from clwl_spark.mq.algorithm.records import NO_RECORDS
-from clwl_spark.mq.algorithm.walk import NO_NODE
+from clwl_spark.mq.algorithm.records import NO_RECORDS, Records
 from clwl_spark.planning.facts import AVAILABLE, PLANS, parse_facts
 from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.choice.bindings import BindingRules, Bindings, BoundTo
@@ -53,7 +52,6 @@ from clwl_spark.routing.state import (
 )
 from clwl_spark.routing.stored_bindings import StoredBindings
 from clwl_spark.routing.transport.blocks import (
-    START,
     WITH_IDS,
     BlockForm,
     equal_runs,
@@ -91,6 +89,23 @@ class BucketInput:
     binding: BindingRules
     form: BlockForm
     message_exit: MessageExit | None
+
+    @classmethod
+    def of(
+        cls,
+        facts: Mapping[str, Mapping[str, Any]],
+        stored: Mapping[str, bytes],
+        refs: Sequence[SnapshotRef],
+        binding: BindingRules,
+        form: BlockForm,
+        message_exit: MessageExit | None,
+    ) -> Self:
+        """Start each sender from its serialized state in `stored`, or else from an empty one."""
+        states = {
+            qmgr: parse_state(stored[qmgr], qmgr) if qmgr in stored else RoutingState()
+            for qmgr in facts
+        }
+        return cls(facts, states, refs, binding, form, message_exit)
 
 
 class SavedState(NamedTuple):
@@ -145,22 +160,17 @@ class Bucket:
         self._binding = binding
         self._spool = Spool(memory_mib)
         self._plan_ids: set[int] = set()
-        self._without_start: set[int] = set()
         self.routed: frozenset[str] = frozenset()
 
     def add(self, keys: bytes, payload: bytes, split: str = "") -> None:
         """Store a block, in memory or on disk, and note which plans its messages need."""
         table = self._spool.add(keys, payload, split)
         self._plan_ids.update(plan_ids(table).dictionary.to_pylist())
-        if START in table.column_names:
-            lacks_start = table[START].to_numpy() == NO_NODE
-            self._without_start.update(table[c.PLAN_ID].filter(lacks_start).unique().to_pylist())
 
     def route(
         self,
         facts: Mapping[str, str | Mapping[str, Any]],
         earlier: RoutedKeys | RecentPuts | None = None,
-        walker: "Callable[[BucketInput], BucketBatch] | None" = None,
     ) -> Iterator[RoutedBlock]:
         """Route the stored blocks, yield the results, and update the senders' routing states.
 
@@ -170,45 +180,41 @@ class Bucket:
         Args:
             facts: each sender's document of `planning.facts`, as text or parsed.
             earlier: the keys that earlier batches routed; None = duplicates are kept.
-            walker: creates a `Walker`, to follow all hops.
         """
         with closing(self._spool):
             if not self._spool.blocks:
                 return
-            documents = {
-                qmgr: parse_facts(document) if isinstance(document, str) else document
-                for qmgr, document in sorted(facts.items())
-            }
-            missing = self._missing_plan_ids(documents)
+            documents = parse_documents(facts)
+            planned = (document[PLANS][c.PLAN_ID] for document in documents.values())
+            missing = self._plan_ids.difference(*planned)
             if missing:
-                ids = pa.table({c.PLAN_ID: pa.array(missing, pa.int64())})
-                yield RoutedBlock(KIND_MISSING, data=to_ipc(ids))
+                yield missing_plans_block(missing)
                 return
 
-            states = {qmgr: self._starting_state(qmgr) for qmgr in documents}
-            inputs = BucketInput(
-                documents, states, self._refs, self._binding, self._form, self._exit
+            inputs = BucketInput.of(
+                documents, self._states, self._refs, self._binding, self._form, self._exit
             )
-            batch = walker(inputs) if walker else BucketBatch(inputs)
+            batch = BucketBatch(inputs)
             if earlier is not None:
                 batch.reject_duplicates(earlier)
             yield from batch.route(self._spool)
 
-            self._states |= {
-                qmgr: serialize_state(states[qmgr], channels)
-                for qmgr, channels in batch.chosen.items()
-            }
+            self._states |= batch.changed_states()
             self.routed = frozenset(batch.chosen)
 
-    def _missing_plan_ids(self, documents: Mapping[str, Mapping[str, Any]]) -> list[int]:
-        """List the plans that messages need, but that the facts or the transition table lack."""
-        planned = (document[PLANS][c.PLAN_ID] for document in documents.values())
-        return sorted(self._plan_ids.difference(*planned) | self._without_start)
 
-    def _starting_state(self, qmgr: str) -> RoutingState:
-        if qmgr not in self._states:
-            return RoutingState()
-        return parse_state(self._states[qmgr], qmgr)
+def parse_documents(facts: Mapping[str, str | Mapping[str, Any]]) -> dict[str, Mapping[str, Any]]:
+    """Parse the documents of `planning.facts` that are still text, and sort all by sender."""
+    return {
+        qmgr: parse_facts(document) if isinstance(document, str) else document
+        for qmgr, document in sorted(facts.items())
+    }
+
+
+def missing_plans_block(plan_ids: Iterable[int]) -> RoutedBlock:
+    """Report the plans that messages need, but that do not exist."""
+    ids = pa.table({c.PLAN_ID: pa.array(sorted(plan_ids), pa.int64())})
+    return RoutedBlock(KIND_MISSING, data=to_ipc(ids))
 
 
 class BucketBatch:
@@ -252,7 +258,7 @@ class BucketBatch:
         self._answers = Answers(self._plans)
         self._outcomes = OutcomeCollector(self._answers, bucket.form, self._schedule)
         self._duplicates = DuplicateFilter(qmgrs=(), highest=(), earlier=None)
-        self._records: RecordReader | None = None
+        self._records = RecordReader(self._plans)
         self._separate_opens: Counter[int] = Counter()
         """By block, the messages that were put ON_OPEN without an open_id."""
         self.chosen: dict[str, pa.Table] = {}
@@ -267,16 +273,22 @@ class BucketBatch:
 
     def route(self, spool: Spool) -> Iterator[RoutedBlock]:
         """Route a batch's messages. Yield the routed blocks, and then the balancing history."""
-        if self._follows_records and spool.with_records:
-            self._records = RecordReader(self._plans, spool)
         with closing(self._bindings):
-            self._bindings.match_stored(spool)
+            keys = map(spool.read_keys, range(len(spool.blocks)))
+            self._bindings.match_stored(keys, sum(block.messages for block in spool.blocks))
             yield from self._route_messages(spool)
             if self._duplicates.is_asking:
                 return
             self._update_states()
         if self.chosen:
             yield self._history_block()
+
+    def changed_states(self) -> dict[str, bytes]:
+        """Serialize the routing state of each queue manager that has routed a message."""
+        return {
+            qmgr: serialize_state(self._states[qmgr], channels)
+            for qmgr, channels in self.chosen.items()
+        }
 
     def _history_block(self) -> RoutedBlock:
         """Pack the rows of `balance_history`, with the times that the bucket has reached."""
@@ -317,7 +329,7 @@ class BucketBatch:
             return
         for day_starts, messages in self._split_by_day(window):
             yield from saved_blocks(self._begin_days(day_starts))
-            self._route_part(messages, exit_input)
+            self._route_part(messages, exit_input, payloads.spool)
 
     def _build_window(self, slices: list[Slice]) -> Window:
         """Combine slices of blocks into unsorted arrays, with each message's plan and key."""
@@ -376,12 +388,14 @@ class BucketBatch:
             state.span = Span(after=put_seq, oldest=put_time, newest=put_time)
         return saved
 
-    def _route_part(self, window: Window, exit_input: ExitInput | None) -> None:
+    def _route_part(self, window: Window, exit_input: ExitInput | None, spool: Spool) -> None:
         """Choose a route for each of some sorted messages, and collect the outcomes."""
         copies = self._plans.copies[window.plan]
         is_late = self._advance_times(window)
+        has_records = self._follows_records and spool.with_records
+        records = self._records.by_outcome(window, spool) if has_records else NO_RECORDS
         with self._bindings.lend_to_kernel(window.key) as bound_to:
-            code = self._choose(window, copies, bound_to, exit_input)
+            code = self._choose(window, copies, bound_to, exit_input, records)
 
         def per_outcome(cells: NDArray[Any]) -> NDArray[Any]:
             """Repeat a publication's cell for each of its copies."""
@@ -411,6 +425,7 @@ class BucketBatch:
         copies: NDArray[np.int32],
         bound_to: BoundTo,
         exit_input: ExitInput | None,
+        records: Records,
     ) -> NDArray[np.int64]:
         """Run MQ's workload balancing on sorted messages, and return each outcome's answer code.
 
@@ -422,7 +437,6 @@ class BucketBatch:
         first_outcome -= copies
         outcome_count = int(first_outcome[-1] + copies[-1])
         snapshot = self._snapshot_indexes(window)
-        records = self._records.by_outcome(window) if self._records else NO_RECORDS
 
         # Each sender's kernel fills its part of these.
         chosen = np.full(outcome_count, NOT_CHOSEN, dtype=np.int64)
@@ -441,7 +455,7 @@ class BucketBatch:
             if self._exit is not None and exit_input is not None:
                 chooser = self._exit.of(self._plans, index, exit_input.of(window.taken(rows)))
             sender_records = records
-            if self._records and len(is_recorded):
+            if len(is_recorded):
                 sender_records = self._records.of_sender(records, index)
             self._senders[index].choose(
                 puts,

@@ -38,7 +38,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import PADDING
 
 KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
-IS_LOOKED_UP: Final = "is_looked_up"
 IS_TWICE: Final = "is_twice"
 LOOKUP_SCHEMA: Final = pa.schema(
     [

@@ -44,6 +44,28 @@ class RecentPuts:
     hashes: bytes
     limit: int
 
+    def find_repeats(
+        self, window: Window, keys: pa.ChunkedArray, highest: NDArray[np.int64]
+    ) -> NDArray[np.bool_]:
+        """Flag the duplicates among some sorted messages, and add the others.
+
+        Args:
+            keys: their REPEAT_KEY.
+            highest: by sender, the highest put_seq of earlier micro-batches.
+        """
+        has_id = keys.is_valid().to_numpy()
+        hashes = keys.fill_null(0).to_numpy()
+
+        tied = np.flatnonzero(has_id & has_tied_neighbour(window))
+        _, firsts = np.unique(hashes[tied], return_index=True)
+        is_duplicate = np.zeros(len(hashes), np.bool_)
+        is_duplicate[np.delete(tied, firsts)] = True
+        is_late = has_id & (window.put_seq <= highest[window.sender])
+        is_duplicate[is_late] |= self.has(hashes[is_late])
+
+        self.add(hashes[has_id & ~is_duplicate])
+        return is_duplicate
+
     def has(self, hashes: NDArray[np.int64]) -> NDArray[np.bool_]:
         """Return whether each hash is among them."""
         known = pa.array(np.frombuffer(self.hashes, _HASH))
@@ -67,17 +89,7 @@ class RecentFilter(DuplicateFilter):
     def remove_from(self, window: Window, payloads: Payloads) -> Window:
         """Return sorted messages without the duplicates, which are rejected."""
         keys = payloads.lookup_columns(window, [c.MESSAGE_ID, REPEAT_KEY])[REPEAT_KEY]
-        has_id = keys.is_valid().to_numpy()
-        hashes = keys.fill_null(0).to_numpy()
-
-        tied = np.flatnonzero(has_id & has_tied_neighbour(window))
-        _, firsts = np.unique(hashes[tied], return_index=True)
-        is_duplicate = np.zeros(len(hashes), np.bool_)
-        is_duplicate[np.delete(tied, firsts)] = True
-        is_late = has_id & (window.put_seq <= self._highest[window.sender])
-        is_duplicate[is_late] |= self._recent.has(hashes[is_late])
-
-        self._recent.add(hashes[has_id & ~is_duplicate])
+        is_duplicate = self._recent.find_repeats(window, keys, self._highest)
         duplicates = window.taken(is_duplicate)
         for block in np.unique(duplicates.block).tolist():
             self._reject_from(block, duplicates.taken(duplicates.block == block), payloads)
@@ -86,16 +98,24 @@ class RecentFilter(DuplicateFilter):
     def _reject_from(self, block: int, duplicates: Window, payloads: Payloads) -> None:
         """Reject some messages of one block, with the columns that they carry."""
         carried = from_ipc(payloads.spool.payload(block)).take(pa.array(duplicates.row))
-        puts = zip(
-            self._qmgrs.take(pa.array(duplicates.sender)).to_pylist(),
-            duplicates.put_seq.tolist(),
-            duplicates.put_time.tolist(),
-            carried[OPENED].to_pylist(),
-            strict=True,
-        )
-        rejects = carried.append_column(REJECT, pa.array([_document(*put) for put in puts]))
-        self.rows[block] += len(rejects)
-        self._pending.append(RoutedBlock(KIND_REJECTS, len(rejects), payload=to_ipc(rejects)))
+        qmgrs = self._qmgrs.take(pa.array(duplicates.sender))
+        self.rows[block] += len(carried)
+        self._pending.append(repeats_block(qmgrs, duplicates.put_seq, duplicates.put_time, carried))
+
+
+def repeats_block(
+    qmgrs: pa.Array, put_seq: NDArray[np.int64], put_time: NDArray[np.int64], carried: pa.Table
+) -> RoutedBlock:
+    """Pack a stream's duplicates as rejects, with the columns that they carry."""
+    puts = zip(
+        qmgrs.to_pylist(),
+        put_seq.tolist(),
+        put_time.tolist(),
+        carried[OPENED].to_pylist(),
+        strict=True,
+    )
+    rejects = carried.append_column(REJECT, pa.array([_document(*put) for put in puts]))
+    return RoutedBlock(KIND_REJECTS, len(rejects), payload=to_ipc(rejects))
 
 
 def _document(qmgr: str, put_seq: int, put_time: int, opened: str) -> str:

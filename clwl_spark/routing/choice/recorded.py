@@ -46,7 +46,7 @@ def recorded_hosts(record: Sequence[RecordedPut], qmgr: str) -> set[str]:
     return sent_to or {put.qmgr for put in record if put.qmgr == put.dest_qmgr}
 
 
-class _MessageRecords(NamedTuple):
+class MessageRecords(NamedTuple):
     """The distinct records of some messages, with each message's index into them and its bind."""
 
     texts: list[bytes]
@@ -55,15 +55,18 @@ class _MessageRecords(NamedTuple):
 
 
 class RecordReader:
-    """Builds the kernels' `Records` from the blocks of a bucket."""
+    """Builds the kernels' `Records` for the plans of a bucket."""
 
-    def __init__(self, plans: BucketPlans, spool: Spool) -> None:
+    def __init__(self, plans: BucketPlans) -> None:
         self._plans = plans
-        self._spool = spool
 
-    def of(self, window: Window, other_routes: Sequence[RecordedPut] = ()) -> Records:
-        """Return some messages' records. The `other_routes` follow those of the bucket."""
-        found = self._read(window)
+    def of(
+        self,
+        found: MessageRecords,
+        plan: NDArray[np.int32],
+        other_routes: Sequence[RecordedPut] = (),
+    ) -> Records:
+        """Return the records of messages with these plans. `other_routes` follow the bucket's."""
         if not found.texts:
             return NO_RECORDS
         records = [parse_record(text.decode(errors="replace")) for text in found.texts]
@@ -77,16 +80,16 @@ class RecordReader:
         ]
         return Records(
             record=found.record,
-            is_open=requested_binding(self._plans, found.bind, window.plan) == BY_OPEN,
+            is_open=requested_binding(self._plans, found.bind, plan) == BY_OPEN,
             first_put=np.cumsum([0, *map(len, records)]),
             puts=_as_rows(puts),
             routes=self._number_routes(name_numbers, other_routes),
             succeeds=self._plans.put_reason == 0,
         )
 
-    def by_outcome(self, window: Window) -> Records:
+    def by_outcome(self, window: Window, spool: Spool) -> Records:
         """Return some messages' records, with an item for each copy of a publication."""
-        records = self.of(window)
+        records = self.of(self._read(window, spool), window.plan)
         if records is NO_RECORDS:
             return records
         copies = self._plans.copies[window.plan]
@@ -103,14 +106,14 @@ class RecordReader:
         routes = records.routes[np.concatenate([planned, restored])]
         return records._replace(routes=routes, succeeds=records.succeeds[planned])
 
-    def _read(self, window: Window) -> _MessageRecords:
+    def _read(self, window: Window, spool: Spool) -> MessageRecords:
         """Read `recorded_route` and `bind` from those of the window's blocks that have records."""
         text_numbers: dict[bytes, int] = {}
         record = np.full(len(window.row), NO_RECORD)
         bind = np.zeros(len(window.row), np.int8)
-        for block in self._spool.with_records.intersection(np.unique(window.block).tolist()):
+        for block in spool.with_records.intersection(np.unique(window.block).tolist()):
             messages = np.flatnonzero(window.block == block)
-            keys = self._spool.read_keys(block).select([c.RECORDED_ROUTE, c.BIND])
+            keys = spool.read_keys(block).select([c.RECORDED_ROUTE, c.BIND])
             keys = keys.take(window.row[messages])
             texts = keys[c.RECORDED_ROUTE].combine_chunks()
 
@@ -119,7 +122,7 @@ class RecordReader:
             numbers = [text_numbers.setdefault(text, len(text_numbers)) for text in dictionary]
             record[messages] = np.array([*numbers, NO_RECORD])[texts.indices.fill_null(-1)]
             bind[messages] = keys[c.BIND]
-        return _MessageRecords(list(text_numbers), record, bind)
+        return MessageRecords(list(text_numbers), record, bind)
 
     def _number_routes(
         self, name_numbers: dict[str, int], other_routes: Sequence[RecordedPut]

@@ -49,7 +49,7 @@ class Sender:
         self.newest = _BEFORE_ALL
         self.reached = FIRST
         self.overtaken_from = LAST
-        self._credible_until: int | None = None
+        self._credible_until = FIRST
 
         # How far earlier batches got. The state itself changes during this one.
         self._earlier_put_seq = state.highest_put_seq
@@ -140,13 +140,19 @@ class Sender:
         A time counts as wrong if it is far ahead of both today and the other puts. Otherwise one
         such put would stop the daily saved states, and drop all stored bindings.
         """
-        if self._credible_until is None:
-            newest = self._state.span.newest
-            usual = newest if newest > FIRST else np.quantile(put_time, 0.5, method="lower")
-            now = int(time.time()) * SECOND
-            self._credible_until = max(int(usual), now) + WRONG_CLOCK
+        self.judge_clock(put_time)
         if put_time.max() <= self._credible_until:
             return put_time
+        return np.where(put_time > self._credible_until, FIRST, put_time)
+
+    def judge_clock(self, put_time: Longs, counts: Longs | None = None) -> None:
+        """Extend the credible times by some puts'. `counts` has how many puts each stands for."""
+        if self._credible_until == FIRST:
+            newest = self._state.span.newest
+            usual = newest if newest > FIRST else _lower_median(put_time, counts)
+            self._credible_until = max(usual + WRONG_CLOCK, always_credible_until())
+        if put_time.max() <= self._credible_until:
+            return
 
         # A simulation's puts may go on for years, but without such a gap between them. So each
         # credible time moves the limit on.
@@ -154,7 +160,6 @@ class Sender:
         for future_time in future_times.tolist():
             if future_time <= self._credible_until:
                 self._credible_until = future_time + WRONG_CLOCK
-        return np.where(put_time > self._credible_until, FIRST, put_time)
 
     def note_times(self, put_seq: Longs, put_time: Longs) -> None:
         """Track the oldest, newest and overtaken put times, given the next sorted messages."""
@@ -239,3 +244,17 @@ class Sender:
         if not applied.issuperset(passed_snapshots):
             applied = applied.union(passed_snapshots)
         state.brought = applied
+
+
+def always_credible_until() -> int:
+    """Return the time up to which no clock counts as wrong, whatever the other puts are."""
+    return int(time.time()) * SECOND + WRONG_CLOCK
+
+
+def _lower_median(values: Longs, counts: Longs | None) -> int:
+    """Return the lower median of values that occur once each, or `counts` times."""
+    if counts is None:
+        return int(np.quantile(values, 0.5, method="lower"))
+    order = np.argsort(values)
+    up_to = np.cumsum(counts[order])
+    return int(values[order[np.searchsorted(up_to, (up_to[-1] + 1) // 2)]])

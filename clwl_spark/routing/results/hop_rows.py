@@ -72,7 +72,7 @@ class WalkedPaths(NamedTuple):
 
 
 class WalkedBlock:
-    """A block that `Walker` has routed. Each message's steps are adjacent, and in order of hop.
+    """A block that has been walked. Each message's steps are adjacent, and in order of hop.
 
     Its data is two Arrow streams. The first has each message's ROW, number of STEPS and
     out_of_order, and the second has each step's CODE and at_seq.
@@ -107,17 +107,11 @@ class WalkedBlock:
         messages[c.OUT_OF_ORDER] = self._per_step(c.OUT_OF_ORDER)[self._is_first]
         return CodedRows(answers.select(ANSWER_SCHEMA.names), answer_index, pa.table(messages))
 
-    def hops(
-        self,
-        passed: Sequence[str] = (),
-        user_columns: bytes | None = None,
-        shared: Sequence[str] = HOP_ANSWERS,
-    ) -> CodedRows:
+    def hops(self, passed: Sequence[str] = (), shared: Sequence[str] = HOP_ANSWERS) -> CodedRows:
         """Return all hops.
 
         Args:
-            passed: the columns of the payload or of `user_columns` to add to PER_HOP.
-            user_columns: the Arrow stream that bypassed the walk, if any.
+            passed: the columns of the payload to add to PER_HOP.
             shared: the columns of the answers. Without CLASS_ID, a class keeps its placeholders.
         """
         answer_index, answers = self._hop_answers(shared)
@@ -125,10 +119,7 @@ class WalkedBlock:
         messages = self._message_columns(self._row)
         at_seq = self._steps[hop_columns.AT_SEQ]
         messages[hop_columns.AT_SEQ] = pc.if_else(self._is_first, messages[c.PUT_SEQ], at_seq)
-        bypassed = from_ipc(user_columns) if user_columns else pa.table({})
-        for name in passed:
-            source = bypassed if name in bypassed.column_names else self._payload
-            messages[name] = source[name].take(self._row)
+        messages |= {name: self._payload[name].take(self._row) for name in passed}
         return CodedRows(answers, answer_index, pa.table(messages))
 
     def _hop_answers(self, shared: Sequence[str]) -> tuple[NDArray[np.integer[Any]], pa.Table]:

@@ -12,8 +12,6 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 from numpy.typing import NDArray
-from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType, StringType, StructField, StructType
 
 from clwl_spark.errors import EngineError, InputError
@@ -37,18 +35,15 @@ from clwl_spark.routing.transport.blocks import (
     CLASS_ID,
     KIND,
     KIND_REJECTS,
-    KIND_USER_COLUMNS,
     MESSAGES,
     PAYLOAD,
     REJECT,
     ROW,
-    SPLIT,
     BlockForm,
     equal_runs,
     from_ipc,
     to_ipc,
 )
-from clwl_spark.routing.transport.bypass import with_user_columns
 from clwl_spark.routing.transport.window import Spool
 from clwl_spark.spark.machine import peak_mib
 from clwl_spark.tables import HOPS, OUTCOMES
@@ -89,7 +84,8 @@ class RoutedBlock:
     Attributes:
         data: an Arrow stream of outcomes, history rows, states or plan IDs, depending on `kind`.
         answers: an Arrow stream of the answers that the outcomes refer to.
-        payload: that of the input block, unread. `split` is the input block's too.
+        payload: that of the input block, unread. `split` is the input block's too, or in a walk
+            the label by which a block finds its task.
         statistics: JSON with counts of what the block contains.
     """
 
@@ -100,6 +96,11 @@ class RoutedBlock:
     payload: bytes = b""
     statistics: str = "{}"
     split: str = ""
+
+    @property
+    def size(self) -> int:
+        """The bytes of its Arrow streams."""
+        return len(self.data) + len(self.answers) + len(self.payload)
 
 
 class Outcomes(NamedTuple):
@@ -315,16 +316,6 @@ def _result_columns(*, has_hops: bool) -> tuple[pa.Schema, pa.Schema]:
     return answer_schema, message_schema
 
 
-def result_blocks(blocks: DataFrame) -> DataFrame:
-    """Keep only what `group_results` needs of a walk, which is the same in a repeated task.
-
-    Spark compares the checksums of shuffled rows, and fails a write if they have changed. The
-    statistics would, because they include the memory used.
-    """
-    kinds = (KIND_WALKED, KIND_USER_COLUMNS, KIND_REJECTS, KIND_MISSING)
-    return blocks.where(F.col(KIND).isin(*kinds)).select(KIND, DATA, ANSWERS, PAYLOAD, SPLIT)
-
-
 def group_results(
     passed: Sequence[str],
     batches: Iterable[pa.RecordBatch],
@@ -336,16 +327,16 @@ def group_results(
     With the `legs` of a walk, the rows are hops with the columns `shared`.
 
     Raises:
-        InputError: a plan is missing, or Spark read other messages when it repeated a task.
+        InputError: a plan is missing.
         EngineError: a block did not reach its bucket.
     """
     stranded = 0
     blocks = (batch.slice(row, 1) for batch in batches for row in range(batch.num_rows))
-    for block, user_columns in with_user_columns(blocks):
+    for block in blocks:
         kind = block[KIND][0].as_py()
         if kind == KIND_WALKED:
             walked = WalkedBlock(legs, *_BlockStreams.of(block, 0))
-            yield from _grouped_rows(walked.hops(passed, user_columns, shared))
+            yield from _grouped_rows(walked.hops(passed, shared))
         elif kind == KIND_OUTCOMES:
             yield from ResultReader().grouped([block], passed)
         elif kind == KIND_REJECTS:

@@ -33,8 +33,6 @@ KIND: Final = "kind"
 MESSAGES: Final = "messages"
 KEYS: Final = "keys"
 PAYLOAD: Final = "payload"
-USER_COLUMNS: Final = "user_columns"
-"""The user's own columns of a block, if they `bypass` the walk."""
 SPLIT: Final = "split"
 SPLIT_ROW: Final = "split_row"
 REJECT: Final = "reject"
@@ -53,7 +51,6 @@ BIND_CODES: Final = {"AS_Q_DEF": 0, "ON_OPEN": 1, "NOT_FIXED": 2, "ON_GROUP": 3}
 KIND_MESSAGES: Final = "MESSAGES"
 KIND_REJECTS: Final = "REJECTS"
 KIND_FACTS: Final = "FACTS"
-KIND_USER_COLUMNS: Final = "USER_COLUMNS"
 
 NOT_PLANNED: Final = "NOT_PLANNED"
 """The `error` of a stream's put that was not planned ahead."""
@@ -184,15 +181,13 @@ def bucket_for_qmgr(qmgr: str, buckets: int) -> str:
     return str(zlib.crc32(qmgr.encode()) % buckets) if buckets else qmgr
 
 
-def pack_blocks(  # noqa: PLR0913
+def pack_blocks(
     batches: Iterable[pa.RecordBatch],
     buckets: int,
     rows_per_byte: float = 0.0,
     add_keys: AddKeys | None = None,
     *,
     has_side_groups: bool = True,
-    user_columns: Sequence[str] = (),
-    address: Callable[[BlockRow], Iterable[BlockRow]] | None = None,
     passed_qmgrs: Sequence[str] = (),
 ) -> Iterator[pa.RecordBatch]:
     """Pack messages into blocks, followed by padding rows; runs in `mapInArrow`.
@@ -200,13 +195,11 @@ def pack_blocks(  # noqa: PLR0913
     A block has either rejected messages, or valid ones of one bucket in order of put_seq.
 
     Args:
-        user_columns: packed separately from the payload, as a block's USER_COLUMNS.
-        address: turns each block into the rows to send.
         passed_qmgrs: their facts are requested even if they have no messages.
     """
     seen_qmgrs: set[str] = set()
     # A shuffle compresses anyway. Only blocks that Spark copies more often gain from it.
-    compress = has_side_groups or address is not None
+    compress = has_side_groups
     tables = (pa.Table.from_batches([batch]) for batch in batches)
     for table in gather_tables(tables, buckets):
         carried = [name for name in table.column_names if name not in _NOT_CARRIED]
@@ -215,13 +208,9 @@ def pack_blocks(  # noqa: PLR0913
             valid, unplanned = split_off_rejects(_reject_unplanned(add_keys(valid)))
             rejected = pa.concat_tables([rejected, unplanned.select(rejected.column_names)])
 
-        blocks = list(_fact_requests(passed_qmgrs, buckets, seen_qmgrs))
-        blocks += message_blocks(
-            valid, buckets, seen_qmgrs, carried, compress=compress, user_columns=user_columns
-        )
+        blocks = list(fact_requests(passed_qmgrs, buckets, seen_qmgrs))
+        blocks += message_blocks(valid, buckets, seen_qmgrs, carried, compress=compress)
         blocks += _reject_blocks(rejected, buckets, carried)
-        if address:
-            blocks = [row for block in blocks for row in address(block)]
         yield from block_rows(blocks, rows_per_byte, has_side_groups=has_side_groups)
 
 
@@ -362,7 +351,7 @@ def from_ipc(data: bytes) -> pa.Table:
     return pa.ipc.open_stream(data, options=_ONE_THREAD).read_all()
 
 
-def message_blocks(  # noqa: PLR0913
+def message_blocks(
     table: pa.Table,
     buckets: int,
     seen_qmgrs: set[str],
@@ -370,7 +359,6 @@ def message_blocks(  # noqa: PLR0913
     split: str = "",
     *,
     compress: bool = False,
-    user_columns: Sequence[str] = (),
 ) -> Iterator[BlockRow]:
     """Yield a request for each new sender's facts, and then the blocks of some valid messages.
 
@@ -378,33 +366,34 @@ def message_blocks(  # noqa: PLR0913
         seen_qmgrs: the senders whose facts were already requested. New ones are added.
         payload: the columns that are passed along unread.
         split: where the messages are stored, if the payload has only their row numbers.
-        user_columns: the columns of `payload` that are packed separately.
     """
     if table.num_rows == 0:
         return
     qmgrs = table[c.QMGR].combine_chunks()
     if not pa.types.is_dictionary(qmgrs.type):
         qmgrs = qmgrs.dictionary_encode()
-    yield from _fact_requests(qmgrs.unique().to_pylist(), buckets, seen_qmgrs)
+    yield from fact_requests(qmgrs.unique().to_pylist(), buckets, seen_qmgrs)
 
-    def serialize(columns: pa.Table) -> bytes:
-        return to_ipc(columns.combine_chunks(), compress=compress)
+    if SLICE in table.column_names:
+        codes = table[SLICE].to_numpy()
+        bucket_by_code = [str(number) for number in range(codes.max() + 1)]
+    else:
+        bucket_by_qmgr = [bucket_for_qmgr(qmgr, buckets) for qmgr in qmgrs.dictionary.to_pylist()]
+        code_by_qmgr, distinct_buckets = pd.factorize(np.array(bucket_by_qmgr, dtype=object))
+        bucket_by_code = distinct_buckets.tolist()
+        codes = code_by_qmgr.astype(np.int32)[qmgrs.indices.to_numpy()]
 
     keys = _key_columns(table)
-    own_payload = [name for name in payload if name not in user_columns]
-    for bucket, messages in _by_bucket(table.select([*keys, *payload]), qmgrs, buckets):
+    for code, messages in _by_code(table.select([*keys, *payload]), codes):
         for part in bounded_parts(messages):
-            block = {
-                BUCKET: bucket,
+            yield {
+                BUCKET: bucket_by_code[code],
                 KIND: KIND_MESSAGES,
                 MESSAGES: part.num_rows,
                 KEYS: to_ipc(_encode_keys(part.select(keys)), compress=compress),
-                PAYLOAD: serialize(part.select(own_payload)),
+                PAYLOAD: to_ipc(part.select(payload).combine_chunks(), compress=compress),
                 SPLIT: split,
             }
-            if user_columns:
-                block[USER_COLUMNS] = serialize(part.select(user_columns))
-            yield block
 
 
 def _key_columns(messages: pa.Table) -> list[str]:
@@ -416,24 +405,18 @@ def _key_columns(messages: pa.Table) -> list[str]:
     return keys
 
 
-def _by_bucket(
-    messages: pa.Table, qmgrs: pa.DictionaryArray, buckets: int
-) -> Iterator[tuple[str, pa.Table]]:
-    """Yield each bucket with its messages in order of put_seq. `qmgrs` has their senders."""
-    bucket_by_qmgr = [bucket_for_qmgr(qmgr, buckets) for qmgr in qmgrs.dictionary.to_pylist()]
-    code_by_qmgr, bucket_by_code = pd.factorize(np.array(bucket_by_qmgr, dtype=object))
-    codes = code_by_qmgr.astype(np.int32)[qmgrs.indices.to_numpy()]
-
+def _by_code(messages: pa.Table, codes: NDArray[np.int32]) -> Iterator[tuple[int, pa.Table]]:
+    """Yield each code with the messages that have it, in order of put_seq."""
     put_seq = messages[c.PUT_SEQ].to_numpy()
     if not is_sorted_by_group(codes, put_seq):
         order = argsort_by_group(codes, put_seq)
         messages = messages.take(pa.array(order))
         codes = codes[order]
     for rows in equal_runs(codes):
-        yield bucket_by_code[codes[rows.start]], messages[rows]
+        yield int(codes[rows.start]), messages[rows]
 
 
-def _fact_requests(qmgrs: Iterable[str], buckets: int, seen: set[str]) -> Iterator[BlockRow]:
+def fact_requests(qmgrs: Iterable[str], buckets: int, seen: set[str]) -> Iterator[BlockRow]:
     """Yield a row that requests the facts of each queue manager that is not yet in `seen`."""
     for qmgr in qmgrs:
         if qmgr not in seen:

@@ -55,6 +55,18 @@ class TableFile:
         mapped = pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
         return [from_ipc(mapped[start:end]) for start, end in extents]
 
+    def write_bytes(self, data: bytes) -> Extent:
+        """Append a table that is already serialized, and return where it is."""
+        start = self._file.seek(0, os.SEEK_END)
+        self._file.write(data)
+        self._file.flush()
+        return Extent(start, self._file.tell())
+
+    def read_bytes(self, extent: Extent) -> bytes:
+        """Return a copy of a table as it is stored."""
+        self._file.seek(extent.start)
+        return self._file.read(extent.end - extent.start)
+
     def close(self) -> None:
         self._file.close()
 

@@ -38,6 +38,8 @@ from clwl_spark.tables import columns as c
 BYTES_PER_MESSAGE: Final = 400
 """Working memory of a window: keys, orders, choices, codes (measured with 2 million messages)."""
 SAMPLE_EVERY: Final = 1024
+_SORT_COPIES: Final = 3
+"""How many copies of a window's payloads are in memory while they are sorted."""
 _FASTEST_WINDOW: Final = 1 << 20
 """Messages. Larger windows are slower."""
 _MAX_BYTES_IN_MEMORY: Final = 1 << 24
@@ -96,14 +98,20 @@ class Spool:
         self._bytes_in_memory = 0
         self._blocks_on_disk = 0
 
-    def add(self, keys: bytes, payload: bytes, split: str = "") -> pa.Table:
-        """Store a block whose messages are in order of put_seq, and return its parsed keys."""
+    def add(self, keys: bytes, payload: bytes, split: str = "", sorted_bytes: int = 0) -> pa.Table:
+        """Store a block whose messages are in order of put_seq, and return its parsed keys.
+
+        `sorted_bytes` is the size of the payload if windows sort that too. They then take fewer of
+        the messages that are wide.
+        """
         table = from_ipc(keys)
         put_seq = table[c.PUT_SEQ].to_numpy()
         index = len(self.blocks)
         self.blocks.append(Block(len(put_seq), split, keys, payload))
         self._next_put_seq[index] = int(put_seq[0])
-        self._samples.append(np.append(put_seq[SAMPLE_EVERY - 1 :: SAMPLE_EVERY], put_seq[-1]))
+        samples = np.append(put_seq[SAMPLE_EVERY - 1 :: SAMPLE_EVERY], put_seq[-1])
+        weight = 1 + _SORT_COPIES * sorted_bytes // (len(put_seq) * BYTES_PER_MESSAGE)
+        self._samples.append(samples.repeat(weight))
         if c.RECORDED_ROUTE in table.column_names:
             self.with_records.add(index)
 
@@ -129,13 +137,17 @@ class Spool:
         """Return a block's serialized payload."""
         return self._read_bytes(self.blocks[block].payload)
 
+    def payload_table(self, block: int) -> pa.Table:
+        """Return a block's payload, memory-mapped if it is on disk and not compressed."""
+        return self._mapped_table(self.blocks[block].payload)
+
     def read_keys(self, block: int) -> pa.Table:
         """Return a copy of a block's keys, which takes memory only as long as it is used."""
         return from_ipc(self._read_bytes(self.blocks[block].keys))
 
     def keys(self, block: int) -> pa.Table:
         """Return a block's keys without `recorded_route`, memory-mapped if they are on disk."""
-        keys = self._mapped_keys(block)
+        keys = self._mapped_table(self.blocks[block].keys)
         return keys.drop_columns(c.RECORDED_ROUTE) if block in self.with_records else keys
 
     def close(self) -> None:
@@ -143,15 +155,14 @@ class Spool:
         self._mapped = None
         self._file.close()
 
-    def _mapped_keys(self, block: int) -> pa.Table:
-        """Parse a block's keys in place, mapping the file again if it has grown past the map."""
-        keys = self.blocks[block].keys
-        if not isinstance(keys, Extent):
-            return from_ipc(keys)
-        if self._mapped is None or self._mapped.size < keys.end:
+    def _mapped_table(self, data: bytes | Extent) -> pa.Table:
+        """Parse keys or a payload in place, mapping the file again if it has grown past the map."""
+        if not isinstance(data, Extent):
+            return from_ipc(data)
+        if self._mapped is None or self._mapped.size < data.end:
             self._file.flush()
             self._mapped = pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
-        return from_ipc(self._mapped[keys.start : keys.end])
+        return from_ipc(self._mapped[data.start : data.end])
 
     def _window_bounds(self) -> list[int]:
         """Estimate from the samples the last put_seq of each window."""

@@ -14,10 +14,10 @@ import numpy as np
 import pyarrow as pa
 
 from clwl_spark.routing.transport.scratch import Extent, TableFile
-from clwl_spark.routing.transport.window import SAMPLE_EVERY
 
 TURN: Final = "turn"
 SENDER: Final = "sender"
+_SAMPLES_PER_WINDOW: Final = 64
 
 
 class _Position(NamedTuple):
@@ -35,18 +35,19 @@ class TurnOrder:
     def __init__(self, file: TableFile, window: int) -> None:
         """Keep the sorted runs in `file`, and return about `window` messages at a time."""
         self._file = file
-        self._samples_per_window = max(window // SAMPLE_EVERY, 1)
+        self._sample_every = max(window // _SAMPLES_PER_WINDOW, 1)
         self._runs: list[Extent] = []
         self._samples: list[_Position] = []
         self._first_unread: dict[int, _Position] = {}
         """By run. A run that has been read to its end has no entry."""
 
     def add(self, messages: pa.Table) -> None:
-        """Add messages that are in order of turn, and follow their senders' earlier ones."""
+        """Add messages that are in their senders' order, and follow their earlier ones."""
+        messages = _in_turn(messages)
         run = len(self._runs)
         position_of = _positions(messages, run)
         last_row = messages.num_rows - 1
-        sampled_rows = [*range(SAMPLE_EVERY - 1, last_row, SAMPLE_EVERY), last_row]
+        sampled_rows = [*range(self._sample_every - 1, last_row, self._sample_every), last_row]
         self._samples += map(position_of, sampled_rows)
         self._first_unread[run] = position_of(0)
         self._runs.append(self._file.write(messages))
@@ -56,15 +57,12 @@ class TurnOrder:
         for bound in self._window_bounds():
             runs = [run for run, first in self._first_unread.items() if first <= bound]
             rows = self._take_from_runs(runs, bound)
-            turn = rows[TURN].to_numpy()
-            if len(runs) > 1 and not np.all(turn[1:] > turn[:-1]):
-                rows = rows.take(np.lexsort([rows[SENDER].to_numpy(), turn]))
-            yield rows
+            yield _in_turn(rows) if len(runs) > 1 else rows
 
     def _window_bounds(self) -> list[_Position]:
         """Estimate from the samples where each window ends."""
         samples = sorted(self._samples)
-        step = self._samples_per_window
+        step = _SAMPLES_PER_WINDOW
         return sorted({*samples[step - 1 :: step], *samples[-1:]})
 
     def _take_from_runs(self, runs: list[int], bound: _Position) -> pa.Table:
@@ -83,6 +81,22 @@ class TurnOrder:
         else:
             del self._first_unread[run]
         return rows[start:end]
+
+
+def _in_turn(rows: pa.Table) -> pa.Table:
+    """Sort messages stably by turn and sender. They are usually in that order, or nearly."""
+    turn = rows[TURN].to_numpy()
+    sender = rows[SENDER].to_numpy()
+    follows_tie = (turn[1:] == turn[:-1]) & (sender[1:] >= sender[:-1])
+    if np.all((turn[1:] > turn[:-1]) | follows_tie):
+        return rows
+
+    # A stable sort of one key takes next to no time for the stretches that are in order.
+    earliest = int(turn.min())
+    senders = int(sender.max()) + 1
+    if (int(turn.max()) - earliest + 1) * senders < 2**63:
+        return rows.take(np.argsort((turn - earliest) * senders + sender, kind="stable"))
+    return rows.take(np.lexsort([sender, turn]))
 
 
 def _positions(rows: pa.Table, run: int) -> Callable[[int], _Position]:

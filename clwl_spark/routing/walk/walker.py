@@ -1,8 +1,7 @@
-"""Walk one batch's messages to the ends of their paths, in one task.
+"""Walk one batch's messages to the ends of their paths. This is the only stage in one task.
 
-The first pass sorts each sender's messages and removes duplicates, as routing without hops does.
-The second takes the messages of all senders in turn. It emits only integers, which `hop_rows` turns
-into rows in other tasks.
+It takes the runs of `sorter`. The first pass gives each message its turn, and the second takes the
+messages of all senders in that order. It emits only integers, which other tasks turn into rows.
 
 A *node* is a put in the transition table, and a *leg* is one way in which it can continue or end.
 A *step* is one hop of one message. The kernel `mq.algorithm.walk` takes the steps.
@@ -10,13 +9,8 @@ A *step* is one hop of one message. The kernel `mq.algorithm.walk` takes the ste
 Source: SEMANTICS 11 (turns).
 """
 
-import json
-from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator
 from contextlib import closing
-from dataclasses import fields
-from functools import partial
-from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -27,16 +21,14 @@ from numpy.typing import NDArray
 
 from clwl_spark.errors import ExitFunctionError, LakeStateError
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, Flags, Ints, Longs
-from clwl_spark.mq.algorithm.records import NO_RECORDS, Records
+from clwl_spark.mq.algorithm.records import NO_RECORD, NO_RECORDS, Records
 from clwl_spark.mq.algorithm.walk import (
     ANY_CHANNEL,
     ANY_OBJECT,
-    CODES_PER_LEG,
     FIRST_ARRIVAL,
     FIRST_CHOICE,
     NEWEST_PUT,
     NO_LEG,
-    NO_NODE,
     Handles,
     Histories,
     Legs,
@@ -45,7 +37,6 @@ from clwl_spark.mq.algorithm.walk import (
     Walkers,
     walk,
 )
-from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.choice.bindings import BoundTo
 from clwl_spark.routing.choice.bucket import (
@@ -57,17 +48,20 @@ from clwl_spark.routing.choice.bucket import (
 )
 from clwl_spark.routing.choice.exit_rounds import EXIT_CHUNK_MESSAGES, NOT_DETERMINISTIC, ChoiceRows
 from clwl_spark.routing.choice.message_exit import ExitInput, MessageExit, at_later_hops
-from clwl_spark.routing.choice.recorded import RecordedPut
+from clwl_spark.routing.choice.recent_puts import RecentPuts
+from clwl_spark.routing.choice.recorded import MessageRecords, RecordedPut
+from clwl_spark.routing.choice.sender import always_credible_until
 from clwl_spark.routing.links.channel_handles import OpenHandles
 from clwl_spark.routing.links.hops import UNKNOWN_ROUTE
 from clwl_spark.routing.links.transitions import Transitions
-from clwl_spark.routing.results.hop_rows import CODE, CUT_OFF, ENDINGS, KIND_WALKED, STEPS
-from clwl_spark.routing.results.output import RoutedBlock, count_by_reason
+from clwl_spark.routing.results.hop_rows import CODE, STEPS
+from clwl_spark.routing.results.output import RoutedBlock
 from clwl_spark.routing.state import RoutingState, Span, serialize_state
 from clwl_spark.routing.stored_bindings import Route
 from clwl_spark.routing.transport.blocks import (
     NAMES,
     OPTIONAL_KEYS,
+    REPEAT_KEY,
     ROW,
     START,
     TRAITS,
@@ -75,16 +69,16 @@ from clwl_spark.routing.transport.blocks import (
     equal_runs,
     to_ipc,
 )
-from clwl_spark.routing.transport.scratch import Extent, TableFile
-from clwl_spark.routing.transport.window import Payloads, Slice, Spool, Window, sort_window
-from clwl_spark.routing.walk.turns import TURN, TurnOrder
-from clwl_spark.spark.machine import peak_mib
+from clwl_spark.routing.transport.scratch import ArrayFile, TableFile
+from clwl_spark.routing.transport.window import Payloads, Slice, Window
+from clwl_spark.routing.walk.runs import POSITION, Runs
+from clwl_spark.routing.walk.sorter import ID_HASH, IS_RECORDED, NO_OPENING, OPENING, node_plans
+from clwl_spark.routing.walk.steps import KIND_REPEATS, KIND_STEPS
+from clwl_spark.routing.walk.turns import SENDER, TURN, TurnOrder
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_SEQ
 from clwl_spark.tables.timestamps import DAY, FIRST, LAST
 
-_ID_HASH: Final = "id_hash"
-_WINDOW_COLUMNS: Final = [field.name for field in fields(Window) if field.name != "key"]
 _USUAL_STEPS: Final = 8
 """A window has fewer messages if one of them can take more steps than this."""
 
@@ -97,11 +91,11 @@ class _StateBeforeDay(NamedTuple):
     payload: bytes
 
 
-class _WalkedPart(NamedTuple):
-    """Where some of a block's walked messages, and their steps, are in the temporary file."""
+class _Openings(NamedTuple):
+    """The `distinct` openings of some messages, and each one's `row` there, or NO_OPENING."""
 
-    messages: Extent
-    steps: Extent
+    row: Longs
+    distinct: pa.Table
 
 
 class _BindingKeys(NamedTuple):
@@ -131,8 +125,19 @@ class _Offers(NamedTuple):
 class Walker(BucketBatch):
     """Routes a batch over all its hops. The bucket must have every sender and queue manager."""
 
-    def __init__(self, transitions: Transitions, bucket: BucketInput) -> None:
+    def __init__(
+        self,
+        transitions: Transitions,
+        bucket: BucketInput,
+        runs: Runs,
+        payloads: Payloads,
+        recent: RecentPuts | None,
+    ) -> None:
+        """Prepare a walk. With a message exit, `payloads` has the sorted blocks, in order."""
         super().__init__(bucket)
+        self._runs = runs
+        self._payloads = payloads
+        self._recent = recent
         self._transitions = transitions
         self._nodes = self._build_nodes()
         self._legs = self._build_legs()
@@ -146,17 +151,18 @@ class Walker(BucketBatch):
             [state.own_newest for state in self._states.values()], np.int64
         )
         """By sender, the turn that its own puts have reached."""
+        self._highest = np.array(
+            [state.highest_put_seq for state in self._states.values()], np.int64
+        )
+        """By sender, the highest put_seq of earlier batches."""
         self._recorded_puts = np.empty(0, np.int64)
         """The channels' puts that are messages of this batch, as in `Walkers.recorded`."""
         self._before_day: dict[int, _StateBeforeDay] = {}
-        self._walked: dict[int, list[_WalkedPart]] = defaultdict(list)
-        self._reported_endings = {0}  # 0 stands for no ending.
 
     def _build_nodes(self) -> Nodes:
         """Convert the table's nodes to the kernel's, which refer to this bucket's plans."""
         table = self._transitions
-        plan_indexes = [self._plans.index[plan_id] for plan_id in table.plan_id.tolist()]
-        plan = np.array(plan_indexes, np.int32)
+        plan = node_plans(table, self._plans)
         return Nodes(
             qmgr=self._plans.sender[plan],
             plan=plan,
@@ -210,85 +216,88 @@ class Walker(BucketBatch):
             local_route=np.where(plans.local_route == NOT_CHOSEN, NOT_CHOSEN, local_route),
         )
 
-    def _route_messages(self, spool: Spool) -> Iterator[RoutedBlock]:
-        """Sort all messages by turn, walk them, and yield each block's steps."""
-        payloads = Payloads(spool, self._form)
+    def walk(self) -> Iterator[RoutedBlock]:
+        """Yield the steps of all messages, the states that end a day, and the balancing history."""
         most_steps = max(_USUAL_STEPS, int(self._transitions.rows.max()))
-        window_size = spool.window * _USUAL_STEPS // most_steps
-        is_channel_put = self._find_channel_puts()
+        window_size = self._payloads.spool.window * _USUAL_STEPS // most_steps
+        self._judge_clocks()
 
-        with closing(TableFile()) as file:
+        with (
+            closing(self._bindings),
+            closing(TableFile()) as file,
+            closing(ArrayFile(np.int64)) as recorded_puts,
+        ):
+            self._bindings.match_stored(self._runs.all_openings(), int(self._runs.block_starts[-1]))
             order = TurnOrder(file, window_size)
-            for slices in spool.windows():
-                self._add_to_order(slices, payloads, order, is_channel_put)
-                yield from self._duplicates.drain()
-            if self._duplicates.is_asking:
-                return
+            for run in self._runs.messages():
+                rows = yield from self._with_turns(run)
+                if rows.num_rows:
+                    order.add(self._note_recorded_puts(rows, recorded_puts))
+            self._recorded_puts.sort()
 
-            for rows in order.windows():
-                for part in self._split_into_days(rows):
-                    yield from self._walk_day(part, payloads, file)
+            for window in order.windows():
+                for rows in self._split_into_days(window):
+                    yield from self._walk_day(rows)
+            self._update_states()
+        if self.chosen:
+            yield self._history_block()
 
-            for block, parts in self._walked.items():
-                messages = pa.concat_tables(file.read(*(part.messages for part in parts)))
-                steps = pa.concat_tables(file.read(*(part.steps for part in parts)))
-                yield self._walked_block(block, messages, steps, spool)
-
-    def _find_channel_puts(self) -> Flags:
-        """Flag the first nodes at which a channel puts a message and MQ chooses a route.
-
-        A gateway's trace records such puts as messages of their own.
-        """
-        plans = self._plans
-        table = self._transitions
-        has_routes = np.diff(plans.first_route[plans.first_choice]) > 0
-        is_by_channel = plans.plans[c.VIA].to_numpy() == Via.CLUSTER
-        is_channel_put: Flags = (has_routes & is_by_channel)[self._nodes.plan]
-
-        # A node that another leads to, or that replaces another, is not a first one.
-        is_channel_put[table.to[table.to != NO_NODE]] = False
-        is_channel_put[table.cases.named_node] = False
-        return is_channel_put
-
-    def _add_to_order(
-        self, slices: list[Slice], payloads: Payloads, order: TurnOrder, is_channel_put: Flags
-    ) -> None:
-        """Add the messages of one put_seq range to `order`, without the duplicates."""
-        self._count_separate_opens(slices)
-        keys = pa.concat_tables(part.keys for part in slices)
-        node = keys[START].to_numpy()
-
-        # In place of its binding key, each message has its row of `keys`.
-        key_rows = np.arange(len(node), dtype=np.int32)
-        window = Window.of(slices, self._nodes.qmgr[node], self._nodes.plan[node], key_rows)
-        window = sort_window(window, slices, payloads)
-        window = self._duplicates.remove_from(window, payloads)
-        if self._duplicates.is_asking or not len(window.plan):
+    def _judge_clocks(self) -> None:
+        """Show each sender all of its times first, so that no slice decides which are credible."""
+        if self._runs.newest <= always_credible_until():
             return
+        days = []
+        for run in self._runs.messages():
+            put_time = run[c.PUT_TIME].to_numpy()
+            sender = self._nodes.qmgr[run[START].to_numpy()]
+            times = pa.table({SENDER: sender, "day": put_time // DAY, "time": put_time})
+            by_day = times.group_by([SENDER, "day"], use_threads=False)
+            days.append(by_day.aggregate([("time", how) for how in ("min", "max", "count")]))
 
-        turn = self._assign_turns(window)
-        by_turn = np.argsort(turn, kind="stable")
-        window = window.taken(by_turn)
-        columns = {
-            TURN: turn[by_turn],
-            **{name: getattr(window, name) for name in _WINDOW_COLUMNS},
-            START: node[window.key],
-            **self._keys_for_later_hops(keys, window.key),
-        }
-        if is_channel_put.any():
-            is_recorded = is_channel_put[columns[START]]
-            columns[_ID_HASH] = self._note_recorded_puts(window, is_recorded, payloads)
-        order.add(pa.table(columns))
+        summary = pa.concat_tables(days).sort_by(SENDER)
+        senders = summary[SENDER].to_numpy()
+        for rows in equal_runs(senders):
+            own = summary[rows]
+            put_time = np.concatenate([own["time_min"].to_numpy(), own["time_max"].to_numpy()])
+            counts = np.concatenate([own["time_count"].to_numpy(), np.zeros(len(own), np.int64)])
+            self._senders[senders[rows.start]].judge_clock(put_time, counts)
 
-    def _count_separate_opens(self, slices: Sequence[Slice]) -> None:
-        """Count, by block, the messages that are put ON_OPEN without an open_id."""
-        for part in slices:
-            plan = self._nodes.plan[part.keys[START].to_numpy()]
-            kinds = self._bindings.binding_kinds(part.keys, plan)
-            self._separate_opens[part.block] += kinds.separate_opens
+    def _with_turns(self, run: pa.Table) -> Generator[RoutedBlock, None, pa.Table]:
+        """Return a run with SENDER and TURN. Yield a stream's duplicates, which it leaves out."""
+        node = run[START].to_numpy()
+        sender = self._nodes.qmgr[node]
+        order = argsort_by_group(sender, run[POSITION].to_numpy())
+        put_seq, put_time = (run[name].to_numpy()[order] for name in (c.PUT_SEQ, c.PUT_TIME))
+        # Only the first three arrays are read.
+        window = Window(sender[order], put_seq, put_time, node, node, node, node)
+        run = run.append_column(SENDER, pa.array(sender))
+
+        is_repeat = np.zeros(len(node), np.bool_)
+        if self._recent is not None:
+            keys = run[REPEAT_KEY].take(order)
+            is_repeat[order] = self._recent.find_repeats(window, keys, self._highest)
+            yield from self._repeat_blocks(run.filter(is_repeat))
+            window = window.taken(~is_repeat[order])
+            order = order[~is_repeat[order]]
+            run = run.drop_columns(REPEAT_KEY)
+
+        turn = np.empty(len(node), np.int64)
+        if len(order):
+            turn[order] = self._assign_turns(window)
+        run = run.append_column(TURN, pa.array(turn))
+        return run.filter(~is_repeat) if is_repeat.any() else run
+
+    def _repeat_blocks(self, repeats: pa.Table) -> Iterator[RoutedBlock]:
+        """Tell the sorted blocks which of their messages are duplicates."""
+        position = repeats[POSITION].to_numpy()
+        qmgrs = pa.array(self._plans.qmgrs).take(repeats[SENDER])
+        for block, part in self._runs.blocks_at(position):
+            rows = position[part] - self._runs.block_starts[block]
+            data = to_ipc(pa.table({ROW: rows, c.QMGR: qmgrs[part]}))
+            yield RoutedBlock(KIND_REPEATS, len(rows), data, split=self._runs.labels[block])
 
     def _assign_turns(self, window: Window) -> Longs:
-        """Return the turn of each of some sorted messages, continuing from earlier windows."""
+        """Return the turn of each of some sorted messages, continuing from earlier runs."""
         turn = np.empty_like(window.put_time)
         for sender, rows in by_sender(window):
             reached = self._senders[sender].turns(window.put_seq[rows], window.put_time[rows])
@@ -296,108 +305,85 @@ class Walker(BucketBatch):
             self._latest_turn[sender] = turn[rows.stop - 1]
         return turn
 
-    def _keys_for_later_hops(self, keys: pa.Table, rows: Ints) -> dict[str, pa.ChunkedArray]:
-        """Take, for some rows of `keys`, the columns that select legs and that bind messages."""
-        columns = {}
-        if TRAITS in keys.column_names:
-            columns[TRAITS] = keys[TRAITS].take(rows)
-        if not self._transitions.bound_routes:
-            return columns
-        for name in (*OPTIONAL_KEYS, *NAMES):
-            if name in keys.column_names:
-                column = keys[name]
-                if pa.types.is_dictionary(column.type):  # Each block has its own dictionary.
-                    column = column.cast(column.type.value_type)
-                columns[name] = column.take(rows)
-        return columns
-
-    def _note_recorded_puts(self, window: Window, is_recorded: Flags, payloads: Payloads) -> Longs:
-        """Add the flagged messages to `_recorded_puts`, and return the hash of every message's ID.
-
-        The kernel uses both so that a put that a gateway recorded is not balanced twice.
-        """
-        ids = payloads.lookup_message_ids(window).to_numpy(zero_copy_only=False)
-        hashes: Longs = pd.util.hash_array(ids, categorize=False).view(np.int64)
-        has_id = ids.astype(np.bool_)
-        recorded = (hashes ^ window.sender)[is_recorded & has_id]
-        self._recorded_puts = np.union1d(self._recorded_puts, recorded)
-        return hashes
+    def _note_recorded_puts(self, rows: pa.Table, file: ArrayFile) -> pa.Table:
+        """Add the messages with IS_RECORDED to `_recorded_puts`; return all without that column."""
+        if IS_RECORDED not in rows.column_names:
+            return rows
+        recorded = rows.select([ID_HASH, SENDER]).filter(rows[IS_RECORDED])
+        start = len(self._recorded_puts)
+        file.reserve(start + len(recorded))
+        self._recorded_puts = file.cells[: start + len(recorded)]
+        self._recorded_puts[start:] = recorded[ID_HASH].to_numpy() ^ recorded[SENDER].to_numpy()
+        return rows.drop_columns(IS_RECORDED)
 
     def _split_into_days(self, rows: pa.Table) -> Iterator[pa.Table]:
         """Cut messages where their turns reach a new day, and into chunks for a message exit."""
-        day = rows[TURN].to_numpy() // DAY
-        day_starts = np.flatnonzero(np.diff(day)) + 1
-        cuts = {0, *day_starts.tolist(), len(rows)}
-        if self._exit:
-            cuts.update(range(0, len(rows), EXIT_CHUNK_MESSAGES))
-        for start, end in pairwise(sorted(cuts)):
+        turn = rows[TURN].to_numpy()
+        most_messages = EXIT_CHUNK_MESSAGES if self._exit else len(rows)
+        start = 0
+        while start < len(rows):
+            next_day = np.searchsorted(turn, (turn[start] // DAY + 1) * DAY)
+            end = min(int(next_day), start + most_messages)
             yield rows[start:end]
+            start = end
 
-    def _walk_day(
-        self, rows: pa.Table, payloads: Payloads, file: TableFile
-    ) -> Iterator[RoutedBlock]:
+    def _walk_day(self, rows: pa.Table) -> Iterator[RoutedBlock]:
         """Walk some messages whose turns are on one day. Yield the states from before that day."""
-        node = _writable(rows, START)
-        turn = _writable(rows, TURN)
-        window = Window(**{name: rows[name].to_numpy() for name in _WINDOW_COLUMNS}, key=node)
-        self._keep_states_before(int(turn[0]) // DAY)
+        self._keep_states_before(rows[TURN][0].as_py() // DAY)
 
         # Each message gets room for its longest path, next to the others of its block.
-        by_block = argsort_by_group(window.block, turn)
-        room = self._transitions.rows[node[by_block]]
-        first_step = np.empty(len(node), np.int64)
-        first_step[by_block] = np.cumsum(room) - room
-        steps, arrival_turns = self._take_steps(rows, window, first_step, payloads)
+        position = rows[POSITION].to_numpy()
+        by_position = np.argsort(position, kind="stable")
+        room = self._transitions.rows[rows[START].to_numpy()[by_position]]
+        first_step = np.empty(len(rows), np.int64)
+        first_step[by_position] = np.cumsum(room) - room
+        steps, arrival_turns = self._take_steps(rows, first_step)
 
-        is_late, saved = self._note_turns(window, turn, arrival_turns)
+        is_late, saved = self._note_turns(rows, arrival_turns)
         yield from saved_blocks(saved)
+        yield from self._step_blocks(position[by_position], is_late[by_position], steps, room)
 
+    def _step_blocks(
+        self, position: Longs, is_late: Flags, steps: Steps, room: Longs
+    ) -> Iterator[RoutedBlock]:
+        """Pack the steps of messages, which are in order of position, for their sorted blocks."""
         step_counts, step_columns = _drop_unused_steps(steps, room)
-        message_columns = {
-            ROW: window.row[by_block],
-            STEPS: step_counts.astype(np.int32),
-            c.OUT_OF_ORDER: is_late[by_block],
-        }
-        self._write_by_block(window.block[by_block], message_columns, step_columns, file)
-
-    def _write_by_block(
-        self,
-        block: Ints,
-        message_columns: dict[str, NDArray[Any]],
-        step_columns: dict[str, NDArray[Any]],
-        file: TableFile,
-    ) -> None:
-        """Write messages and their steps, which are both sorted by block, to the temporary file."""
         first_step = 0
-        for message_rows in equal_runs(block):
-            step_count = int(message_columns[STEPS][message_rows].sum())
+        for block, part in self._runs.blocks_at(position):
+            step_count = int(step_counts[part].sum())
             step_rows = slice(first_step, first_step + step_count)
             first_step += step_count
-            # The arrays are sliced, and not an Arrow table. Arrow would pad a slice with the next
-            # block's bytes, which differ in a repeated task.
-            messages = {name: cells[message_rows] for name, cells in message_columns.items()}
-            steps = {name: cells[step_rows] for name, cells in step_columns.items()}
-            part = _WalkedPart(file.write(pa.table(messages)), file.write(pa.table(steps)))
-            self._walked[int(block[message_rows.start])].append(part)
+            messages = {
+                ROW: _narrow(position[part] - self._runs.block_starts[block]),
+                STEPS: _narrow(step_counts[part]),
+                c.OUT_OF_ORDER: is_late[part],
+            }
+            own_steps = {name: _narrow(cells[step_rows]) for name, cells in step_columns.items()}
+            yield RoutedBlock(
+                kind=KIND_STEPS,
+                messages=len(messages[ROW]),
+                data=to_ipc(pa.table(messages)),
+                payload=to_ipc(pa.table(own_steps)),
+                split=self._runs.labels[block],
+            )
 
-    def _take_steps(
-        self, rows: pa.Table, window: Window, first_step: Longs, payloads: Payloads
-    ) -> tuple[Steps, Longs]:
+    def _take_steps(self, rows: pa.Table, first_step: Longs) -> tuple[Steps, Longs]:
         """Run the kernel, and update histories and bindings. Also return `Histories.turns`."""
-        node = window.key
-        keys = self._binding_keys(rows, node)
+        node = _writable(rows, START)
+        openings = self._read_openings(rows)
+        keys = self._binding_keys(openings, len(node))
         messages = Walkers(
             node=node,
-            put_time=window.put_time.copy(),
+            put_time=_writable(rows, c.PUT_TIME),
             turn=_writable(rows, TURN),
             first=first_step,
-            id_hash=_writable(rows, _ID_HASH),
+            id_hash=_writable(rows, ID_HASH),
             recorded=self._recorded_puts,
             first_key=keys.first,
             key_node=keys.node,
             key=keys.key,
             traits=_writable(rows, TRAITS),
-            records=self._read_records(window),
+            records=self._read_records(openings, node),
         )
 
         qmgr = self._nodes.qmgr[keys.node]
@@ -410,45 +396,66 @@ class Walker(BucketBatch):
             # Bindings number the routes of each queue manager separately; this kernel does not.
             route = self._plans.route_indexes(owner, bound.route)
             route = np.where(bound.route == NOT_CHOSEN, NOT_CHOSEN, route)
-            steps, histories = self._walk_until_stable(
-                messages, BoundTo(route, bound.time), window, payloads
-            )
+            steps, histories = self._walk_until_stable(messages, BoundTo(route, bound.time), rows)
             bound.route[:] = self._plans.route_numbers(owner, histories.key_route)
             bound.time[:] = histories.key_time
 
         self._adopt_histories(histories)
         return steps, histories.turns
 
-    def _read_records(self, window: Window) -> Records:
-        """Read the routes that MQ recorded for some messages, if the batch has any."""
-        if not self._records:
+    def _read_openings(self, rows: pa.Table) -> _Openings | None:
+        """Look up the openings of some messages; None if they have none."""
+        row = _writable(rows, OPENING)
+        has_opening = row != NO_OPENING
+        if not has_opening.any():
+            return None
+        row[has_opening], numbers = pd.factorize(row[has_opening], sort=True)
+        return _Openings(row, self._runs.openings(numbers))
+
+    def _read_records(self, openings: _Openings | None, node: Ints) -> Records:
+        """Return the routes that MQ recorded for some messages. `node` has their first nodes."""
+        if openings is None or c.RECORDED_ROUTE not in openings.distinct.column_names:
             return NO_RECORDS
+        texts = openings.distinct[c.RECORDED_ROUTE].combine_chunks().dictionary_encode()
+        # NO_OPENING selects the item that is appended.
+        record = np.append(texts.indices.cast(pa.int64()).fill_null(NO_RECORD), NO_RECORD)
+        bind = np.append(openings.distinct[c.BIND].to_numpy(), np.int8(0))
+        found = MessageRecords(
+            texts.dictionary.to_pylist(), record[openings.row], bind[openings.row]
+        )
         handle_routes = [
             RecordedPut(qmgr, dest_qmgr, channel)
             for qmgr, (dest_qmgr, _, channel, _, _) in reversed(self._transitions.handles.routes)
         ]
-        return self._records.of(window, handle_routes)
+        return self._records.of(found, self._nodes.plan[node], handle_routes)
 
-    def _binding_keys(self, rows: pa.Table, node: Ints) -> _BindingKeys:
-        """Number the keys that can bind each message on any hop. `node` has their first nodes."""
-        if not self._transitions.bound_routes:
-            return _BindingKeys(np.zeros(len(node) + 1, np.int64), node[:0], node[:0])
+    def _binding_keys(self, openings: _Openings | None, messages: int) -> _BindingKeys:
+        """Number the keys that can bind each of some messages on any hop."""
+        if openings is None or not self._transitions.bound_routes:
+            self._bindings.forget_keys()
+            no_keys = np.empty(0, np.int32)
+            return _BindingKeys(np.zeros(messages + 1, np.int64), no_keys, no_keys)
 
         # List the nodes once for each distinct first node, and then repeat the lists.
+        node = openings.distinct[START].to_numpy()
         list_index, first_nodes = pd.factorize(node)
         later_nodes = self._transitions.binding_nodes
         node_lists = [[first, *later_nodes.get(first, ())] for first in first_nodes.tolist()]
-        nodes_by_message = pa.array(node_lists, pa.list_(pa.int32())).take(list_index)
-        key_node = np.array(nodes_by_message.flatten())
-        message = nodes_by_message.value_parent_indices().to_numpy()
-
-        puts = self._puts_at(key_node, node[message], rows, message)
+        nodes_by_opening = pa.array(node_lists, pa.list_(pa.int32())).take(list_index)
+        key_node = np.array(nodes_by_opening.flatten())
+        opening = nodes_by_opening.value_parent_indices().to_numpy()
+        puts = self._puts_at(key_node, node[opening], openings.distinct, opening)
         key, _ = self._bindings.number_keys([puts], [self._nodes.plan[key_node]])
-        return _BindingKeys(np.array(nodes_by_message.offsets, np.int64), key_node, key)
 
-    def _puts_at(self, node: Ints, first_node: Ints, rows: pa.Table, message: Longs) -> pa.Table:
-        """Return the bind option, IDs and names of the put that each `message` makes at a node."""
-        puts = {name: rows[name].take(message) for name in OPTIONAL_KEYS}
+        # Each message has the keys of its opening.
+        key_rows = pa.ListArray.from_arrays(nodes_by_opening.offsets, np.arange(len(key)))
+        by_message = key_rows.take(pa.array(openings.row, mask=openings.row == NO_OPENING))
+        taken = by_message.flatten().to_numpy()
+        return _BindingKeys(np.array(by_message.offsets, np.int64), key_node[taken], key[taken])
+
+    def _puts_at(self, node: Ints, first_node: Ints, rows: pa.Table, opening: Longs) -> pa.Table:
+        """Return the bind option, IDs and names of the put that each `opening` makes at a node."""
+        puts = {name: rows[name].take(opening) for name in OPTIONAL_KEYS}
 
         # A later put is a channel's. It keeps the group, but not the application's MQOPEN.
         is_first = pa.array(node == first_node)
@@ -461,11 +468,11 @@ class Walker(BucketBatch):
                 planned_names = self._plans.plans[name]
                 planned = planned_names.take(self._nodes.plan[node])
                 is_unchanged = pc.equal(planned, planned_names.take(self._nodes.plan[first_node]))
-                puts[name] = pc.if_else(is_unchanged, rows[name].take(message), planned)
+                puts[name] = pc.if_else(is_unchanged, rows[name].take(opening), planned)
         return pa.table(puts)
 
     def _walk_until_stable(
-        self, messages: Walkers, bound: BoundTo, window: Window, payloads: Payloads
+        self, messages: Walkers, bound: BoundTo, rows: pa.Table
     ) -> tuple[Steps, Histories]:
         """Walk on copies of the histories, repeatedly until a message exit accepts all routes.
 
@@ -493,7 +500,7 @@ class Walker(BucketBatch):
                 return steps, histories
 
             offers = _Offers(*offer_buffer[:offer_count].T)
-            is_selected = self._ask_exit(self._exit, offers, steps.at_seq, window, payloads)
+            is_selected = self._ask_exit(self._exit, offers, steps.at_seq, rows)
             if np.array_equal(is_selected, _was_taken(offers, overrides)):
                 return steps, histories
 
@@ -534,19 +541,30 @@ class Walker(BucketBatch):
             state.forwarded = state.forwarded._replace(arrivals=int(histories.arrivals[index]))
         self._handles.arrays = histories.handles
 
+    def _exit_input(self, rows: pa.Table) -> pa.Table:
+        """Look up some messages in the sorted blocks, with the columns that an exit reads."""
+        position = rows[POSITION].to_numpy()
+        block = np.searchsorted(self._runs.block_starts, position, side="right") - 1
+        node = rows[START].to_numpy()
+        window = Window(
+            sender=rows[SENDER].to_numpy(),
+            put_seq=rows[c.PUT_SEQ].to_numpy(),
+            put_time=rows[c.PUT_TIME].to_numpy(),
+            plan=self._nodes.plan[node],
+            key=node,
+            block=block.astype(np.int32),
+            row=(position - self._runs.block_starts[block]).astype(np.int32),
+        )
+        spool = self._payloads.spool
+        whole_blocks = [Slice(index, 0, spool.keys(index)) for index in np.unique(block).tolist()]
+        return ExitInput(whole_blocks, self._payloads).of(window)
+
     def _ask_exit(
-        self,
-        message_exit: MessageExit,
-        offers: _Offers,
-        at_seq: Longs,
-        window: Window,
-        payloads: Payloads,
+        self, message_exit: MessageExit, offers: _Offers, at_seq: Longs, messages: pa.Table
     ) -> Flags:
         """Return whether the exit takes each offered route. Each queue manager asks separately."""
         plans = self._plans
-        blocks = np.unique(window.block).tolist()
-        whole_blocks = [Slice(block, 0, payloads.spool.keys(block)) for block in blocks]
-        first_puts = ExitInput(whole_blocks, payloads).of(window)
+        first_puts = self._exit_input(messages)
         first_route_by_plan = plans.first_route[plans.first_choice]
         plan = np.searchsorted(first_route_by_plan, offers.route, "right") - 1
 
@@ -588,15 +606,18 @@ class Walker(BucketBatch):
             self._before_day[index] = _StateBeforeDay(state.highest_put_seq, state.span, payload)
 
     def _note_turns(
-        self, window: Window, turn: Longs, arrival_turns: Longs
+        self, messages: pa.Table, arrival_turns: Longs
     ) -> tuple[Flags, list[SavedState]]:
         """Advance the times of each queue manager that has put or received a message.
 
         Returns:
             Whether each message is out of order, and the states that end a day.
         """
-        order = argsort_by_group(window.sender, turn)
-        put_counts = np.bincount(window.sender, minlength=len(self._senders))
+        senders, turn, put_seq, put_time = (
+            messages[name].to_numpy() for name in (SENDER, TURN, c.PUT_SEQ, c.PUT_TIME)
+        )
+        order = argsort_by_group(senders, turn)
+        put_counts = np.bincount(senders, minlength=len(self._senders))
         ends = np.cumsum(put_counts)
         first_arrival = arrival_turns[:, FIRST_ARRIVAL]
         has_arrivals = first_arrival <= LAST
@@ -610,8 +631,9 @@ class Walker(BucketBatch):
                 first_turn = int(turn[rows[:1]].min(initial=first_arrival[index]))
                 saved += self._begin_day(index, first_turn)
             if len(rows):
-                sender.note_times(window.put_seq[rows], window.put_time[rows])
-                is_late[rows] = sender.late(window.put_seq[rows])
+                own_put_seq = put_seq[rows]
+                sender.note_times(own_put_seq, put_time[rows])
+                is_late[rows] = sender.late(own_put_seq)
             if has_arrivals[index]:
                 sender.note_arrivals(*arrival_turns[index].tolist())
         return is_late, saved
@@ -626,48 +648,10 @@ class Walker(BucketBatch):
         saved = SavedState.of(qmgr, before.highest_put_seq, before.span, first_turn, before.payload)
         return [saved]
 
-    def _walked_block(
-        self, index: int, messages: pa.Table, steps: pa.Table, spool: Spool
-    ) -> RoutedBlock:
-        """Pack a block's steps for `WalkedBlock`. In place of answers, it has the block's keys."""
-        block = spool.blocks[index]
-        keys = spool.read_keys(index)
-        needed_keys = [c.PUT_SEQ, c.PUT_TIME]
-        if c.OBJECT_NAME in keys.column_names:
-            needed_keys += [c.PLAN_ID, *NAMES]
 
-        serialize = partial(to_ipc, compress=self._form.compresses)
-        return RoutedBlock(
-            kind=KIND_WALKED,
-            messages=block.messages - self._duplicates.rows[index],
-            data=serialize(messages.combine_chunks()) + serialize(steps.combine_chunks()),
-            answers=serialize(keys.select(needed_keys)),
-            payload=spool.payload(index),
-            statistics=self._block_statistics(index, messages, steps),
-            split=block.split,
-        )
-
-    def _block_statistics(self, index: int, messages: pa.Table, steps: pa.Table) -> str:
-        """Count what a walked block contains, and return that as JSON."""
-        table = self._transitions
-        leg = steps[CODE].to_numpy() // CODES_PER_LEG
-        is_first_hop = steps[AT_SEQ].to_numpy() == 0
-        is_late = np.repeat(messages[c.OUT_OF_ORDER].to_numpy(), messages[STEPS].to_numpy())
-        uses_by_leg = np.bincount(leg, minlength=len(table.ending))
-
-        new_endings = set(table.ending[uses_by_leg > 0].tolist()) - self._reported_endings
-        self._reported_endings |= new_endings
-        return json.dumps(
-            {
-                ENDINGS: sorted(new_endings),
-                "outcomes": int(np.count_nonzero(is_first_hop)),
-                "out_of_order": int(np.count_nonzero(is_late & is_first_hop)),
-                "own_opens": self._separate_opens[index],
-                "by_reason": count_by_reason(table.reason, leg[is_first_hop]),
-                CUT_OFF: int(uses_by_leg @ table.is_cut_off),
-                "peak_mib": peak_mib(),
-            }
-        )
+def _narrow(numbers: NDArray[Any]) -> NDArray[Any]:
+    """Convert numbers that are not negative to the smallest type that holds them."""
+    return numbers.astype(np.min_scalar_type(numbers.max()))
 
 
 def _writable(rows: pa.Table, name: str) -> NDArray[Any]:

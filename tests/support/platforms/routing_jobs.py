@@ -7,6 +7,7 @@ import json
 import os
 import signal
 import sys
+from functools import partial
 from pathlib import Path
 
 from pyspark import TaskContext
@@ -14,6 +15,7 @@ from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
 import clwl_spark as cw
+from clwl_spark.routing import transform
 from clwl_spark.spark import parallel
 
 COLUMNS = (
@@ -77,8 +79,11 @@ def kill_own_executor():
 
 
 def losing_an_executor(spark, exports, root):
-    """Route a second day with hops and state twice. The second time, an executor is killed."""
-    parallel._MESSAGES_PER_TASK = 1000  # so that `order_no` bypasses the walk
+    """Route a second day with hops and state twice, in three slices.
+
+    The second time, one executor is killed while it chooses, and another while it builds rows.
+    """
+    parallel._MESSAGES_PER_TASK = 1000
     topology = _topology(spark, exports)
 
     def route(first, state):
@@ -91,19 +96,25 @@ def losing_an_executor(spark, exports, root):
         )
         return cw.route(messages, topology, hops=3, state=state, return_state=True)
 
-    def kill_once(batches):
+    def kill_once(batches, partition, name):
         for batch in batches:
-            if TaskContext.get().partitionId() == 2 and not Path(root, "killed").exists():
-                Path(root, "killed").touch()
+            if TaskContext.get().partitionId() == partition and not Path(root, name).exists():
+                Path(root, name).touch()
                 kill_own_executor()
             yield batch
 
+    def choose_and_kill(*arguments):
+        # In a worker, the module has its own function. The first partition has the walk.
+        yield from kill_once(transform._route_partition(*arguments), 0, "killed while choosing")
+
     route(0, None)[1].write.parquet(f"{root}/disturbed/state")
     for name in ("calm", "disturbed"):
+        if name == "disturbed":
+            transform._route_partition = choose_and_kill
         hops, state = route(2501, spark.read.parquet(f"{root}/disturbed/state"))
         state.write.parquet(f"{root}/{name}/state", mode="overwrite")
         if name == "disturbed":
-            hops = hops.mapInArrow(kill_once, hops.schema)
+            hops = hops.mapInArrow(partial(kill_once, partition=2, name="killed"), hops.schema)
         hops.write.parquet(f"{root}/{name}/hops")
         state.write.parquet(f"{root}/{name}/state", mode="overwrite")
 

@@ -29,7 +29,6 @@ from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.pipeline.ledger.intake.by_arrow import group_by_rows
 from clwl_spark.pipeline.ledger.run_record import Note, Run
 from clwl_spark.routing.choice.duplicates import (
-    IS_LOOKED_UP,
     IS_TWICE,
     KEY,
     SpilledKeys,
@@ -214,10 +213,3 @@ class DuplicateNotes:
     def look_up(self) -> None:
         """Look up which suspected messages really are duplicates, and note them for rejection."""
         self.set_aside = duplicate_keys(self._lake, self._run, self.note.read())
-
-    def with_lookup_flag(self, facts: DataFrame) -> DataFrame:
-        """Add to each sender's routing data, `facts`, whether the suspects have been looked up.
-
-        The column IS_LOOKED_UP is false on the batch's first attempt, and true after `look_up`.
-        """
-        return facts.withColumn(IS_LOOKED_UP, F.lit(self.set_aside is not None))

@@ -6,7 +6,8 @@ A batch is routed in three steps, whose tasks are in `tasks`. *Pack* reads the *
 ranges of the message files, and sorts their messages into *blocks* by *bucket*, a group of sending
 queue managers. *Route* chooses the destinations of each bucket. *Write* turns the answers into
 Parquet files. A queue manager's *facts* are its plans and other routing data, as JSON. A *walk*
-follows each message over all of its hops.
+follows each message over all of its hops. Its buckets are slices of time, and it is routed in the
+three `routing.walk.stages`.
 
 A *request* is a distinct put, and its *plan* has its possible routes. Names that all route alike
 form a *class*, and share a plan. A variable `walk` is None if only first hops are routed. The
@@ -65,14 +66,19 @@ from clwl_spark.pipeline.route.commit import (
 from clwl_spark.pipeline.route.engines.choose import HERE_ROWS
 from clwl_spark.pipeline.route.engines.plans import FactsCache, drop_candidates_without_plan
 from clwl_spark.pipeline.route.engines.tasks import (
+    BY_SPLIT,
     BucketTask,
     BytesFile,
     PackResult,
     PackTask,
     RoutedBuckets,
     RouteTask,
+    StageBlock,
+    StageTask,
     WaitingBlock,
     WriteTask,
+    choose_steps,
+    join,
     pack,
     route,
     write,
@@ -105,6 +111,9 @@ from clwl_spark.routing.transport.blocks import (
     extra_payload_columns,
     from_ipc,
 )
+from clwl_spark.routing.walk.slices import SAMPLED_MESSAGES, Slices
+from clwl_spark.routing.walk.sorter import KIND_RUN, KIND_SORTED
+from clwl_spark.routing.walk.stages import Walk, highest_put_seqs
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.parallel import runs_on_this_machine
@@ -342,11 +351,18 @@ class _EmbeddedBatch:
         # The messages are therefore packed again, with that key.
         add_keys = walk.starts if walk else puts.class_map()
         if add_keys:
-            tasks = [replace(task, add_keys=add_keys) for task in tasks]
+            slices = self._slices(packed, pending.rows) if walk else None
+            tasks = [replace(task, add_keys=add_keys, slices=slices) for task in tasks]
             packed = list(self.engine.workers.do(pack, tasks, here=in_process))
 
         on_progress("routing", 0, 1)
-        routed = self._route_with_duplicates(packed, facts, states, pending.rows, walk)
+        if walk:
+            routed = self._walk(walk, packed, facts, states, pending.rows)
+        else:
+            buckets = bucket_tasks(
+                self.run, self._bucket_count(pending.rows), packed, facts, states
+            )
+            routed = self._route_with_duplicates(buckets, self._route_task(), pending.rows)
         return EmbeddedResult(self, pending, packed, routed, bool(puts.classes), walk)
 
     def _plan(
@@ -397,6 +413,19 @@ class _EmbeddedBatch:
         """Return how many hash buckets to divide the senders into; one without workers."""
         return 1 if self._fits_in_process(rows) else self.run.buckets
 
+    def _slice_count(self, rows: int) -> int:
+        """Return how many slices of time a walk has; one without workers or with a message exit."""
+        if self._fits_in_process(rows) or self.options.message_exit:
+            return 1
+        return self.engine.workers.processes * _TASKS_PER_WORKER
+
+    def _slices(self, packed: Sequence[PackResult], rows: int) -> Slices:
+        """Cut a walk's slices from the samples that the first pass has taken, if any."""
+        samples = [sample for result in packed for sample in result.samples]
+        if not samples:
+            return Slices()
+        return Slices.of_sample(self._slice_count(rows), pa.concat_tables(samples))
+
     def _pack_tasks(self, pending: PendingMessages) -> list[PackTask]:
         """Return the worker tasks that read the message files and group messages by sender."""
         # Blocks take along only the columns that an exit or the check for duplicates reads.
@@ -409,6 +438,7 @@ class _EmbeddedBatch:
 
         # A new ID makes each worker forget which requests it has reported for an earlier batch.
         packing_id = uuid.uuid4().hex
+        is_sampled = is_walked and self._slice_count(pending.rows) > 1
         groups = group_by_rows(pending.splits, self._rows_per_task(pending.rows))
         return [
             PackTask(
@@ -419,6 +449,7 @@ class _EmbeddedBatch:
                 file=self._scratch_file(f"pack-{index}"),
                 carried=carried,
                 is_walked=is_walked,
+                sample_every=1 + pending.rows // SAMPLED_MESSAGES if is_sampled else 0,
             )
             for index, splits in enumerate(groups)
         ]
@@ -452,22 +483,72 @@ class _EmbeddedBatch:
         senders = {request.qmgr for request in requests.values()}
         return {row[c.QMGR]: row[FACTS] for row in facts.to_pylist() if row[c.QMGR] in senders}
 
-    def _route_with_duplicates(
+    def _route_task(self) -> RouteTask:
+        """Return what all routing tasks share, without buckets or a file."""
+        return RouteTask(
+            buckets=(),
+            refs=self.run.refs,
+            binding=binding_rules(self.options, self.run.semantics),
+            memory_mib=self.options.worker_memory_mib,
+            file="",
+            message_exit=self.options.message_exit,
+        )
+
+    def _walk(
         self,
+        plan: WalkPlan,
         packed: Sequence[PackResult],
         facts: Mapping[str, str],
         states: Mapping[str, bytes],
         rows: int,
-        walk: WalkPlan | None,
+    ) -> list[RoutedBuckets]:
+        """Run the three stages of a walk, and return the results of all their tasks."""
+        shared = self._route_task()
+        walk = Walk(
+            plan.transitions,
+            facts,
+            shared.refs,
+            shared.binding,
+            shared.memory_mib,
+            BY_SPLIT,
+            shared.message_exit,
+        )
+        slices = [replace(task, facts=facts) for task in bucket_tasks(self.run, 1, packed, {}, {})]
+        highest = highest_put_seqs(states, facts) if self.run.rejects_duplicates else {}
+        sorting = replace(shared, walk=walk, highest=highest)
+        in_order = self._route_with_duplicates(slices, sorting, rows)
+
+        do = partial(self.engine.workers.do, here=self._fits_in_process(rows))
+        blocks = [block for result in in_order for block in result.unfinished]
+        needed = [block for block in blocks if block.kind == KIND_RUN or walk.message_exit]
+        own_states = {qmgr: states[qmgr] for qmgr in facts if qmgr in states}
+        (chosen,) = do(
+            choose_steps, [StageTask(walk, needed, self._scratch_file("steps"), own_states)]
+        )
+
+        steps: dict[str, list[StageBlock]] = defaultdict(list)
+        for block in chosen.unfinished:
+            steps[block.split].append(block)
+        sorted_blocks = [block for block in blocks if block.kind == KIND_SORTED]
+        groups = group_by_rows(sorted_blocks, _TASK_ROWS, lambda block: block.messages)
+        tasks = [
+            StageTask(
+                walk,
+                [part for block in group for part in (block, *steps[block.split])],
+                self._scratch_file(f"walked-{index}"),
+            )
+            for index, group in enumerate(groups)
+        ]
+        return [*in_order, chosen, *do(join, tasks)]
+
+    def _route_with_duplicates(
+        self, tasks: Sequence[BucketTask], shared: RouteTask, rows: int
     ) -> list[RoutedBuckets]:
         """Route a batch of `rows` messages, and return the workers' results without storing them.
 
         Buckets with possible duplicates are routed again after those are looked up.
-
-        `facts` and the starting routing `states` are by queue manager.
         """
-        tasks = bucket_tasks(self.run, self._bucket_count(rows), packed, facts, states)
-        routed = self._route_buckets(tasks, rows, "route", walk)
+        routed = self._route_buckets(tasks, shared, rows, "route")
         buckets_with_suspects = {bucket for result in routed for bucket in result.suspects}
         if not buckets_with_suspects:
             return routed
@@ -479,7 +560,7 @@ class _EmbeddedBatch:
             if task.bucket in buckets_with_suspects
         ]
         # A bucket with suspects has given no results in the first pass, so nothing is doubled.
-        return routed + self._route_buckets(repeated_tasks, rows, "again", walk)
+        return routed + self._route_buckets(repeated_tasks, shared, rows, "again")
 
     def _look_up_suspects(self, routed: Sequence[RoutedBuckets]) -> dict[str, list[SpilledKeys]]:
         """Return, by queue manager, the possible duplicates that earlier batches have routed.
@@ -493,7 +574,7 @@ class _EmbeddedBatch:
         return routed_in_parts(self.lake, self.run, suspects, self.options.worker_memory_mib, file)
 
     def _route_buckets(
-        self, buckets: Sequence[BucketTask], rows: int, name: str, walk: WalkPlan | None
+        self, buckets: Sequence[BucketTask], shared: RouteTask, rows: int, name: str
     ) -> list[RoutedBuckets]:
         """Route some buckets, in worker processes unless the messages are few.
 
@@ -504,21 +585,12 @@ class _EmbeddedBatch:
         in_process = self._fits_in_process(rows)
         # Load the compiled loop now if the batch is certain to need it. Otherwise it would be
         # interpreted for half a second first.
-        if in_process and rows > _INTERPRETED_ROWS and not walk:
+        if in_process and rows > _INTERPRETED_ROWS and not shared.walk:
             choose.load()
 
-        binding = binding_rules(self.options, self.run.semantics)
         shares = balance_buckets(buckets, self.engine.workers.processes * _TASKS_PER_WORKER)
         tasks = [
-            RouteTask(
-                buckets=share,
-                refs=self.run.refs,
-                binding=binding,
-                memory_mib=self.options.worker_memory_mib,
-                file=self._scratch_file(f"{name}-{index}"),
-                message_exit=self.options.message_exit,
-                transitions=walk.transitions if walk else None,
-            )
+            replace(shared, buckets=share, file=self._scratch_file(f"{name}-{index}"))
             for index, share in enumerate(shares)
         ]
         return list(self.engine.workers.do(route, tasks, here=in_process))
@@ -532,18 +604,28 @@ class _EmbeddedBatch:
     ) -> list[DataFile]:
         """Write routing results to uncommitted Parquet files of a table; return the files.
 
-        The files follow the order of the splits in `pending`. `reader` unpacks a walk's blocks into
-        the table's rows.
+        The files follow the order of the splits in `pending`. A walk has sorted its messages, and
+        gets a file for each task that joined them. `reader` unpacks its blocks into rows.
         """
-        blocks_by_split = _blocks_by_split(routed)
-        routed_splits = [split for split in pending.splits if split.name in blocks_by_split]
+        if reader.legs is None:
+            blocks = _blocks_by_split(routed)
+            routed_splits = [split for split in pending.splits if split.name in blocks]
+            files = [
+                tuple((split.name, tuple(blocks[split.name])) for split in splits)
+                for splits in group_by_rows(routed_splits, _TASK_ROWS)
+            ]
+        else:
+            files = [
+                ((name, tuple(walked)),)
+                for result in routed
+                for name, walked in result.blocks.items()
+            ]
 
         indexed = indexed_columns(self.lake.properties(table), TABLES[table])
         destination = Destination(absolute(self.lake.path(table)), self.run.run_id, indexed)
         attempt = uuid.uuid4().hex  # an earlier attempt at this batch may have committed its files
         tasks = []
-        for index, splits in enumerate(group_by_rows(routed_splits, _TASK_ROWS)):
-            contents = tuple((split.name, tuple(blocks_by_split[split.name])) for split in splits)
+        for index, contents in enumerate(files):
             file_name = f"part-{index:05}-{attempt}.snappy.parquet"
             tasks.append(WriteTask(contents, destination, file_name, reader))
         return list(self.engine.workers.do(write, tasks, here=self._fits_in_process(pending.rows)))

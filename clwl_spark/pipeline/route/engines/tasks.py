@@ -10,11 +10,14 @@ put. A *walk* follows messages over all hops, and its *starts* are the distinct 
 A *plan* has the possible routes of a request, and names that all route alike form a *class* with
 one plan. A block's *keys* are the columns that routing reads, and its *payload* has those that are
 passed along. An *answer* is a distinct result, which many messages share.
+
+In a walk, a bucket is a slice of time, and `route` only sorts it. `choose_steps` and `join` then
+run the other two of `routing.walk.stages`.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache, partial
+from functools import lru_cache
 from io import BufferedWriter
 from pathlib import Path
 from typing import Any, Final
@@ -46,7 +49,6 @@ from clwl_spark.routing.choice.bindings import BindingRules
 from clwl_spark.routing.choice.bucket import Bucket
 from clwl_spark.routing.choice.duplicates import RoutedKeys, SpilledKeys
 from clwl_spark.routing.links.starts import StartMap, count_packed_starts
-from clwl_spark.routing.links.transitions import Transitions
 from clwl_spark.routing.plans.classes import counted_requests
 from clwl_spark.routing.results.answers import dictionary_encode
 from clwl_spark.routing.results.hop_rows import KIND_WALKED
@@ -87,7 +89,10 @@ from clwl_spark.routing.transport.blocks import (
     split_off_rejects,
     to_ipc,
 )
-from clwl_spark.routing.walk.walker import Walker
+from clwl_spark.routing.walk.slices import SAMPLE_COLUMNS, Slices
+from clwl_spark.routing.walk.sorter import KIND_RUN, KIND_SORTED
+from clwl_spark.routing.walk.stages import TimeSlice, Walk
+from clwl_spark.routing.walk.steps import KIND_STEPS, join_steps
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.machine import peak_mib
 from clwl_spark.store.commits import DataFile
@@ -154,6 +159,8 @@ class PackTask:
         carried: the columns that blocks take along (`blocks.extra_payload_columns`).
         add_keys: set if the batch is packed a second time, for classes of names or a walk.
         is_walked: the first time then only finds the distinct starts, and packs nothing.
+        sample_every: it also samples one in so many messages, to cut slices from; 0 = none.
+        slices: take the place of the buckets when a walk is packed.
     """
 
     splits: tuple[Split, ...]
@@ -164,6 +171,8 @@ class PackTask:
     carried: tuple[str, ...] = ()
     add_keys: AddKeys | None = None
     is_walked: bool = False
+    sample_every: int = 0
+    slices: Slices | None = None
 
 
 @dataclass(slots=True)
@@ -173,11 +182,13 @@ class PackResult:
     Attributes:
         requests: tables of those that the process has not reported for this batch.
         rejected: blocks of invalid messages, with their reasons.
+        samples: tables of SAMPLE_COLUMNS.
     """
 
     blocks: list[WaitingBlock] = field(default_factory=list)
     requests: list[BytesFile] = field(default_factory=list)
     rejected: list[WaitingBlock] = field(default_factory=list)
+    samples: list[pa.Table] = field(default_factory=list)
     peak_mib: float = 0.0
 
 
@@ -303,7 +314,10 @@ class _Packer:
         task = self._task
         # This adds where each message starts in the walk, or the plan of its name's class.
         if task.add_keys and messages.num_rows:
-            messages = task.add_keys(messages)
+            add_keys = task.add_keys
+            messages = (
+                task.slices.add_after(add_keys, messages) if task.slices else add_keys(messages)
+            )
         blocks = message_blocks(
             messages, task.buckets, self._seen_qmgrs, self._payload_columns, split.name
         )
@@ -346,6 +360,10 @@ class _Packer:
         """Store the distinct starts of the valid messages, for planning."""
         valid, _ = split_off_rejects(messages)
         self._store_requests(self._cache.starts(valid, self._task.refs))
+        if self._task.sample_every:
+            rows = np.arange(0, valid.num_rows, self._task.sample_every)
+            sample = valid.select(SAMPLE_COLUMNS).take(rows)
+            self.result.samples.append(sample.set_column(0, c.QMGR, sample[0].cast(pa.string())))
 
     def _store_new_requests(self, messages: pa.Table) -> None:
         """Store the requests of the valid messages, unless this process has reported them."""
@@ -401,7 +419,7 @@ class BucketTask:
 
     bucket: str
     blocks: tuple[WaitingBlock, ...]
-    facts: dict[str, str]
+    facts: Mapping[str, str]
     sender_states: dict[str, bytes]
     earlier_keys: RoutedKeys | None
 
@@ -420,7 +438,8 @@ class RouteTask:
         memory_mib: the limit for one bucket's messages.
         file: receives the answers; no other task uses it.
         message_exit: the `module:function` to call for each message; blank = none.
-        transitions: to follow all hops. There is then only one bucket.
+        walk: to follow all hops. The buckets are then its slices.
+        highest: for a walk, each sender's highest put_seq in earlier batches.
     """
 
     buckets: tuple[BucketTask, ...]
@@ -429,7 +448,35 @@ class RouteTask:
     memory_mib: int
     file: str
     message_exit: str = ""
-    transitions: Transitions | None = None
+    walk: Walk | None = None
+    highest: Mapping[str, int] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class StageBlock:
+    """A block that waits for a later stage of a walk."""
+
+    kind: str
+    messages: int
+    split: str
+    stored: BytesFile
+
+    def read(self) -> RoutedBlock:
+        """Read the block back from its temporary file."""
+        parts = self.stored.read()
+        return RoutedBlock(
+            self.kind, self.messages, parts[DATA], payload=parts[PAYLOAD], split=self.split
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class StageTask:
+    """Blocks for the second or third stage of a walk. Only the second needs `sender_states`."""
+
+    walk: Walk
+    blocks: Sequence[StageBlock]
+    file: str
+    sender_states: Mapping[str, bytes] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -444,6 +491,7 @@ class RoutedBuckets:
         sender_states: the routing state of each sender after the batch.
         duplicates: by split, the positions (`split_row`) of rejected duplicates.
         suspects: by bucket, keys that must be looked up first. Such a bucket has no other result.
+        unfinished: the blocks for a walk's later stages.
     """
 
     blocks: dict[str, list[BytesFile]] = field(default_factory=dict)
@@ -453,6 +501,7 @@ class RoutedBuckets:
     sender_states: dict[str, bytes] = field(default_factory=dict)
     duplicates: dict[str, list[pa.Table]] = field(default_factory=dict)
     suspects: dict[str, list[SpilledKeys]] = field(default_factory=dict)
+    unfinished: list[StageBlock] = field(default_factory=list)
     peak_mib: float = 0.0
 
     def add(self, other: "RoutedBuckets") -> None:
@@ -464,6 +513,7 @@ class RoutedBuckets:
         self.statistics += other.statistics
         self.saved += other.saved
         self.history += other.history
+        self.unfinished += other.unfinished
         self.sender_states |= other.sender_states
 
 
@@ -484,14 +534,15 @@ def _route_bucket(
 
     If some may be duplicates, only their keys are added, to be looked up first.
     """
-    states = dict(bucket_task.sender_states)  # Routing updates this copy.
-    bucket = _filled_bucket(bucket_task, task, states)
-
     bucket_result = RoutedBuckets()
     suspects: list[SpilledKeys] = []
-    # Only a walk has `transitions`, which say which hop follows each route.
-    create_walker = partial(Walker, task.transitions) if task.transitions else None
-    for block in bucket.route(bucket_task.facts, bucket_task.earlier_keys, create_walker):
+    if task.walk:
+        messages = TimeSlice(int(bucket_task.bucket), task.memory_mib)
+        _add_blocks(bucket_task, messages)
+        blocks = task.walk.sort(messages, bucket_task.earlier_keys, task.highest)
+    else:
+        blocks = _route_first_hops(bucket_task, task, bucket_result)
+    for block in blocks:
         # Every request was planned before routing, so no plan can be missing.
         if block.kind == KIND_MISSING:
             raise _missing_plans_error(block)
@@ -503,18 +554,48 @@ def _route_bucket(
     if suspects:
         routed.suspects[bucket_task.bucket] = suspects
         return
-    # `bucket.routed` names the queue managers that had messages. The others' states are unchanged.
-    bucket_result.sender_states = {qmgr: states[qmgr] for qmgr in bucket.routed}
     routed.add(bucket_result)
 
 
-def _filled_bucket(bucket_task: BucketTask, task: RouteTask, states: dict[str, bytes]) -> Bucket:
-    """Return a bucket that has its waiting messages, and starts from the routing `states`."""
+def _route_first_hops(
+    bucket_task: BucketTask, task: RouteTask, result: RoutedBuckets
+) -> Iterator[RoutedBlock]:
+    """Yield a bucket's results, and then give `result` its new routing states."""
+    states = dict(bucket_task.sender_states)  # Routing updates this copy.
     bucket = Bucket(states, task.refs, task.binding, task.memory_mib, BY_SPLIT, task.message_exit)
+    _add_blocks(bucket_task, bucket)
+    yield from bucket.route(bucket_task.facts, bucket_task.earlier_keys)
+    # `bucket.routed` names the queue managers that had messages. The others' states are unchanged.
+    result.sender_states = {qmgr: states[qmgr] for qmgr in bucket.routed}
+
+
+def _add_blocks(bucket_task: BucketTask, bucket: Bucket | TimeSlice) -> None:
     for waiting in bucket_task.blocks:
         parts = waiting.stored.read()
         bucket.add(parts[KEYS], parts[PAYLOAD], waiting.split)
-    return bucket
+
+
+def choose_steps(task: StageTask) -> RoutedBuckets:
+    """Walk a batch's runs. The sorted blocks that a message exit reads are not stored again."""
+    blocks = task.walk.choose(map(StageBlock.read, task.blocks), task.sender_states)
+    result = _collect_stage((block for block in blocks if block.kind != KIND_SORTED), task.file)
+    result.sender_states = task.walk.changed_states
+    return result
+
+
+def join(task: StageTask) -> RoutedBuckets:
+    """Give some sorted blocks their steps."""
+    blocks = map(StageBlock.read, task.blocks)
+    return _collect_stage(join_steps(task.walk.transitions, blocks, compress=False), task.file)
+
+
+def _collect_stage(blocks: Iterable[RoutedBlock], path: str) -> RoutedBuckets:
+    result = RoutedBuckets()
+    with Path(path).open("wb") as file:
+        for block in blocks:
+            _collect_block(block, result, file, path)
+    result.peak_mib = peak_mib()
+    return result
 
 
 def _missing_plans_error(block: RoutedBlock) -> LakeStateError:
@@ -536,6 +617,9 @@ def _collect_block(
         parts = {DATA: block.data, ANSWERS: block.answers, PAYLOAD: block.payload}
         routed.blocks.setdefault(block.split, []).append(_store_bytes(file, path, parts))
         routed.statistics.append(block.statistics)
+    elif block.kind in (KIND_RUN, KIND_SORTED, KIND_STEPS):
+        stored = _store_bytes(file, path, {DATA: block.data, PAYLOAD: block.payload})
+        routed.unfinished.append(StageBlock(block.kind, block.messages, block.split, stored))
     elif block.kind == KIND_REJECTS:
         # Invalid messages were removed during packing, so these are duplicates.
         routed.duplicates.setdefault(block.split, []).append(from_ipc(block.payload))
@@ -559,7 +643,7 @@ class WriteTask:
 def write(task: WriteTask) -> DataFile:
     """Write a worker's routing results to an uncommitted Parquet file; return its description.
 
-    The rows are in the order of the message files, and a walk's in order of turn within a block.
+    The rows are in the order of the message files, and a walk's in about the order of time.
     """
     # Only a walk has legs, which are its possible hops. Its blocks hold all that a row needs, while
     # other answers are combined with columns from the message files.
