@@ -1,5 +1,7 @@
 """Analyses follow a class of names once, and still count every message."""
 
+import shutil
+
 import pytest
 
 import clwl_spark as cw
@@ -62,6 +64,17 @@ def test_a_what_if_lists_a_class_once_and_the_name_that_it_defines_apart(lake):
     assert sent == {"AMQ.*": (NAMES - 1, NAMES - 1), defined: (1, 1)}
     assert result["verdict"] == "harm"
     assert result["failed"]["after"] - result["failed"]["before"] == 1
+
+
+def test_a_what_if_to_another_snapshot_keeps_the_routes_of_unaffected_puts(spark, lake, tmp_path):
+    root = shutil.copytree(lake.tables.root, tmp_path / "lake")
+    for qmgr, other, put in (("A", "B", "MAXDEPTH(9999)"), ("B", "A", "PUT(DISABLED)")):
+        (tmp_path / f"{qmgr}.mqsc").write_text(MQSC.format(qmgr=qmgr, other=other, put=put))
+    with cw.lake(root, spark=spark) as copy:
+        copy.ingest(sorted(tmp_path.glob("*.mqsc")), "t", valid_from="2026-03-05T00:00:00Z")
+        result = copy.what_if(snapshot="s", to="t").to_json()
+    assert result["moved"] == 0
+    assert result["failed"]["after"] == result["failed"]["before"]
 
 
 def test_the_gates_of_a_period_collect_no_row_for_each_name(lake, monkeypatch):

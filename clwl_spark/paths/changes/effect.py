@@ -302,5 +302,9 @@ def _differs_except(row: ChangedRow, ignored: Collection[str]) -> bool:
 
 def _relabel_plan(plan: PutPlan, request: Request) -> PutPlan:
     """Copy a put's possible routes for reuse in another snapshot, replacing their IDs."""
-    ids = {c.SNAPSHOT_ID: request.snapshot_id, c.PLAN_ID: spark_hash(request)}
-    return replace(plan, plan=plan.plan | ids)
+    plan_id = {c.PLAN_ID: spark_hash(request)}
+    return replace(
+        plan,
+        plan=plan.plan | plan_id | {c.SNAPSHOT_ID: request.snapshot_id},
+        candidates=[candidate | plan_id for candidate in plan.candidates],
+    )
