@@ -18,7 +18,7 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import JOB_JOURNAL, LOADS, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import FILE, FIRST_RECORD, LOAD_ID, UNLOADED_AT
-from clwl_spark.tables.runs import NEWEST_PUT_TIME, RESTATES
+from clwl_spark.tables.runs import NEW_MESSAGES, NEWEST_PUT_TIME, RESTATES
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.traffic.summary import LoadSummary
 
@@ -51,11 +51,12 @@ def find_newer_input(context: Context, result: DailyResult) -> NewerInput | None
     lake = context.lake
     if result.route and result.route.messages:
         return None
-    names = ["batch_id", RESTATES, NEWEST_PUT_TIME]
+    names = ["batch_id", RESTATES, NEW_MESSAGES, NEWEST_PUT_TIME]
     runs = [
         run for run in lake.in_memory(RUNS.name, names=names).to_pylist() if run[NEWEST_PUT_TIME]
     ]
-    last_batch = max((run["batch_id"] for run in runs if not run[RESTATES]), default=None)
+    with_new_puts = (run for run in runs if run[NEW_MESSAGES] or not run[RESTATES])
+    last_batch = max((run["batch_id"] for run in with_new_puts), default=None)
     names = ["last_batch", "recorded_at"]
     reports = lake.in_memory(JOB_JOURNAL.name, names=names).drop_null().to_pylist()
     verdicts_on_puts = [

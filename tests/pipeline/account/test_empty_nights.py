@@ -41,6 +41,15 @@ def test_only_stated_quiet_days_need_no_puts(lake, nights_later):
     assert verdicts == [("ok", 20), ("ok", 20), ("ok", 0), ("unknown", 0)]
 
 
+def test_the_retry_of_a_job_that_also_restates_is_ok(lake):
+    write_puts(0)
+    night(lake, write_dumps(0))
+    write_puts(0, 7, count=2)
+    write_puts(1)
+    first, retry = (night(lake, write_dumps(2)) for _ in range(2))
+    assert (first[0], retry) == ("ok", first)
+
+
 def test_a_backlog_that_arrives_does_not_make_an_empty_day_ok(lake):
     write_puts(0, 19, count=4)
     write_channel_event(at(0, 18), is_running=False)

@@ -41,7 +41,7 @@ def test_a_stopped_feed_leaves_a_missing_day_until_that_is_loaded(lake):
 
     lake.load(write_puts(2))
     lake.route(hops=8)
-    assert [doubt.kind for doubt in lake.table("stored_doubts").collect()] == ["STALE"]
+    assert lake.view("doubts").isEmpty()
 
 
 def test_a_fresh_dump_after_a_backfill_shows_that_the_feed_has_stopped(lake):
