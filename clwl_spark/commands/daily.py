@@ -145,8 +145,10 @@ class DailyOptions(Options):
     as_of: str | None = same_flag(ingest.IngestOptions, "as_of")
     valid_from: str | datetime | None = flag(
         "--valid-from T",
-        "When the topology tables without a time column were captured (ISO 8601 with Z or an "
-        "offset). By default, a table that has changed applies from now.",
+        "When the topology tables without a time column took effect (ISO 8601 with Z or an "
+        "offset). Any change counts as made at exactly that time. If you know only when the "
+        "tables were captured, put that in a column and name it with --as-of. By default, a table "
+        "that has changed applies from now.",
     )
     frame: Frame | None = None
     """From Python, a DataFrame of puts in place of `records`."""
