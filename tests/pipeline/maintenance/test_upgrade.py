@@ -14,7 +14,7 @@ from clwl_spark.errors import EngineError
 from clwl_spark.store.creation import outdated_checks
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_writes import append_rows, merge_rows, needs_spark_writer
-from clwl_spark.tables import IN_LEDGER, TABLES
+from clwl_spark.tables import IN_LEDGER, INTERNAL, TABLES
 
 pytestmark = pytest.mark.full
 
@@ -43,7 +43,8 @@ def test_an_upgrade_first_adds_the_missing_columns_and_changes_no_row(spark, lak
     rows = {name: table.to_pyarrow_dataset().to_table() for name, table in before.items()}
     words = ["upgrade", "--lake", str(lake)]
     told = document(capsys, [*words, "--dry-run"])
-    assert told["there"] == len(before)
+    # Only the migration records that the internal tables have no prefix.
+    assert told["there"] == len(before.keys() - INTERNAL)
     assert {name: x.version() for name, x in tables_of(lake).items()} == {
         name: x.version() for name, x in before.items()
     }

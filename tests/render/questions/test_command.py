@@ -7,10 +7,10 @@ import typer
 
 from clwl_spark.cli.parser import build_app
 from clwl_spark.errors import MissingLakeError, StorageError, UsageError
-from clwl_spark.pipeline.views import kept_columns
 from clwl_spark.pipeline.views.definitions import all_views
 from clwl_spark.pipeline.views.stored import FolderLakeError
 from clwl_spark.render.questions.sql import UnknownQuestionError, all_questions
+from clwl_spark.store import ledger
 
 
 def clwl_ask(*words):
@@ -60,10 +60,10 @@ def test_sql_is_printed_as_it_is(capsys):
 
 
 def test_the_script_for_a_bucket_needs_no_access_to_it(capsys, monkeypatch):
-    def deny(folder):
+    def deny(folder, *_):
         raise StorageError(f"no access to {folder}")
 
-    monkeypatch.setattr(kept_columns, "open_table", deny)
+    monkeypatch.setattr(ledger, "open_dataset", deny)
     assert clwl_ask("--sql", "--lake", "s3://b/lake") == 0
     shown = capsys.readouterr().out
     assert "--keep-columns" in shown.partition("CREATE")[0]

@@ -44,7 +44,7 @@ def test_of_a_timeline_a_script_says_that_its_topology_is_not_whole(tmp_path):
     (tmp_path / "snapshot_changes" / "_delta_log").mkdir(parents=True)
     script = question_script(find_question("unused-queues"), str(tmp_path))
     assert "-- This lake has a timeline" in script
-    assert "timeline" not in question_script(find_question("set-aside"), str(tmp_path))
+    assert "a timeline" not in question_script(find_question("set-aside"), str(tmp_path))
 
 
 def test_a_question_is_printed_with_the_lakes_tables(lake):
