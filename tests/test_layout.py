@@ -41,5 +41,5 @@ def test_only_the_store_and_the_choice_of_engine_ask_which_back_end_runs():
         for name, path in MODULES.items()
         if re.search(r"\b(is_embedded|uses_delta_rs|DeltaRsBackend)\b", path.read_text("utf-8"))
     }
-    assert "clwl_spark.store.lake" in asking
+    assert "clwl_spark.store.delta_tables" in asking
     assert {x for x in asking if not f"{x}.".startswith(allowed)} == set()
