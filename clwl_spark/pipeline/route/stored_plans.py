@@ -134,7 +134,7 @@ def _with_many_copies(
 ) -> Mapping[str, pa.Table | DataFrame]:
     """Add the members' copies in tasks, so that only their classes reach the driver."""
     members = checkpoint(members)
-    class_ids = [class_id for (class_id,) in distinct_rows(members, CLASS_ID)]
+    class_ids = [int(class_id) for (class_id,) in distinct_rows(members, CLASS_ID)]
     if not class_ids:
         return new
     classes = _class_rows(lake, new, class_ids)
@@ -142,7 +142,7 @@ def _with_many_copies(
 
     # A member's plan has the snapshot of its class, so the other days' plans are not read.
     snapshot_ids = plans[c.SNAPSHOT_ID].unique().to_pylist()
-    stored = lake.read(ROUTE_PLANS.name, c.SNAPSHOT_ID, snapshot_ids).select(c.PLAN_ID)
+    stored = lake.read_or_empty(ROUTE_PLANS.name, c.SNAPSHOT_ID, snapshot_ids).select(c.PLAN_ID)
     new_ids = frame_from_arrow(members.sparkSession, new[ROUTE_PLANS.name].select([c.PLAN_ID]))
     unstored = checkpoint(new_members(members, stored.union(new_ids)))
     return {table: with_copies(new[table], classes[table], plans, unstored) for table in _TABLES}
