@@ -94,7 +94,7 @@ def test_init_makes_the_main_tables_with_constraints_and_comments(capsys, spark,
     )
     assert told["engine"] == "embedded"
     lake = Lake(spark, str(folder))
-    assert [name for name in TABLES if lake.rows(name)] == ["lake_properties", "_clwl_ledger"]
+    assert [name for name in TABLES if lake.count(name)] == ["lake_properties", "_clwl_ledger"]
     assert DeltaTable(folder / "queues").metadata().description == QUEUES.comment
     fields = DeltaTable(folder / "queues").schema().fields
     assert {x.name: x.metadata.get("comment") for x in fields} == {

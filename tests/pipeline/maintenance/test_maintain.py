@@ -313,7 +313,7 @@ def test_the_tables_of_an_unfinished_run_are_left_unchanged(lake):
     assert {x: after[x] for x in before} == before
     assert {x.partition("/")[0] for x in after.keys() - before.keys()} == {"snapshots"}
     assert found["snapshots"].files_after == 1
-    for table in ("outcomes", "router_memory", "_clwl_ledger"):
+    for table in ("outcomes", "_clwl_router_memory", "_clwl_ledger"):
         assert found[table].note.startswith("skipped: a routing run is in progress or was killed")
     assert found["queues"].note.startswith("no file was deleted: a routing run is in progress")
     assert whole.checkpoints == ()
