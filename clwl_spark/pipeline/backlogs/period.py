@@ -14,7 +14,7 @@ a snapshot's index in order of time.
 
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
 from itertools import product
 from operator import itemgetter
@@ -29,12 +29,12 @@ from clwl_spark.paths.channels import Link
 from clwl_spark.pipeline.backlogs.channels import DOWN, ChannelHistory, Crossings, captured_backlogs
 from clwl_spark.pipeline.backlogs.model import Backlog, Traits
 from clwl_spark.pipeline.backlogs.routes import RouteCatalog, moves_away
-from clwl_spark.pipeline.backlogs.rows import OUTAGE_CELLS
+from clwl_spark.pipeline.backlogs.rows import OUTAGE_CELLS, is_doubt
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.routing.links.hops import HopReader
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource, select_rows
-from clwl_spark.tables import HOP_ENDINGS, MESSAGE_CHANNEL_STATUS, MESSAGE_CHANNELS
+from clwl_spark.tables import HOP_ENDINGS, MESSAGE_CHANNEL_STATUS, MESSAGE_CHANNELS, PATHS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     CHANNEL_STATE,
@@ -59,7 +59,15 @@ from clwl_spark.tables.counts import (
     STEP,
     WEIGHT,
 )
-from clwl_spark.tables.hops import AT_QMGR, DISPOSITION, ENDING_ID, FIRST_PLAN_ID, ORDINAL
+from clwl_spark.tables.hops import (
+    AT_QMGR,
+    DISPOSITION,
+    ENDING_ID,
+    FIRST_PLAN_ID,
+    HAPPENS,
+    ORDINAL,
+    SUBSCRIPTION,
+)
 from clwl_spark.tables.timestamps import FIRST
 from clwl_spark.tables.waiting import IneligibleReason
 
@@ -73,6 +81,17 @@ _ELIGIBLE: Final = (
 """The stay reasons of messages that a later snapshot can still reallocate."""
 SETTLED_AT: Final = "settled_at"
 """When a wait and its outage have both ended."""
+
+
+class _Place(NamedTuple):
+    """A link in the snapshot at a position, by the name that a hop has for it.
+
+    A hop names a cluster channel, but only the transmission queue of any other channel.
+    """
+
+    qmgr: str
+    name: str
+    position: int
 
 
 def request_of(row: Row) -> Request:
@@ -151,15 +170,36 @@ class EarlierWaits:
     def _starts_of_captured_backlogs(self, since: int) -> list[int]:
         """Return the earliest time at which each backlog in a capture after `since` can have begun.
 
-        That is the start of the capture before the one that shows the backlog (P60).
+        That is the start of the capture before the one that shows the backlog (P60). A backlog is
+        left out if no message seemed to be sent in between, because it then changes no result.
         """
         history = self._history
         starts = []
         for status in captured_backlogs(history.source, history.catalog, since):
-            capture = history.positions[status[c.SNAPSHOT_ID]]
-            previous_capture = history.capture_of(capture - 1)
-            starts.append(history.times[previous_capture])
+            places = _unsent_places(history, status)
+            if self._may_have_sent(places):
+                starts.append(history.times[places[0].position])
         return starts
+
+    def _may_have_sent(self, places: Sequence[_Place]) -> bool:
+        """Return whether a stored path or wait lets messages leave a link at one of some places."""
+        history = self._history
+        hosts = {host for place in places for host in history.hosts(*place)}
+        sent = select_rows(self._waits, WAIT_END, [WaitEnd.SENT.value])
+        if not hosts.isdisjoint(sent[AT_QMGR].to_pylist()):
+            return True
+        snapshots = [history.names[place.position] for place in places]
+        names = (c.SNAPSHOT_ID, AT_QMGR, c.CHANNEL, c.XMITQ, HAPPENS, ENDING_ID)
+        paths = history.source.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshots, names=names)
+        hops = paths.filter(_is_at(history, paths, places)).filter(pc.field(HAPPENS))
+        ending_ids = hops[ENDING_ID].unique()
+        endings = _read_endings(history.source, ending_ids.drop_null().to_pylist())
+        # A publication can be sent although a subscriber's copy waits further on.
+        return not all(
+            any(row[DISPOSITION] == Disposition.WAITING and not is_doubt(row) for row in rows)
+            and not any(row[SUBSCRIPTION] for row in rows)
+            for rows in (endings[ending_id] for ending_id in ending_ids.to_pylist())
+        )
 
     def _start_of_overflow_doubt(self, since: int) -> int:
         """Return how far back to simulate, because new evidence can change which puts overflowed.
@@ -331,36 +371,16 @@ class PeriodPaths:
         self._counts: dict[int, list[Row]] = {}
 
         self.before_backlog: set[tuple[str, int]] = set()
-        # The (queue manager, channel or transmission queue, position) at which a message can join a
-        # backlog that only the next capture shows.
-        self._unsent: set[tuple[str, str, int]] = set()
+        # The places at which a message can join a backlog that only the next capture shows.
+        self._unsent: set[_Place] = set()
         for status in captured_backlogs(history.source, history.catalog, traffic.since):
-            self._note_captured_backlog(status)
-
-    def _note_captured_backlog(self, status: Row) -> None:
-        """Note that any message sent since the previous capture may be in a captured backlog.
-
-        `status` is a capture's row for a channel that is down, with messages in XQMSGSA. Nothing
-        shows when it failed, so all paths over it since the previous capture have to be simulated.
-        `before_backlog` and `_unsent` record where those are.
-        """
-        history = self._history
-        qmgr = status[c.QMGR]
-        channel = status[c.CHANNEL]
-        capture = history.positions[status[c.SNAPSHOT_ID]]
-        previous_capture = history.capture_of(capture - 1)
-        network = history.network(capture)
-        # A hop names a cluster channel, but only the transmission queue of any other channel.
-        hop_name = (
-            network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel).get(c.XMITQ)
-            or network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, channel).get(c.XMITQ)
-            or channel
-        )
-        # A shared transmission queue gets messages from every member of its queue-sharing group.
-        for host in network.snapshot.hosts(qmgr, hop_name):
-            self.before_backlog.add((host, previous_capture))
-        for position in range(previous_capture, capture):
-            self._unsent.add((qmgr, hop_name, position))
+            places = _unsent_places(history, status)
+            self._unsent.update(places)
+            # A shared transmission queue gets messages from all members of its queue-sharing group.
+            capture = history.positions[status[c.SNAPSHOT_ID]]
+            qmgr, name, previous_capture = places[0]
+            hosts = history.network(capture).snapshot.hosts(qmgr, name)
+            self.before_backlog.update((host, previous_capture) for host in hosts)
 
     @cached_property
     def limits(self) -> list[int]:
@@ -410,13 +430,8 @@ class PeriodPaths:
         can be blocked or full. `_unsent` has the same for the backlogs that a later capture shows.
         """
         paths = self._paths
-        is_touched = pc.is_in(paths[ENDING_ID], self._holding_ending_ids())
-        places = self._place_texts([*queues, *self._unsent])
-        for column in (c.CHANNEL, c.XMITQ):
-            parts = (paths[AT_QMGR], paths[column], paths[c.SNAPSHOT_ID])
-            hop_places = pc.binary_join_element_wise(*parts, "\0")
-            is_touched = pc.or_(is_touched, pc.is_in(hop_places, places))
-        return paths.filter(is_touched)
+        holds = pc.is_in(paths[ENDING_ID], self._holding_ending_ids())
+        return paths.filter(pc.or_(holds, _is_at(self._history, paths, [*queues, *self._unsent])))
 
     def _holding_ending_ids(self) -> pa.Array:
         """Return the IDs of the endings with which a message or a copy waits or blocks."""
@@ -426,19 +441,6 @@ class PeriodPaths:
             if any(ending[DISPOSITION] in _HOLDING for ending in endings)
         ]
         return pa.array(ids, pa.int64())
-
-    def _place_texts(self, places: Collection[tuple[str, str, int]]) -> pa.Array:
-        """Encode each (queue manager, name, position) as one text, to match hops with `pc.is_in`.
-
-        That function compares only one column. A shared queue gets a text for each queue manager
-        that puts to it.
-        """
-        texts = [
-            f"{host}\0{name}\0{self._history.names[position]}"
-            for qmgr, name, position in places
-            for host in self._history.hosts(qmgr, name, position)
-        ]
-        return pa.array(texts, pa.string())
 
     def _rows_by_path(self, path_ids: list[int]) -> dict[int, list[Row]]:
         """Return each path's rows by step. `paths` can have a row twice, which counts once."""
@@ -487,6 +489,46 @@ class PeriodPaths:
             min(longest, ceilings[exceeded]) if exceeded else None
             for exceeded in range(fewest_exceeded, most_exceeded + 1)
         ]
+
+
+def _unsent_places(history: ChannelHistory, status: Row) -> list[_Place]:
+    """Return where and when a message that seems to be sent may have joined a captured backlog.
+
+    `status` is a capture's row for a channel that is down, with messages in XQMSGSA. Nothing shows
+    when it failed, so there is a place for each snapshot from the previous capture on.
+    """
+    qmgr = status[c.QMGR]
+    channel = status[c.CHANNEL]
+    capture = history.positions[status[c.SNAPSHOT_ID]]
+    network = history.network(capture)
+    name = (
+        network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel).get(c.XMITQ)
+        or network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, channel).get(c.XMITQ)
+        or channel
+    )
+    positions = range(history.capture_of(capture - 1), capture)
+    return [_Place(qmgr, name, position) for position in positions]
+
+
+def _is_at(
+    history: ChannelHistory, hops: pa.Table, places: Collection[tuple[str, str, int]]
+) -> pa.ChunkedArray:
+    """Return a mask of the rows of `paths` that use one of some places."""
+    # `pc.is_in` compares only one column, so each place becomes a text. A shared queue gets one for
+    # each queue manager that puts to it.
+    texts = [
+        f"{host}\0{name}\0{history.names[position]}"
+        for qmgr, name, position in places
+        for host in history.hosts(qmgr, name, position)
+    ]
+    by_channel, by_xmitq = (
+        pc.is_in(
+            pc.binary_join_element_wise(hops[AT_QMGR], hops[column], hops[c.SNAPSHOT_ID], "\0"),
+            pa.array(texts, pa.string()),
+        )
+        for column in (c.CHANNEL, c.XMITQ)
+    )
+    return pc.or_(by_channel, by_xmitq)
 
 
 def _latest_time(wait: Row) -> int:

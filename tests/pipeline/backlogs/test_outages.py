@@ -4,6 +4,7 @@ import shutil
 from collections import Counter
 from datetime import datetime
 from functools import partial
+from unittest.mock import Mock
 
 import pytest
 from support.estates.outage_estate import SCTQ, Capture, at, event_text, load, put
@@ -307,3 +308,14 @@ def test_stale_and_new_messages_of_one_snapshot_wait_on_their_own_paths(lake, da
     day(capture, puts=[put(21, "SHOP", "ORDERS")], events=[(20, "BANK.NORTH", "RUNNING")])
     day(puts=[put(41, "SHOP", "ORDERS")], events=[(10, "BANK.WEST", "STOPPED")])
     assert ends(lake) == {("waiting", "SHOP"): 2}
+
+
+@pytest.mark.core
+def test_a_channel_that_stays_down_adds_only_the_new_messages(lake, day, monkeypatch):
+    day(Capture(0, EAST_DOWN), puts=to_east([10, 20, 30]))
+    followed = Mock(wraps=release.follow_messages)
+    monkeypatch.setattr(release, "follow_messages", followed)
+    day(Capture(1440, EAST_DOWN, shown={"BANK.EAST": "XQMSGSA(3)"}), puts=to_east([1450, 1460]))
+    assert ends(lake) == {("waiting", "GATE"): 5}
+    (call,) = followed.call_args_list
+    assert call.args[1].hull.since == at(1450)

@@ -254,7 +254,7 @@ class Side:
         backlogs = captured_backlogs(lake, self.channels.catalog, FIRST)
         if not (waiting.num_rows or (backlogs and self._paths.num_rows)):
             return None
-        planned = plan_release(lake, self._rule_set, None, self._traffic)
+        planned = plan_release(lake, self._rule_set, self._traffic)
         if not planned.plan.starts:
             return None
 
