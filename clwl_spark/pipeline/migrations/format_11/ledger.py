@@ -134,7 +134,7 @@ def _drop(lake: Lake, name: str) -> None:
             file.unlink()
     elif not lake.in_catalog or old.backend.copy(name):  # A view has no copy.
         old.drop(name)
-    if name not in INTERNAL and lake.uses_delta_rs:
+    if name not in INTERNAL and lake.backend.shows_files:
         # This also keeps an earlier release from creating the table, and loading every file again.
         text = (
             f"The rows of this table are in {LEDGER.name}. Read them with lake.table('{name}').\n"
