@@ -105,10 +105,8 @@ def test_a_padded_status_no_longer_hides_an_outage(spark, tmp_path):
     as_release(tmp_path / "lake", "1.6.0")
 
     load_day(lake, tmp_path, 2)
-    lake.route()
-    assert progress(lake) == [(1, "arrived", 4), (2, "waiting", 4)]
     assert [doubt.kind for doubt in doubts(lake)] == [DoubtKind.STALE]
-    lake.restate()
+    lake.route()
     assert progress(lake) == [(1, "waiting", 4), (2, "waiting", 4)]
     assert doubts(lake) == []
     assert lake.table("channel_status").where("channel LIKE '% '").count() == 2
