@@ -14,6 +14,7 @@ import pyarrow.compute as pc
 from pyspark.errors import PySparkException
 from pyspark.sql import functions as F
 
+from clwl_spark.errors import EngineError
 from clwl_spark.pipeline.ledger.intake.by_arrow import Split, read_split
 from clwl_spark.pipeline.ledger.intake.pending import pending_messages
 from clwl_spark.pipeline.ledger.intake.stream import ANY_AGE
@@ -82,7 +83,7 @@ def survey_waiting(lake: Lake, likely_from: int) -> Waiting | None:
     if not (taken and upto and taken.table_id == upto.table_id and taken.version >= 0):
         return None
     commits = commits_after(lake, MESSAGES.name, taken.version, upto.version)
-    if commits is None or lake.is_embedded:
+    if commits is None:
         return None
     added = [commit.new_rows for commit in commits]
     if set(added) <= {0}:
@@ -91,8 +92,8 @@ def survey_waiting(lake: Lake, likely_from: int) -> Waiting | None:
     # A late load has made the stored puts exchange their numbers, which must not make them new.
     ignored = [c.PUT_SEQ] if any(commit.edits_rows for commit in commits) else []
     likely = TimeRanges.of([(likely_from, END)]).rounded(DAY)
-    # VACUUM may have deleted the files of the older version.
-    with suppress(PySparkException, Py4JJavaError), with_settings(lake.spark, ANY_AGE):
+    # Only Spark reads an older version, and VACUUM may have deleted its files.
+    with suppress(EngineError, PySparkException, Py4JJavaError), with_settings(lake.spark, ANY_AGE):
         days = _gained_rows(lake, taken, upto, likely, ignored)
         if None in added or sum(day.messages for day in days) != sum(filter(None, added)):
             days = _gained_rows(lake, taken, upto, ALWAYS, ignored)

@@ -56,11 +56,12 @@ class _Miscount(NamedTuple):
     counted: int
 
 
-def miscounted_messages(counts: Counts) -> DataFrame:
+def miscounted_messages(counts: Counts, scanned: int | None = None) -> DataFrame:
     """Return each sender and day whose endings do not add up to its messages.
 
     The counts need a grain of a day or less.
     A row without a sender means that the counts as a whole differ from the table `outcomes`.
+    `scanned` is the number of its rows in the period, if the caller has just read them all.
     """
     with open_views(counts, [_TOTALS]) as views:
         views.add("weighted_hops", counts.hops)
@@ -70,7 +71,8 @@ def miscounted_messages(counts: Counts) -> DataFrame:
         for total in totals
         if total["differs"]
     ]
-    overall = _compare_with_detail(counts.lake, sum(total["outcomes"] for total in totals))
+    counted = sum(total["outcomes"] for total in totals)
+    overall = () if counted == scanned else _compare_with_detail(counts.lake, counted)
     return frame_from_rows(counts.lake.spark, [*overall, *by_sender], _SCHEMA)
 
 

@@ -9,11 +9,12 @@ Source: SEMANTICS S2, P1; CONTRACT, "Topology".
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cached_property, partial, reduce
 from typing import Final
 
 import pandas as pd
 import pyarrow as pa
+import pyarrow.compute as pc
 from pyspark.errors import PySparkException
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
@@ -43,12 +44,14 @@ from clwl_spark.snapshots.sharing_groups import SharingGroups
 from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY, Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
-from clwl_spark.spark.conf import interpreting
+from clwl_spark.spark.conf import capabilities, interpreting
 from clwl_spark.spark.frames import (
     collect_rows,
     frame_from_arrow,
     frame_from_rows,
+    rows_at_hand,
     to_arrow,
+    with_rows,
 )
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
@@ -350,6 +353,10 @@ class SnapshotRows:
     previous: losses.ReadTable | None = None
 
 
+_ROWS_TOGETHER: Final = 100_000
+"""A summary with more rows is collected by itself, because each row of a union is wide."""
+
+
 def read_gate_tables(
     lake: TableSource,
     snapshot_id: str,
@@ -548,6 +555,31 @@ def collect_if_small(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str
     spark = next(iter(frames.values())).sparkSession
     tables = dict(zip(frames, run_parallel(spark, collect, frames), strict=True))
     return tables if all(table.num_rows <= max_rows for table in tables.values()) else {}
+
+
+def collect_summaries(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str, pa.Table]:
+    """Do what `collect_if_small` does for frames of few columns, with one Spark job for all."""
+    columns = {
+        name: [f"{name}__{column}" for column in frame.columns]
+        for name, frame in frames.items()
+        if rows_at_hand(frame) is None and capabilities(frame.sparkSession).runs_jobs
+    }
+    if not columns:
+        return collect_if_small(frames, max_rows)
+
+    # Each frame has columns of its own in the union, which are null in the rows of the others.
+    parts = (
+        frames[name].toDF(*renamed).limit(_ROWS_TOGETHER).withColumn("part", F.lit(name))
+        for name, renamed in columns.items()
+    )
+    rows = to_arrow(reduce(lambda one, other: one.unionByName(other, True), parts))
+    known = dict(frames)
+    for name, renamed in columns.items():
+        own_rows = rows.select(renamed).filter(pc.equal(rows["part"], name))
+        if own_rows.num_rows < _ROWS_TOGETHER:
+            copy = frames[name].select("*")
+            known[name] = with_rows(copy, own_rows.rename_columns(copy.columns))
+    return collect_if_small(known, max_rows)
 
 
 def blank_if_null(name: str) -> Column:

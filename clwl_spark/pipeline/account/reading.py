@@ -34,7 +34,7 @@ from clwl_spark.pipeline.account.unplaced import unplaced_changes
 from clwl_spark.pipeline.backlogs.basis import read_basis
 from clwl_spark.pipeline.backlogs.corrections.trust import read_trust
 from clwl_spark.pipeline.context import TRAFFIC_TABLES
-from clwl_spark.pipeline.counts.covered_period import period_of
+from clwl_spark.pipeline.counts.covered_period import period_of_totals
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import (
     ARCHIVE_FILES,
@@ -129,7 +129,7 @@ def read_account(
     )
     if not counts:
         return account
-    period = period_of(inquiry.counts.outcomes, inquiry.span)
+    period = period_of_totals(inquiry.counts.totals, inquiry.span)
     # The basis says what evidence the prediction rests on. That includes the trust, which is the
     # number of messages that MQ's records confirm or correct.
     trust = read_trust(inquiry.counts, inquiry.dispositions)

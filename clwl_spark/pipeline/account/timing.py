@@ -9,6 +9,7 @@ each wait of the messages that an outage holds up, and `held_counts` has their n
 """
 
 from collections.abc import Callable, Collection, Iterator
+from functools import reduce
 from typing import Final
 
 import pyarrow as pa
@@ -25,7 +26,7 @@ from clwl_spark.pipeline.account.unplaced import DELETION, unplaced_changes
 from clwl_spark.pipeline.backlogs.corrections.trust import undecided_hops
 from clwl_spark.pipeline.counts.reading import read_counts
 from clwl_spark.pipeline.events.gaps import GapKind
-from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.frames import Condition, frame_from_arrow, is_known_empty, where
 from clwl_spark.store.time_ranges import TimeRanges
 from clwl_spark.tables import HOPS, TIMELINE_GAPS
 from clwl_spark.tables import columns as c
@@ -219,7 +220,7 @@ def _possible_overflows(inquiry: Inquiry) -> Iterator[Doubt]:
     Source: SEMANTICS P65.
     """
     # IS_OVER_LIMIT marks a wait for which the queue was full, provided that the outage lasted.
-    for qmgr, xmitq, span, count in _waits_by_queue(inquiry, F.col(IS_OVER_LIMIT)):
+    for qmgr, xmitq, span, count in _waits_by_queue(inquiry, lambda col: col(IS_OVER_LIMIT)):
         yield possible_overflow(qmgr, xmitq, span, count)
 
 
@@ -232,9 +233,11 @@ def _shrunken_backlogs(inquiry: Inquiry) -> Iterator[Doubt]:
     # DOWN_SINCE and DOWN_UNTIL are the times of the first snapshots that show the outage and its
     # end. A null DOWN_SINCE means that there was no outage, and a null DOWN_UNTIL that it has not
     # ended.
-    is_sent = (F.col(WAIT_END) == WaitEnd.SENT.value) & F.isnotnull(DOWN_SINCE)
     is_early = F.isnull(DOWN_UNTIL) | (F.col(LEFT_AT) < F.col(DOWN_UNTIL))
-    for qmgr, xmitq, span, count in _waits_by_queue(inquiry, is_sent & is_early):
+    sent = _waits_by_queue(
+        inquiry, lambda col: col(WAIT_END) == WaitEnd.SENT.value, F.isnotnull(DOWN_SINCE) & is_early
+    )
+    for qmgr, xmitq, span, count in sent:
         yield Doubt(
             DoubtKind.UNPROVEN_OUTAGE,
             f"a captured depth shows that messages ({count:,}) have left {xmitq} on {qmgr}, but "
@@ -250,9 +253,9 @@ def _shrunken_backlogs(inquiry: Inquiry) -> Iterator[Doubt]:
 
 
 def _waits_by_queue(
-    inquiry: Inquiry, condition: Column
+    inquiry: Inquiry, kind: Condition, *conditions: Column
 ) -> Iterator[tuple[str, str, TimeSpan, int]]:
-    """Sum, by transmission queue, the waiting messages whose `held_paths` row meets a condition.
+    """Sum, by transmission queue, the waiting messages whose `held_paths` row is of some kind.
 
     Each item is (queue manager, transmission queue, period of the puts, number of messages).
     """
@@ -262,7 +265,10 @@ def _waits_by_queue(
         return
     if not inquiry.counts.has_held:
         return
-    waits = inquiry.whole_lake.read(HELD_PATHS.name).where(condition)
+    waits = where(inquiry.whole_lake.read(HELD_PATHS.name), kind)
+    if is_known_empty(waits):
+        return
+    waits = reduce(DataFrame.where, conditions, waits)
     waits = waits.select(HELD_PATH_ID, AT_QMGR, c.XMITQ).distinct()
     # The counts are in buckets of ten minutes, which can reach beyond the period. So each total is
     # checked against the period again below.

@@ -8,6 +8,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import reduce
 
+import pyarrow as pa
+import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -17,7 +19,8 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import outermost_times
 from clwl_spark.tables import MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT
+from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT, OUTCOME_HOP
+from clwl_spark.tables.hops import HOP
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -92,6 +95,14 @@ def period_of(rows: DataFrame, span: TimeSpan = ALL_TIME) -> CoveredPeriod:
     period that was requested.
     """
     (times,) = rows.agg(F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT))).collect()
+    first, last = (None if micros is None else from_epoch_micros(micros) for micros in times)
+    return CoveredPeriod(span, first, last)
+
+
+def period_of_totals(totals: pa.Table, span: TimeSpan = ALL_TIME) -> CoveredPeriod:
+    """Return the period of the outcomes in `Counts.totals`, without a query."""
+    outcomes = totals.filter(pc.equal(totals[HOP], OUTCOME_HOP))
+    times = (pc.min(outcomes[FIRST_PUT]).as_py(), pc.max(outcomes[LAST_PUT]).as_py())
     first, last = (None if micros is None else from_epoch_micros(micros) for micros in times)
     return CoveredPeriod(span, first, last)
 

@@ -8,9 +8,11 @@ times, `~` is the complement.
 from functools import partial
 from typing import NamedTuple
 
+import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.spark.frames import rows_at_hand, to_arrow
 from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import read_mark
@@ -54,7 +56,7 @@ def stored_counts(lake: Lake) -> StoredCounts | None:
         # Keep only the buckets that do have puts outside. A command can ask many times, so the
         # result is cached for these versions of the tables.
         cache_key = (lake.root, *mark.versions.values(), period, cut)
-        cut_counts = counts.where(cut.condition)
+        cut_counts = lake.read_times(PATH_COUNTS.name, cut)
         cut = once_per_block(cache_key, partial(_buckets_beyond, cut_counts, period))
     if outdated or cut:
         counts = counts.where((~(outdated | cut)).condition)
@@ -66,11 +68,14 @@ def _buckets_beyond(counts: DataFrame, period: TimeRanges) -> TimeRanges:
 
     `counts` are rows of `path_counts`, whose put_time is the start of their bucket.
     """
-    bounds = counts.groupBy(F.unix_micros(c.PUT_TIME)).agg(
-        F.unix_micros(F.min(FIRST_PUT)), F.unix_micros(F.max(LAST_PUT))
-    )
+    rows = rows_at_hand(counts)
+    if rows is None:
+        extremes = (F.min(FIRST_PUT).alias(FIRST_PUT), F.max(LAST_PUT).alias(LAST_PUT))
+        rows = to_arrow(counts.groupBy(c.PUT_TIME).agg(*extremes))
+    bounds = rows.group_by(c.PUT_TIME).aggregate([(FIRST_PUT, "min"), (LAST_PUT, "max")])
+    times = (bounds[name].cast(pa.int64()) for name in (f"{FIRST_PUT}_min", f"{LAST_PUT}_max"))
     beyond = NEVER
-    for _, first_put, last_put in bounds.collect():
+    for first_put, last_put in zip(*(column.to_pylist() for column in times), strict=True):
         # Messages without a put time count as the earliest.
         span = (FIRST, FIRST + 1) if first_put is None else (first_put, last_put + 1)
         used = TimeRanges.of([span])
