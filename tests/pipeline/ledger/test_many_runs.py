@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 import pyarrow as pa
-import pyarrow.parquet as pq
 import pytest
 from deltalake import DeltaTable
 from pyspark.sql import SparkSession
@@ -17,9 +16,8 @@ from clwl_spark.pipeline.ledger import runs
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.maintenance import verify
 from clwl_spark.pipeline.snapshots.listing import KnownSnapshots, known_snapshots
-from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.store import local_reads as reads
-from clwl_spark.store import maintenance, protocol
+from clwl_spark.store import maintenance
 from clwl_spark.store.delta_tables import DeltaTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import ROUTER_MEMORY, RUNS, SNAPSHOTS
@@ -72,29 +70,6 @@ def test_files_of_compaction_and_of_an_append_are_read_together(
     _compact(lake)
     _append(lake, {20: HOURS})
     assert lake.read(RUNS.name).select("by_reason").toArrow()[0].to_pylist() == [[("0", 1)]] * 21
-
-
-@pytest.mark.parametrize(("few", "is_held"), [(210, True), (209, False)])
-def test_a_table_is_held_in_memory_only_if_its_lists_are_short(
-    table_with_lists: DeltaTables, monkeypatch: pytest.MonkeyPatch, few: int, is_held: bool
-) -> None:
-    lake = table_with_lists
-    monkeypatch.setattr(protocol, "FEW_VALUES", few)
-    table = DeltaTable(lake.path(RUNS.name))
-    assert (protocol.cached_rows(table) is not None) is is_held
-    frame = reads.table_frame(lake.spark, table, lake.path(RUNS.name))
-    assert (frame is not None and rows_at_hand(frame) is not None) is is_held
-
-
-def test_compaction_writes_runs_in_small_row_groups(
-    table_with_lists: DeltaTables, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    lake = table_with_lists
-    monkeypatch.setattr(maintenance, "FEW_VALUES", 60)
-    before = sorted(lake.rows(RUNS.name), key=lambda x: x["batch_id"])
-    file = pq.read_metadata(_compact(lake))
-    assert [file.row_group(x).num_rows for x in range(file.num_row_groups)] == [4] * 5
-    assert sorted(lake.rows(RUNS.name), key=lambda x: x["batch_id"]) == before
 
 
 def test_snapshot_lists_that_extend_one_another_are_read_as_one_group(

@@ -35,6 +35,7 @@ _WRITERS = (
     "delete_before",
     "delete_period",
     "merge",
+    "overwrite",
     "replace",
     "replace_period",
     "replace_times",
