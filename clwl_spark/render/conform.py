@@ -1,9 +1,4 @@
-"""The result of `conform` for a terminal and as HTML.
-
-A *difference* is something that MQ's records prove to be unlike the prediction. A *disagreement* is
-a queue manager's first message that did not go where predicted. A *split* is how one put's messages
-divide among its hosts: by the weights, as routed, and as MQ recorded.
-"""
+"""The result of `conform` for a terminal and as HTML."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from html import escape

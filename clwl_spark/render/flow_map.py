@@ -1,7 +1,7 @@
 """Select flows and draw their map, for the explorer and the report.
 
-A *flow* is all the paths of one put. `traffic` maps each *recorded* put to its number of messages.
-The *possible* puts are those that the definitions allow.
+`traffic` maps each *recorded* put to its number of messages. The *possible* puts are those that the
+definitions allow.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,8 +1,7 @@
 """Each host's past share, and its reason, for a terminal.
 
-A *chooser* is a queue manager's put at one hop, at which it chooses among the hosts. A *stretch* is
-the rows of one chooser for one period, with one row for each host. A *group* has the stretches of
-each of several choosers whose histories are alike.
+A *group* has the stretches of each of several choosers whose histories are alike. `host_chart`
+defines choosers and stretches.
 
 A row's `change` says what changed at the start of its stretch, for any host, and `has_changed`
 whether that concerns the row's own host.

@@ -1,6 +1,6 @@
 """The result of `what-if --method history` for a terminal.
 
-The period is replayed twice. Its two *sides* are the results without and with the change.
+The period is replayed twice: without the change, and with it.
 """
 
 from collections.abc import Iterator

@@ -17,4 +17,8 @@ A load's steps, in order:
 Three kinds of input have folders of their own. `inputs` calls `source_tables` to read the user's
 Delta tables. A load of a DataFrame starts in `dataframes` instead of `load`, and one that replaces
 a stated period starts in `feeds`. `synthetic` generates traffic.
+
+A *table of puts* is a user's CSV, Parquet or similar input, and its columns are *fields*. A *kept*
+field is stored with its put, in `kept_values` (--keep-columns). An *operation* is one traced MQI
+call. A *route* is a row of `observed_routes` here: where MQ sent a put, or why it failed.
 """

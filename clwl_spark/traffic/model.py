@@ -1,9 +1,7 @@
 """The options of a load, and the rows, rejects and warnings that each file produces.
 
-A "table of puts" is a user's CSV, JSON or similar input, and a "field" is one of its columns. "MQ's
-records" are traces, events and statistics. A "kept" column is a field that is stored with its put
-(--keep-columns). A "doubt" is a row for `load_problems` which says that some puts may count twice,
-be missing or have a wrong time. A "large" table is one whose rows stay on Spark's executors.
+A load's doubts are rows for `load_problems`, which say that some puts may count twice, be missing
+or have a wrong time. A "large" table is one whose rows stay on Spark's executors.
 
 A file's `part` describes what is new in it. `part.start` is the number of bytes that are loaded
 already, and `part.written` names the tables that a killed attempt has written. `part.earlier` lists

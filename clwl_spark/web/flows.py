@@ -1,9 +1,7 @@
 """The explorer's queries on flows: one put's path, an object's dependents, and the flow map.
 
-A *flow* is all the paths of one put, with the share of its messages for each ending. Its *eventual*
-endings are those once all waiting messages have been sent. `Paths` is the engine that follows puts
-under one snapshot. *Recorded* puts have messages in the lake, and *possible* ones are those that
-the definitions allow.
+A flow's `eventual` endings are those once all waiting messages have been sent. `render.flow_map`
+defines recorded and possible puts.
 """
 
 from collections import Counter

@@ -1,9 +1,5 @@
 """Find the choices behind MQ's records, check their routes, and count them by host.
 
-A *choice* is one run of the workload algorithm. Each unbound message is a choice, but all the
-messages of a bound handle or group share one. `pairs` has each record next to its predicted
-outcome, and the *tally* counts those pairs by put and route.
-
 Source: SEMANTICS 4 (the routes), 6 (binding).
 """
 

@@ -2,10 +2,6 @@
 
 A gateway balances the puts that it forwards together with its own. So its choices are tested like
 those of a sender, and the split at the end of a path takes its verdict from the hops on the way.
-
-A *gateway* is a queue manager that forwards messages, and a *visit* is a message's hop on one. A
-*split* is how one put's choices are divided among its hosts. Messages of one *kind* have the same
-snapshot, plan, bind option and recorded route, and so make the same visits.
 """
 
 from collections import Counter, defaultdict
@@ -79,7 +75,11 @@ class _Place(NamedTuple):
 
 
 class _Kind(NamedTuple):
-    """The values of KIND within one snapshot."""
+    """The values of KIND within one snapshot.
+
+    Messages of one kind have the same snapshot, plan, bind option and recorded route, and so make
+    the same visits.
+    """
 
     plan_id: int
     bind: str

@@ -1,9 +1,8 @@
 """Count the recorded messages that pass a gateway, and the choices behind them.
 
-A *gateway* is a queue manager that forwards messages, and a *visit* is a message's hop on one. A
-*lane* is the messages that a gateway puts to one name, on one channel's handle if that binds them.
-An *open* is a message for which the gateway chooses a host. Later messages on a bound handle follow
-that choice.
+A *lane* is the messages that a gateway puts to one name, on one channel's handle if that binds
+them. An *open* is a message for which the gateway chooses a host. Later messages on a bound handle
+follow that choice.
 """
 
 from collections.abc import Collection, Sequence

@@ -3,8 +3,7 @@
 A record is compared only in the fields that it has: the destination, the channel, the
 transmission queue, or the reason code of a failed put.
 
-A *record* is a row of `observed_routes`, which shows where MQ really sent a message. Its fields get
-the prefix `seen_`, to keep them apart from the predicted ones.
+The fields of `observed_routes` get the prefix `seen_`, to keep them apart from the predicted ones.
 
 Source: CONTRACT, `observed_routes`, `observed_counts`, `clwl conform`.
 """

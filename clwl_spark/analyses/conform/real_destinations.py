@@ -3,8 +3,7 @@
 The column has the queue manager on which a message ended. If only one way leads there, that gives
 the choice at every hop. Otherwise, as behind two gateways, only the ends can be compared.
 
-A *way* is the series of puts that takes a message to its end, and a *gateway* is a queue manager
-that forwards it. A parameter named `count` is a row that counts the messages of one _KIND.
+A parameter named `count` is a row that counts the messages of one _KIND.
 """
 
 from collections import Counter, defaultdict

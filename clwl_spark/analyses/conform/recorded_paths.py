@@ -1,7 +1,6 @@
 """Follow a message's record along the valid paths, to find the choices that gateways made.
 
-Here a *record* is the list of puts that MQ recorded for one message. A *gateway* is a queue manager
-that forwards the message, and a *visit* is its hop there.
+The puts that MQ recorded for one message are followed together, as its record.
 
 Source: SEMANTICS P51, P52.
 """

@@ -1,8 +1,7 @@
 """Find out which causes of a differing share the records rule out.
 
-A *split* is how one put's choices are divided among its hosts, and a *turn* is one choice of a
-host. `pairs` has each of MQ's records next to its predicted outcome, and its SEEN columns are the
-recorded ones. `choices` has the pairs that show a choice of the split.
+The SEEN columns of `pairs` are the recorded ones. `choices` has the pairs that show a choice of the
+split.
 """
 
 from statistics import median_low

@@ -1,8 +1,4 @@
-"""Find the ways by which a put's messages can reach each queue manager on which they stay.
-
-A *way* is the series of puts that takes a message to its end. A *gateway* is a queue manager that
-forwards the message. A *transfer* is the messages that take one route out of a hop.
-"""
+"""Find the ways by which a put's messages can reach each queue manager on which they stay."""
 
 from collections import defaultdict
 from dataclasses import dataclass, field
@@ -25,6 +21,8 @@ no cluster route is chosen."""
 @dataclass
 class Ways:
     """The valid ways of one put.
+
+    A way is the series of puts that takes a message to its end.
 
     Attributes:
         by_end: for each queue manager on which a message can stay.

@@ -1,11 +1,7 @@
 """Explain what a queue manager denied: who, on which object, and the narrowest grant.
 
-A *denial* is one cause of such log entries: a user or a channel that was refused something.
-
-An *event* is the entries of one log with the same message ID and subject. Its `values` are the
-fields of the latest one, in which "name" is the user, "login" is the user ID that a client
-supplied, and "partner" is the remote queue manager. Its `order` is its time and its position in the
-log.
+In an event's `values`, `name` is the user, `login` is the user ID that a client supplied, and
+`partner` is the remote queue manager.
 """
 
 from collections import defaultdict

@@ -1,8 +1,7 @@
 """Explain observed failures: failed MQ calls, dead letters and waiting messages.
 
-A finding's *depth* says how close it is to the root cause. Of the findings with a common *subject*,
-the deepest absorbs the others. A finding also absorbs those whose subjects it `explains`. `paths`
-follows puts through the definitions, and is None without any.
+Of the findings with a common subject, the deepest absorbs the others. A finding also absorbs those
+whose subjects it `explains`. `paths` follows puts through the definitions, and is None without any.
 """
 
 from __future__ import annotations

@@ -1,11 +1,10 @@
 """Turn the events of error logs into findings: one for each channel, with its latest cause.
 
-Each event has a *role*, such as "start", "end" for a normal end, or "abend" for an abnormal one.
-Its *order* is its time and its position in the log. A channel *worked* if it ended normally.
+Each event has a *role*, such as "start", "end" for a normal end, or "abend" for an abnormal one. A
+channel *worked* if it ended normally.
 
-An *event* stands for all entries of one log with the same message ID and subject. The keys of
-_DEPTHS are the roles of errors. A greater `Impact` is a milder one. Findings with a common
-*subject* are merged later, into the one whose depth is closest to the root cause.
+The keys of _DEPTHS are the roles of errors. A greater `Impact` is a milder one. Findings with a
+common subject are merged later, into the one whose depth is closest to the root cause.
 """
 
 import re

@@ -1,8 +1,5 @@
 """Adjust the diagnosis of a snapshot by what the lake knows about its traffic.
 
-The lake's *account* says what became of its messages. Its *doubts* are the reasons why that may be
-wrong or incomplete, such as failures that MQ recorded but clwl did not predict.
-
 Source: SEMANTICS P83.
 """
 

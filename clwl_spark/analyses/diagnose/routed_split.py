@@ -3,9 +3,9 @@
 Past shares are those of `host_shares`. A simulation serves for messages that no lake has routed
 under these routes, to try a fix, and as the second opinion on MQ's records.
 
-A *split* is how a put's messages are divided among its hosts. It is *skewed* if it is not what the
-weights imply. `choosing` has the hops with more than one host. `rows` are simulated hops, counted
-by HOP_KEYS, in which IS_OWN marks the messages of the put itself.
+A split is skewed if it is not what the weights imply. `choosing` has the hops with more than one
+host. `rows` are simulated hops, counted by HOP_KEYS, in which IS_OWN marks the messages of the put
+itself.
 
 Source: SEMANTICS 5. A queue manager balances over channels, whatever the queue.
 """

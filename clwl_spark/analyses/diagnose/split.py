@@ -1,9 +1,6 @@
 """Explain one put's split: what makes it uneven, or sends everything to one place.
 
-A *split* is how a put's messages are divided among its hosts.
-
-A *flow* is all the paths of one put. A finding with the impact DIVERTED is about a setting that
-moves messages, but loses none.
+A finding with the impact DIVERTED is about a setting that moves messages, but loses none.
 """
 
 from collections import Counter, defaultdict

@@ -1,7 +1,7 @@
 """Mark the findings of a review that the user has declared intended, by name or by key.
 
-A user accepts a finding with --accept, or with a line in an accept file. A *key* identifies one
-finding exactly. A *name pattern* accepts what happens to each object or put whose name it matches.
+A user accepts a finding with --accept, or with a line in an accept file. A *name pattern* accepts
+what happens to each object or put whose name it matches.
 """
 
 from collections import Counter

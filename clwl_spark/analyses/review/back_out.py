@@ -1,10 +1,7 @@
 """Build the scripts that undo a change, and verify them by running them.
 
-Such a script is a *back-out*. Its *limits* are the effects of the change that it cannot undo. In
-this module, `changed` holds the commands of the change.
-
-An *edit* is one object that differs after the change. A command `is_removed` if only the earlier
-version of the files has it.
+A back-out's `limits` are the effects of the change that it cannot undo. In this module, `changed`
+holds the commands of the change.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

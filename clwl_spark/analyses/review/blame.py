@@ -3,9 +3,6 @@
 Undoing each edit in turn would need a planning pass for each. The verdict does not depend on
 which edits are blamed.
 
-An *edit* is one object that differs after the change. A *flow* is all the paths of one put, and an
-*ending* is how some of its messages end.
-
 An edit `is_altered` if its object exists on both sides with the same type. Its `keywords` are the
 attributes that differ, and `interpreted` are those of them that clwl uses to predict paths. The
 edit of a queue manager's own settings has a blank name. An ending's `owner` and `object` name the

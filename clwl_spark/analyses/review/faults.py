@@ -1,10 +1,6 @@
 """Run the checks of one configuration after a change, and subtract the findings from before it.
 
-An *obstacle* is something that keeps a channel from working, or may do so. A *stage* is an object
-that must accept a flow's messages, such as a transmission queue or a channel.
-
-An *edit* is one object that differs after the change, and a *flow* is all the paths of one put. A
-finding is *established* if the evidence proves it. `named` lets the user accept a finding by the
+A finding is *established* if the evidence proves it. `named` lets the user accept a finding by the
 names that it is given, which have the form of puts.
 """
 

@@ -1,11 +1,10 @@
 """Describe how a change affects flows, grouped by the responsible commands.
 
-A *flow* is all the paths of one put, and an *ending* is how some of its messages end. A flow is
-*new* if its target or its sender did not exist before the change.
+A flow is new if its target or its sender did not exist before the change.
 
 A flow's `eventual` endings are those after any waiting messages are sent, and its `streamed`
 endings are those of the copies that streaming queues make. An ending's `owner` and `object` name
-the definition at fault. A flow is *touched* if the change alters its path, even if its messages end
+the definition at fault. A flow is touched if the change alters its path, even if its messages end
 as before.
 """
 

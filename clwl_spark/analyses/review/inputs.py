@@ -1,7 +1,6 @@
 """Read the two sides of a change from files, a git revision, snapshots or scripts.
 
-A *side* is the definitions before or after the change. An *environment* is a separate set of queue
-managers in a repository, such as test or prod. Its name is blank if there is only one.
+An environment's name is blank if there is only one.
 """
 
 import re

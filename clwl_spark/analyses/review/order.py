@@ -1,7 +1,6 @@
 """Find the steps of a script after which messages fail for a while, and an order without any.
 
-A put *meets* a command if the command can affect the put's path. A *state* is a point partway
-through the script, as some puts see it: the commands that they meet, and which of those have run.
+A put *meets* a command if the command can affect the put's path.
 
 A put meets only a few commands, so a state is built from only those. One snapshot can hold all
 states that do not contradict each other. The work therefore grows with the most commands that one
@@ -619,7 +618,10 @@ def _edit_affects_paths(edit: Edit) -> bool:
 
 
 class _State(NamedTuple):
-    """The commands that some puts can meet, and those of them that have run."""
+    """The commands that some puts can meet, and those of them that have run.
+
+    A state is a point partway through the script, as those puts see it.
+    """
 
     met: Bits
     done: Bits

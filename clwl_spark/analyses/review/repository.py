@@ -1,9 +1,8 @@
 """Find the MQSC in a repository and whose it is, and build the snapshots of two versions.
 
 A *reading* is the parsed content of one file, and its *owner* is the queue manager that the file is
-for. An *environment* is a separate set of queue managers, such as test or prod. A *part* is the
-files of one environment on one side of the change. A file is *unplaced* if its owner or its
-environment is unclear.
+for. A *part* is the files of one environment on one side of the change. A file is *unplaced* if its
+owner or its environment is unclear.
 
 A reading's `states` are its definitions and statuses, with one item for each queue manager. It has
 an `error` if it names no queue manager. `trees` has the files before the change and, unless the

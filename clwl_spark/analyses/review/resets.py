@@ -1,8 +1,4 @@
-"""Find the attributes that a DEFINE with REPLACE resets because it omits them.
-
-An *edit* is one object that differs after the change, and its `keywords` are the attributes that
-differ. A *flow* is all the paths of one put. A *link* is a channel with its transmission queue.
-"""
+"""Find the attributes that a DEFINE with REPLACE resets because it omits them."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final

@@ -1,9 +1,7 @@
 """Review the difference between two networks.
 
-A *network* is the queue managers and their definitions on one side of the change. An *edit* is one
-object that differs, and a *flow* is all the paths of one put. A *concern* is a finding that has not
-yet been compared with the user's --accept patterns. A finding's `accept` is empty if it is only
-information.
+A *concern* is a finding that has not yet been compared with the user's --accept patterns. A
+finding's `accept` is empty if it is only information.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

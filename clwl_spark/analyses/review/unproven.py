@@ -3,13 +3,13 @@
 `mq.attributes` declares what each attribute and command can do. A modelled one is trusted only on
 an object that the compared flows use, because other objects serve senders outside the files.
 
-An object is *followed* if the compared flows show the whole effect of changing it. A *doubt* is a
-risky change of one object, and equal doubts on several queue managers become one finding.
+An object is *followed* if the compared flows show the whole effect of changing it. Equal unproven
+changes on several queue managers become one finding.
 
-An *edit* is one object that differs after the change. Its `sides` are its old and its new state, or
-the only one if it is added or deleted. A *statement* is one command, and it `is_removed` if only
-the earlier version of the files has it. Its `key` is the queue manager, kind and name of its
-object, and it `is_stored` if snapshots hold such objects.
+An edit's `sides` are its old and its new state, or the only one if it is added or deleted. A
+*statement* is one command, and it `is_removed` if only the earlier version of the files has it. Its
+`key` is the queue manager, kind and name of its object, and it `is_stored` if snapshots hold such
+objects.
 """
 
 import re

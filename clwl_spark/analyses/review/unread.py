@@ -4,7 +4,7 @@ Examples are a file of values that a template fills in, a deployment that mounts
 a program that runs MQSC.
 
 A *tree* is all the files of one version. Its `texts` are the files that have to do with MQ, and its
-`others` are the rest. An *owner* is the queue manager that a script is for.
+`others` are the rest.
 """
 
 import hashlib

@@ -1,12 +1,11 @@
 """Draw a queue's history as SVG: a lane for each host, and the numbered changes below.
 
-A *lane* has one host's bars over time. Above the bars, its *episodes* give its share and the
-reason, in one or more rows called *tracks*. A *chooser* is a queue manager that chose among the
-hosts. Positions and sizes are in pixels.
+Above a lane's bars, the host's episodes give its share and the reason, in one or more rows called
+*tracks*. Positions and sizes are in pixels.
 
-A *change* is a time at which the choice of hosts changed. Its *size* is the number of messages that
-then went elsewhere, waited or failed. An *interval* is the time that one bar covers. The host None
-stands for the puts that failed before a host was chosen.
+A change's size is the number of messages that then went elsewhere, waited or failed. An *interval*
+is the time that one bar covers. The host None stands for the puts that failed before a host was
+chosen.
 """
 
 from collections import defaultdict

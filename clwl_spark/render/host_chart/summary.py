@@ -1,8 +1,6 @@
 """Combine the rows of `host_shares` for a chart, in which many senders must read like one.
 
-A *chooser* is a queue manager's put at one hop, at which it chooses among the hosts. A *stretch* is
-the rows of one chooser for one period, with one row for each host. Rows are *troubled* if some of
-their messages failed or had to wait.
+Rows are *troubled* if some of their messages failed or had to wait.
 
 A row's `object_name` is what the application put to, `at_object_name` what the chooser puts to, and
 `queue` what that resolves to. Its `change` says what changed at the start of its stretch, and

@@ -1,8 +1,4 @@
-"""Run the built-in queries on a lake, and hold their results.
-
-A period's *account* says how its puts end, and has the *doubts* about those counts. An `Inquiry`
-caches what has been read for an account.
-"""
+"""Run the built-in queries on a lake, and hold their results."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,11 +1,8 @@
 """List the causes that a period's messages met, and those that the latest snapshot adds.
 
-A cause's *standing* says whether the latest snapshot shows it as broken, repaired, or not proven
-repaired. A *flow* is the routed messages of one put that ended in one way.
+A *flow* is the routed messages of one put that ended in one way.
 
-A *stored cause* is the kind, queue manager and object that routing stored with a failure. A
-*finding* is what the diagnosis of the latest snapshot says about a fault, and it can cover several
-stored causes.
+One finding of the latest snapshot's diagnosis can cover several stored causes.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence

@@ -1,7 +1,7 @@
 """Read and draw the charts of some queues.
 
 A chart shows how one queue's messages were divided among its hosts over time, and why. Its content
-is a `QueueHistory`. An *episode* is a time in which a host got its share for one reason.
+is a `QueueHistory`.
 """
 
 from collections import defaultdict

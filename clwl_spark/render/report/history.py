@@ -1,9 +1,6 @@
 """The first page of the report and the explorer: what happened, and what is broken now.
 
-The *present* is the latest valid snapshot with its diagnosis; it is None if the lake has no such
-snapshot. A cause's *standing* says whether it is broken, repaired or not proven repaired there. A
-failure is *accepted* if the user has declared it intended. The *account* has the doubts about the
-period's counts.
+`present` is None if the lake has no valid snapshot.
 """
 
 from collections import defaultdict

@@ -3,8 +3,8 @@
 A repair needs proof. It is not enough that the failures stopped, that the status which showed them
 is missing, or that a new MQOPEN would avoid the fault.
 
-A cause is checked by *retrying* the puts that met it: their paths are followed again under the
-later snapshot, whose queue managers and channels are the `network`.
+A cause is checked by retrying the puts that met it: their paths are followed again under the later
+snapshot, whose queue managers and channels are the `network`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -52,7 +52,11 @@ class Status(StrEnum):
 
 
 class Standing(NamedTuple):
-    """A cause's status, and the sentence that explains it."""
+    """A cause's status, and the sentence that explains it.
+
+    The status says whether the latest snapshot shows the cause as broken, repaired, or not proven
+    repaired.
+    """
 
     status: Status
     why: str = ""

@@ -1,11 +1,8 @@
 """The report's routes: eliminated candidates and unused channels.
 
-A *plan* is the candidates and routes of one kind of put.
-
-The *aggregate* has the routing choices of all hops, summed by put, route and reason code. Its COUNT
-is the number of outcomes, and `keep` materializes a frame that is read more than once. A *link* is
-a sender, a destination and a channel. A plan has one *choice* for each copy of a publication, and
-otherwise only one.
+`reading` describes the `aggregate`. `keep` materializes a frame that is read more than once. A
+*link* is a sender, a destination and a channel. A plan has one choice for each copy of a
+publication, and otherwise only one.
 """
 
 from collections import Counter, defaultdict

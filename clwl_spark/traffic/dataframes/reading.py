@@ -1,8 +1,7 @@
 """Read a user's DataFrame of puts as a file or a table is read, and identify it by its content.
 
 A Spark DataFrame is evaluated once, and its rows are not collected to the driver unless they are
-few. A "batch" is one DataFrame of puts, and its `content` is its fingerprint. A "kept" column is
-one of the user's own that is stored with the puts.
+few. A `Batch`'s `content` is its fingerprint.
 """
 
 from collections.abc import Sequence

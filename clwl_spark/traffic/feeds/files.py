@@ -1,8 +1,6 @@
 """Read files and tables as a feed's delivery. They are read whole, whatever was loaded before.
 
-A "feed" is a named source of puts, and a "delivery" is input that the user states to have all its
-puts for a period. A "table of puts" is a user's CSV, Parquet or similar input. "MQ's records" are
-traces, events and statistics, which belong to no feed.
+MQ's records belong to no feed.
 """
 
 import tempfile

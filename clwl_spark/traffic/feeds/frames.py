@@ -1,8 +1,4 @@
-"""Read a DataFrame as a feed's delivery.
-
-A "feed" is a named source of puts, and a "delivery" is input that the user states to have all its
-puts for a period.
-"""
+"""Read a DataFrame as a feed's delivery."""
 
 from dataclasses import replace
 

@@ -3,9 +3,8 @@
 A put keeps the load ID of the delivery that added it. So a period's puts can belong to any of the
 feed's loads that overlap it.
 
-A "feed" is a named source of puts, and a "delivery" has all its puts for a period. A feed's put is
-in one of the PUT_TABLES: in `repeated_puts` if another source supplied it first, and otherwise in
-`messages`. An "instant" is one queue manager and one put time.
+A feed's put is in one of the PUT_TABLES: in `repeated_puts` if another source supplied it first,
+and otherwise in `messages`. An "instant" is one queue manager and one put time.
 """
 
 from collections.abc import Mapping

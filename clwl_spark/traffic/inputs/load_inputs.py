@@ -1,8 +1,7 @@
 """Read the input files of a load, on the driver or the executors, and sort out what is new.
 
 Each input becomes a `LoadFile`. If its rows stay on the executors, it has `frames`. It then also
-has `remote` if it is a file, and not a catalog's table. An "object" is a file in an object store,
-and a "series" is a row that stands for many puts.
+has `remote` if it is a file, and not a catalog's table.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,4 @@
-"""Find the files and Delta tables of a load, in local folders and in object stores.
-
-An "object" is a file in an object store.
-"""
+"""Find the files and Delta tables of a load, in local folders and in object stores."""
 
 import hashlib
 import zlib

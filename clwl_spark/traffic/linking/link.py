@@ -3,9 +3,8 @@
 Every put of a receiving channel becomes a row of `sightings`. It stays a message only if no earlier
 put of its message is known. The puts are matched in buckets of message IDs, to bound the memory.
 
-A "sighting" is a put by a receiving channel, so it shows a later hop of some message. To "link" it
-is to find the put before it, and the application's put at the start of that chain, which is its
-"origin".
+To link a sighting is to find the put before it, and the application's put at the start of that
+chain, which is its "origin".
 
 A put is a sighting if it has an `inbound_channel`. MAX_SKEW is how much two clocks may differ, and
 MAX_TRANSIT how long a message may take between two recorded puts. `since` is always a midnight, in

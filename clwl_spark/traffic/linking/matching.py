@@ -5,9 +5,8 @@ queue manager. IDs repeat, so the best evidence is used first, and each put is u
 day's sightings are matched before the next day's, so later records never change earlier links.
 
 Puts are referred to by their row, and -1 means none. A chain of links leads back to a message's
-first put, its "origin" or "root". A "gateway" sends the message on, and a "host" is where it ends.
-A candidate for a link is "recent" if it is within MAX_SKEW of the sighting, and "old" if it is
-earlier, by up to MAX_TRANSIT.
+first put, its "origin" or "root". A candidate for a link is "recent" if it is within MAX_SKEW of
+the sighting, and "old" if it is earlier, by up to MAX_TRANSIT.
 
 MAX_SKEW is how much two clocks may differ, and MAX_TRANSIT how long a message may take between two
 recorded puts. A put is a sighting if it has an `inbound_channel`. Its `recorded_qmgr`, or "dest",

@@ -1,7 +1,6 @@
 """Read the stored puts that new records can link to, and correct them afterwards.
 
-A "sighting" is a put by a receiving channel. Its "origin" is the application's put of the same
-message. If no origin is known, the sighting is also stored as a message, called a "stand-in".
+If no origin is known, a sighting is also stored as a message, called a "stand-in".
 
 The columns IDENTITY are a put's queue manager, time, message ID and object, and _KEY adds its
 put_seq. The columns LINK name a sighting's origin and its previous put, and POSITION is its place

@@ -1,8 +1,5 @@
 """A feed's period, which names a load, and what a delivery changes in it. `feeds` does the work.
 
-A "feed" is a named source of puts (--feed), and a "delivery" is input that has all its puts for a
-period.
-
 Source: CONTRACT, "Feeds".
 """
 

@@ -1,8 +1,6 @@
 """Convert a table to puts: each row is loaded or rejected, and each field is used or reported.
 
-A "field" is a column of the user's table, and a "column" is one of the lake's table `messages`. A
-"series" is one row that stands for many puts, with a count and an interval. A table can also list
-other MQI calls; only its MQCLOSEs ("closes") are used, to tell opens apart.
+A table can also list other MQI calls; only its MQCLOSEs ("closes") are used, to tell opens apart.
 
 A table is converted in slices. A slice's `cells` have its rows with the columns of `messages`, and
 a mask of the `usable` ones. If a file has grown, `table.rows` has only its new rows, and

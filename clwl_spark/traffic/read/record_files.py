@@ -3,9 +3,7 @@
 An MQOPEN may be in another file than the puts on its handle, so the operations of activity trace
 are combined after all files are read.
 
-"MQ's records" are activity trace, OpenTelemetry spans, events and statistics. An "operation" is one
-traced MQI call. A "route" is a row of `observed_routes`: where MQ sent a put, or why it failed. A
-file's array `message_of` links each of its routes to its message.
+A file's array `message_of` links each of its routes to its message.
 
 In `message_of`, -1 (_NO_MESSAGE) means that the route has no message. The columns IDENTITY identify
 a put: queue manager, time, message ID and object. Several functions ignore the stored rows of the

@@ -1,8 +1,8 @@
 """Convert the MQI calls of activity trace to a typed table, and find duplicates among them.
 
-An "operation" or "call" is one traced MQI call. An "event" is one trace message, which has several
-calls of one connection. A time is "exact" if it has microseconds. The kinds of call are ordered so
-that `kind >= OperationKind.PUT` means an MQPUT or an MQPUT1.
+An "event" is one trace message, which has several calls of one connection. A time is "exact" if it
+has microseconds. The kinds of call are ordered so that `kind >= OperationKind.PUT` means an MQPUT
+or an MQPUT1.
 
 `fields` maps each field of a call to its raw values, and `columns` to its converted ones. `errors`
 collects the reason for each invalid row. A call's `EVENT` is the index of its event, and `PLACE`

@@ -3,9 +3,8 @@
 An MQPUT takes its object and bind option from the MQOPEN of its handle and connection. An MQPUT1
 has both itself. The operations are scanned once, and only the open handles are kept in memory.
 
-An "operation" is one traced MQI call, and is referred to by its row in the whole trace; -1 means
-none. An "attempt" is a put, or a failed MQOPEN for output. A "route" is a row of `observed_routes`:
-where MQ sent a put, or why an attempt failed.
+An operation is referred to by its row in the whole trace; -1 means none. An "attempt" is a put, or
+a failed MQOPEN for output.
 
 An operation's `kind >= OperationKind.PUT` if it is an MQPUT or an MQPUT1. `FILE` is the index of
 its file, and `IS_EXACT` means that its time has microseconds. `BY_SENDER` and `BY_CLUSTER` mean

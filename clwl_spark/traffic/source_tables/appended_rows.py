@@ -1,7 +1,7 @@
 """Find the rows that were written to a catalog's Delta table, without reading the older ones.
 
-A "run" is a series of consecutive commits that write rows; see `table_history.Run`. The rows of a
-run are read from the data files that it added, or from Delta's change data feed.
+The rows of a `table_history.Run` are read from the data files that it added, or from Delta's change
+data feed.
 
 A run has the versions from `after` + 1 to `last`. A `history` lists the commits since the table's
 last load, and has `only_appends` if none of them changed or removed rows.

@@ -4,10 +4,8 @@ A large table is converted on Spark's executors, with the code that converts fil
 would change nothing (`tidy_rows`). The driver maps the fields from a sample. The sample also has
 each spelling of a date or time that the table uses, so that all executors read them alike.
 
-A "field" is a column of the user's table, and `fields` maps each column of `messages` to one. A
-"kept" field is stored with its put (--keep-columns). A "series" is a row that stands for COUNT
-puts. The executors return one DataFrame, in which each row is a put (with LINE), a reject (_REJECT)
-or the totals of a partition (_REPORT).
+`fields` maps each column of `messages` to one of the user's. The executors return one DataFrame, in
+which each row is a put (with LINE), a reject (_REJECT) or the totals of a partition (_REPORT).
 """
 
 import json

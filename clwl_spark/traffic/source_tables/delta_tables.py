@@ -1,7 +1,6 @@
 """Read a Delta table of puts in a local folder or an object store, for `new_puts`.
 
-A `history` lists the commits since the table's last load. A "run" is a series of consecutive
-commits that write rows, with the versions from `after` + 1 to `last`.
+A `history` lists the commits since the table's last load.
 """
 
 import re

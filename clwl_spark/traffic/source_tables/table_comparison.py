@@ -4,13 +4,13 @@ A row is old if the table has supplied a put with the same queue manager, time a
 Without an ID, all its values must be the same. Equal puts are counted: if the lake has two and the
 table has three, one is new. Both engines run these queries, and only totals are collected.
 
-The rows of both sides are in one DataFrame: a stored put has a null VERSION. A "tally" is a number
-of puts with their first and last time. A put is "relabelled" if only its kept values have changed.
+The rows of both sides are in one DataFrame: a stored put has a null VERSION. A put is "relabelled"
+if only its kept values have changed.
 
-A "source table" is a user's Delta table, and "kept" values are those of the user's own columns. _ID
-is a put's message ID unless that is blank, _NUMBER its given put_seq, and _KEPT its kept values as
-one text. _VALUES are its object and details, such as the application. _MATCH is null until a put is
-paired with one on the other side, and then says how alike they are: _SAME, _RELABELLED or _CHANGED.
+_ID is a put's message ID unless that is blank, _NUMBER its given put_seq, and _KEPT its kept values
+as one text. _VALUES are its object and details, such as the application. _MATCH is null until a put
+is paired with one on the other side, and then says how alike they are: _SAME, _RELABELLED or
+_CHANGED.
 """
 
 from collections.abc import Mapping

@@ -2,8 +2,8 @@
 
 Sources: "Delta Transaction Log Protocol": add and remove file. Delta Lake's manual: table history.
 
-A "source table" is a user's Delta table of puts. A commit "writes rows" if its files can hold new
-ones, which those of a compaction or a DELETE cannot.
+A commit "writes rows" if its files can hold new ones, which those of a compaction or a DELETE
+cannot.
 """
 
 from collections.abc import Mapping

@@ -4,8 +4,8 @@ Converting every row in Python costs several times as much as storing it. Names 
 so the converter gets each distinct combination of them, with the extremes of its numbers and times.
 If it changes none of those, Spark stores the rows as they are.
 
-Such rows are "tidy". A "field" is a column of the user's table, and `fields` maps each column of
-`messages` to one. LINE gives the order of the rows.
+Such rows are "tidy". `fields` maps each column of `messages` to one of the user's. LINE gives the
+order of the rows.
 """
 
 from collections.abc import Iterable, Iterator, Mapping

@@ -3,9 +3,9 @@
 One aggregation surveys the rows. Repeats, restarted numbers and missing numbers cost further
 queries only if the survey shows that there may be some.
 
-A "sender" is the queue manager of a put. A put is "numbered" in a survey if the user has given it a
-put_seq. `last` has each sender's highest put_seq and latest put time in the lake, which
-`_join_last_puts` adds as the columns _HIGHEST and _NEWEST.
+A put is "numbered" in a survey if the user has given it a put_seq. `last` has each sender's highest
+put_seq and latest put time in the lake, which `_join_last_puts` adds as the columns _HIGHEST and
+_NEWEST.
 """
 
 from collections.abc import Mapping, Sequence
