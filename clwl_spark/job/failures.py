@@ -1,9 +1,7 @@
 """Sort the job's failures into new, known and accepted ones, and find the keys that accept them.
 
-A value of --accept is a *key*, which identifies one fault, or a name of puts, or a queue manager.
-An `EndingCount` has the number of messages of one put that end in the same way. An *account* sums
-up a period's puts, and knows which failures are accepted and which causes are new since the last
-job.
+A value of --accept is the key of one fault, or a name of puts, or a queue manager. The account
+knows which failures are accepted and which causes are new since the last job.
 """
 
 import re

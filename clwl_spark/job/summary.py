@@ -1,8 +1,7 @@
 """The step `summary`: the account of the puts that the job judges, and its causes.
 
-An *account* says how the puts of a period end, and has the doubts about that. Its `dispositions`
-are the counts, and None if no path was followed to its end. An *inquiry* is the period that is
-read, with a cache. `Changes` are the results that have changed since the last job's verdict.
+The account's `dispositions` are the counts, and None if no path was followed to its end. `Changes`
+are the results that have changed since the last job's verdict.
 """
 
 from __future__ import annotations

@@ -333,6 +333,8 @@ _PHRASES: Final = {
 class Ending:
     """How some of a flow's messages end. Flows that end for the same cause have equal endings.
 
+    A doubt is an ending that only questions a path, and holds no message.
+
     Attributes:
         queue: the queue on `qmgr` that holds them: the destination, a transmission queue or the
             dead-letter queue. Blank if there is none, or it is not known.

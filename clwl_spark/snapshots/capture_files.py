@@ -1,8 +1,7 @@
 """When the files of a capture were written, how they end, and which queue manager each defines.
 
-A *capture* is the set of files that describe the estate at one time. Several may describe one queue
-manager, and its *main file* is the one that best shows whether it was captured completely. A
-*footer* is the text with which dmpmqcfg ends a complete dump.
+Several files may describe one queue manager, and its *main file* is the one that best shows whether
+it was captured completely. A *footer* is the text with which dmpmqcfg ends a complete dump.
 """
 
 import re

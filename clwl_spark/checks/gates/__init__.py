@@ -1,8 +1,8 @@
 """Quality gates on snapshots and outcomes, with Great Expectations and SQL.
 
-A *gate* is either an *expectation* of Great Expectations about one table, or an SQL *rule* that
-returns the failing rows. A *suite* is a file of gates, and the built-in ones are in `conf/gates`.
-Read the five groups of modules in this order.
+A gate is either an expectation of Great Expectations about one table, or an SQL rule that returns
+the failing rows. The built-in suites are in `conf/gates`. Read the five groups of modules in this
+order.
 
 1. **Run a validation.** `validate` has the steps for a snapshot, for a lake's outcomes and for a
    batch. `results` has the report, and `report_store` records and reuses it. Other entry points:

@@ -3,7 +3,7 @@
 Balancing is sequential per queue manager, so this loop is the only part that cannot be spread
 over machines. numba compiles it, which is why everything here is a flat array of numbers.
 
-The rules have already reduced each put to a *plan*: the routes that it can take. For each message,
+The rules have already reduced each put to a plan: the routes that it can take. For each message,
 `_route_messages` then does what MQ does:
 
 1. If the message's handle or group is bound to a route, follow that route.

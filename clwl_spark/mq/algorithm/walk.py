@@ -1,8 +1,6 @@
 """Walk each message to the end of its path, with one balancing history per queue manager.
 
-A *node* is a put on one queue manager, with everything that decides how it continues. A *leg* is a
-node with one of its routes, and leads to the next node or to none. Only publications have several
-legs in one hop, and these end there, so a path needs no stack.
+Only publications have several legs in one hop, and these end there, so a path needs no stack.
 
 The choice is that of `choose`, which is faster for one queue manager because it packs the history.
 
@@ -68,6 +66,8 @@ _CLOSED = -2
 class Nodes(NamedTuple):
     """The nodes of a transition table.
 
+    A node is a put on one queue manager, with everything that decides how it continues.
+
     Attributes:
         qmgr: index of the queue manager.
         plan: index of the plan.
@@ -127,6 +127,8 @@ class Crossings(NamedTuple):
 
 class Legs(NamedTuple):
     """Where legs lead, and which route a bound leg stands for.
+
+    A leg is a node with one of its routes, and leads to the next node or to none.
 
     Attributes:
         to: (legs,) the next node, or NO_NODE.

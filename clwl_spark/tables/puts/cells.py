@@ -1,9 +1,6 @@
 """Convert the cells of a user's table to columns of `messages`, and explain each invalid row.
 
 Checks run on whole arrays or once per distinct value, so a clean file costs no Python per row.
-
-A "field" is a column of the user's table, and a "column" is one of `messages`. An invalid row is
-"rejected". A "remark" is a warning about a row that is still loaded.
 """
 
 import re

@@ -3,9 +3,7 @@
 Names propose the candidates, whatever their case and separators. The caller can check each
 candidate's content, which decides between candidates and rules out vague names.
 
-A "field" is a column of the user's table, and a "column" is one of `messages`. A field inside a
-JSON object has a dotted name, such as mqmd.msgid. A "series" is one row that stands for many puts,
-with a start, a count and an interval.
+A field inside a JSON object has a dotted name, such as mqmd.msgid.
 """
 
 import re
