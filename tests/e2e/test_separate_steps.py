@@ -277,8 +277,8 @@ def test_a_changed_exit_changes_new_and_stored_routes(lake, tmp_path, monkeypatc
     edit_exit("EAST")
     lake.load(write_puts(0, hour=10))
     lake.route(exit_function="site_exit:avoid")
-    assert destinations() == [("EAST", 10), ("WEST", 30)]
-    assert "STALE" in kinds_of_doubt(lake)
+    assert destinations() == [("WEST", 40)]
+    assert "STALE" not in kinds_of_doubt(lake)
 
     edit_exit("WEST")
     lake.restate(exit_function="site_exit:avoid")
