@@ -1,7 +1,7 @@
 """Add data files that were written without Spark to a Delta table, in one commit.
 
-A *transaction* makes a write idempotent. Its `application` is Delta's txnAppId, and its `version`
-the txnVersion. `Table` is our declaration of a table, and `DeltaTable` the stored one.
+A `Transaction`'s `application` is Delta's txnAppId, and its `version` the txnVersion. `Table` is
+our declaration of a table, and `DeltaTable` the stored one.
 """
 
 import json

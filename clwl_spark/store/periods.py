@@ -1,6 +1,6 @@
 """The rows of a period of put times, as a condition for each backend.
 
-A *sender* is a queue manager on which puts are made. Its `put_seq` numbers them in order.
+A sender's `put_seq` numbers its puts in order.
 """
 
 import json

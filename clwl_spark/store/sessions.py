@@ -1,8 +1,6 @@
 """Choose the engine for work on a lake, and start its session: embedded, local Spark, or given.
 
-An `EngineChoice` has an engine and, in `why`, the reason that the embedded one cannot be used. A
-*survey* reads tables' logs to count their rows. A *mark* records which put times a stored result,
-such as the counts, covers.
+An `EngineChoice` has an engine and, in `why`, the reason that the embedded one cannot be used.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -3,7 +3,7 @@
 The lake blames the definition to fix, such as an alias. A key names what is missing, such as the
 alias's target, so that it no longer matches once the alias has another fault.
 
-The lake stores an *ending* for each failed message. The *fault* behind it, from which the key is
+The lake stores an ending for each failed message. The `Fault` behind it, from which the key is
 built, is found only by following the put through its snapshot again.
 """
 

@@ -1,10 +1,9 @@
 """Find the messages that would end otherwise if their application kept its handle open.
 
 A put ON_OPEN without an open_id is routed as a separate open, and so avoids a host that has failed.
-A handle that was opened earlier would still send there. A *use* is the messages of one sender that
-meet one plan, at their first hop or at a gateway. A route is *lost* if a new open could take it
-within HANDLE_AGE before a use, but no longer does. So is one that a new open would take if its
-channel were not down since before that time, or since before the first snapshot.
+A handle that was opened earlier would still send there. A route is *lost* if a new open could take
+it within HANDLE_AGE before messages meet its plan, but no longer does. So is one that a new open
+would take if its channel were not down since before that time, or since before the first snapshot.
 
 Planning earlier snapshots is costly, so it is done only for the uses whose hosts show some trouble.
 

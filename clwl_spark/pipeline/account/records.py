@@ -1,10 +1,9 @@
 """Find the failures that MQ has recorded, but that the counts do not include.
 
-A *record* is a row of `observed_routes`: an event, a traced call or a dead letter. A record that
-matches a loaded put *decides* that message, which means that it replaces the predicted result. The
-records that are left over can only become doubts. One event can stand for many failures, and a
-failed MQOPEN for any number of puts, so neither can be counted. Nor can a dead letter whose put is
-not loaded.
+The records are the events, traced calls and dead letters in `observed_routes`. A record that
+matches a loaded put replaces that message's predicted result. The records that are left over can
+only become doubts. One event can stand for many failures, and a failed MQOPEN for any number of
+puts, so neither can be counted. Nor can a dead letter whose put is not loaded.
 
 A *spell* is a series of failures on one queue and day, less than an hour apart. A *probe* is an
 MQOPEN for input or inquiry, whose failure loses no message.

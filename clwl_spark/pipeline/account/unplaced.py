@@ -7,9 +7,8 @@ A *gap* is the period in which one such change was made at some unknown time, an
 change is *open*. The `counted` flow of a put is its path under the old definition, which the counts
 use. Its `possible` flow is the path with the open changes applied.
 
-A `CapturePair` is a capture and the next one. Each of its `differences` is one changed object,
-which a gap identifies by the change's `qmgr` and `label`. A *wording* is the kind and the text
-templates of a doubt.
+Each of a `CapturePair`'s `differences` is one changed object, which a gap identifies by the
+change's `qmgr` and `label`.
 """
 
 import math
@@ -77,6 +76,8 @@ from clwl_spark.time_options import TimeSpan
 
 
 class _Wording(NamedTuple):
+    """The kind and the text templates of a doubt."""
+
     kind: DoubtKind
     detail: str
     remedy: str

@@ -15,8 +15,7 @@ These terms are used below:
 - A *quiet day* is one, such as a holiday, on which the settings expect no puts.
 
 `total` is the puts of all senders together. A `_Sender` whose own puts are that total stands for
-the whole feed. A *shortfall* is a period with too few puts, and a *low day* is any 24 hours with
-far fewer than usual.
+the whole feed.
 """
 
 import math

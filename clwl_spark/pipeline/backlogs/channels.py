@@ -1,7 +1,7 @@
 """When each channel can send, according to the snapshots and events.
 
-A *link* is a transmission queue with the channel that empties it. A *subject* is something whose
-status an event can change, such as a channel. `ChannelHistory` defines the terms for snapshots.
+A *subject* is something whose status an event can change, such as a channel. `ChannelHistory`
+defines the terms for snapshots.
 
 A link *waits* in a snapshot if messages cannot cross it, because its channel is down or its
 definitions have a fault. Times are in microseconds. P60 and similar labels are paragraphs of

@@ -1,8 +1,6 @@
 """Explain from a put's plan why a waiting message did not take another route.
 
-A *link* is the transmission queue and channel for which the message waits. Its channel is blank
-unless it is a cluster channel. A *candidate* is a row of the plan: one destination and channel,
-with the rule that eliminated it, if any.
+The channel of the link for which it waits is blank unless it is a cluster channel.
 """
 
 from collections import defaultdict

@@ -1,8 +1,6 @@
 """Count routed messages by the application that put them.
 
-`counts` selects the routed messages of a period. Their sums by path are in `path_counts`. A message
-is *held* if it takes another path than its stored one, because it waited or because MQ's records
-correct it.
+`counts` selects the routed messages of a period. Their sums by path are in `path_counts`.
 """
 
 from collections import Counter, defaultdict

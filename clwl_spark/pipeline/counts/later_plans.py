@@ -2,8 +2,7 @@
 
 Those are final deliveries, publications, single names of a class, and hops without `via`.
 
-A *later hop* is a put that a channel makes. Its `via` says whether that is a cluster channel. A
-*timeline* is a snapshot together with its *steps*, the later ones that events derive from it.
+A *later hop* is a put that a channel makes. Its `via` says whether that is a cluster channel.
 """
 
 from collections.abc import Callable, Mapping, Sequence

@@ -1,8 +1,5 @@
 """Count a walk's messages by path and time, in the tasks that hold its blocks.
 
-The *walk* is the kernel that routes messages through all their hops, a *block* of messages at a
-time. A *leg* is one put with one of its routes.
-
 The walk gives each message a sequence of codes, one for each leg that it takes. A shape is such a
 sequence without its snapshot, so the rows of a path that many snapshots share are built once.
 

@@ -4,10 +4,6 @@ An operation updates the counts only if its own commits are the only new ones, a
 mark. In every other case, such as after a kill, it leaves the counts and the mark alone. Readers
 then take the changed put times from the detail, until `refresh_counts` replaces their counts. So no
 message is counted twice.
-
-A *mark* records the table versions that the counts are valid for, and any put times that are still
-pending. The *detail* is the rows per message. A *bucket* is the ten minutes that one row of counts
-covers.
 """
 
 from collections.abc import Collection, Mapping

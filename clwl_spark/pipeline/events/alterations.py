@@ -1,11 +1,6 @@
 """Date the differences between two captures by ALTDATE and ALTTIME. Source: SEMANTICS S6.
 
-ALTTIME is a local time whose zone may be unknown, so a change has a *window* of possible times. A
-*gap* is a time in which the timeline may not show the real definitions.
-
-A *capture* is an ingested snapshot, and the *period* is the time between the two. A *difference* is
-an object whose definition differs between them, with its `old` and `new` rows. Its *own* rows are
-its definition, and not another queue manager's view of it.
+ALTTIME is a local time whose zone may be unknown, so a change has a `Window` of possible times.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,4 @@
-"""Turn a lake's new events into snapshots, and warn of unknown channels and of clocks that differ.
-
-A *timeline* is the snapshots that events derive from an ingested one.
-"""
+"""Turn a lake's new events into snapshots, and warn of unknown channels and differing clocks."""
 
 import structlog
 

@@ -1,12 +1,9 @@
 """The rows of a snapshot, as events change them. Source: SEMANTICS S2, S5, 3 and P1.
 
-A *view* is what one queue manager, its observer, knows of an object. An object's *own* rows are its
-definition, and not another queue manager's view of it.
-
-The *default view* is that of the full repositories. A row's *source* names the file that it comes
-from. An event is a row of `status_events` or of `config_events`, or a change that the next capture
-shows, which has NEW_ROWS. DEFAULT_STATUS is INACTIVE. A status's *tier* is its rank in workload
-balancing: 1 for RUNNING and INACTIVE, and at least TIER_OF_WAITING for a channel that is down.
+A row's *source* names the file that it comes from. An event is a row of `status_events` or of
+`config_events`, or a change that the next capture shows, which has NEW_ROWS. DEFAULT_STATUS is
+INACTIVE. A status's *tier* is its rank in workload balancing: 1 for RUNNING and INACTIVE, and at
+least TIER_OF_WAITING for a channel that is down.
 """
 
 import json

@@ -1,11 +1,4 @@
-"""The objects whose definitions differ between two captures, and the puts that each can affect.
-
-A *view* is what one queue manager, its observer, knows of an object. An object's *own* rows are its
-definition, and not another queue manager's view of it.
-
-A *capture* is an ingested snapshot. A *flow* is all the paths that a put can take, with their
-shares.
-"""
+"""The objects whose definitions differ between two captures, and the puts that each can affect."""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping

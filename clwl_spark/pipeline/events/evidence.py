@@ -1,11 +1,10 @@
 """Put everything that is known about the time between two captures into one series.
 
-A *capture* is an ingested snapshot, and its *period* lasts until the next one. The *facts* are the
-period's events, and the changes and statuses that the next capture dates within it.
+The *facts* are the period's events, and the changes and statuses that the next capture dates within
+it.
 
-A snapshot's *base* is the one from which it copies whatever its own files lack. A *gap* is a time
-that the facts leave open. A period's times are in microseconds, and an event's time AT is a
-datetime.
+A snapshot's *base* is the one from which it copies whatever its own files lack. A period's times
+are in microseconds, and an event's time AT is a datetime.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,11 +1,9 @@
 """Decide what the events of channels and queue managers show about outages (SEMANTICS S5).
 
-The status DEFAULT_STATUS is INACTIVE: the channel is idle, but can send. A *gap* is a time for
-which the events leave the status open.
+The status DEFAULT_STATUS is INACTIVE: the channel is idle, but can send.
 
-A *capture* is an ingested snapshot, and the *period* lasts from it until the next. An event's
-ORIGIN says what issued it, such as a channel instance or a command. A *key* identifies one channel
-instance. A sender is *cut off* while the queue manager at its other end is inactive.
+An event's ORIGIN says what issued it, such as a channel instance or a command. A *key* identifies
+one channel instance. A sender is *cut off* while the queue manager at its other end is inactive.
 """
 
 from collections.abc import Iterator, Sequence

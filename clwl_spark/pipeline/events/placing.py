@@ -1,13 +1,12 @@
 """Choose when each dated change applies, so that a guessed time adds no failure.
 
 A *change* is a `Difference` between two captures. A *state* is a set of changes that are applied to
-the first capture. A *flow* is all the paths that a put can take, with their shares.
+the first capture.
 
 A timeline must not depend on the puts that happen to be loaded. So each change is tried on the
 puts that applications could make, and is postponed while it would harm one. Source: SEMANTICS S6.
 
-A change's *window* has the earliest, likeliest and latest time at which it can have happened. A
-put's *harm* is two shares of its messages: those that fail or wait, and those that never arrive.
+A put's *harm* is two shares of its messages: those that fail or wait, and those that never arrive.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -35,7 +34,10 @@ from clwl_spark.tables import columns as c
 
 
 class Window(NamedTuple):
-    """When a change can have happened. The times are equal if its zone is known."""
+    """When a change can have happened. The times are equal if its zone is known.
+
+    It has the earliest, likeliest and latest time.
+    """
 
     earliest: datetime
     likeliest: datetime

@@ -1,12 +1,11 @@
 """Find the times in which the events show no running channel, or may have been lost (S7).
 
-Such a time is called a *silence*. A *normal stop* is an event with the status INACTIVE.
+A *normal stop* is an event with the status INACTIVE.
 
 The timeline counts an idle channel as able to send. These times matter only if messages need it.
 
-A *capture* is an ingested snapshot, with the `Period` in which it applies. A *span* is the time
-that the caller asks about. An event with a blank channel reports that the queue manager itself
-starts (RUNNING) or ends. DEFAULT_STATUS is INACTIVE.
+A *span* is the time that the caller asks about. An event with a blank channel reports that the
+queue manager itself starts (RUNNING) or ends. DEFAULT_STATUS is INACTIVE.
 """
 
 from bisect import bisect_left

@@ -4,10 +4,9 @@ A *gap* is a queue manager whose definitions the capture should have, but lacks 
 Its last known definitions then *fill* the gap. A queue manager that really is gone is *retired*. A
 queue manager is *defined* if the files have any of its definitions, and *absent* otherwise.
 
-A queue manager's *main file* is the one that best shows whether it was captured completely, usually
-its dump. A *footer* is the text with which dmpmqcfg ends a complete dump. The *log* is the table
-`capture_log`, with a row for each queue manager of a snapshot. The table `captures` lists what was
-displayed on each queue manager, with `whole` set if the list was complete.
+The *log* is the table `capture_log`, with a row for each queue manager of a snapshot. The table
+`captures` lists what was displayed on each queue manager, with `whole` set if the list was
+complete.
 """
 
 from collections.abc import Callable, Collection, Mapping

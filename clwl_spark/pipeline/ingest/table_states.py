@@ -1,7 +1,7 @@
 """Work out from the captures of topology tables what holds when. Source: SEMANTICS S10.
 
-A *capture* is a table's rows of one time, and a *part* is one queue manager's rows among them. A
-part holds until that queue manager's next one, so queue managers can be captured in turn.
+A queue manager's part of a capture holds until its next one, so queue managers can be captured in
+turn.
 
 An *export* is one pass over the tables of definitions, whose captures apply together. A *poll* is a
 capture of a table of status, which applies at once. Nothing here reads a lake.

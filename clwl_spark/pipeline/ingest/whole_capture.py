@@ -1,8 +1,7 @@
 """Store a capture of the whole estate, in which a queue manager that is missing was not deleted.
 
-A *gap* is a queue manager whose dump is missing or unusable, and which keeps its last known
-definitions (see `gaps`). A capture that is stored again becomes a new *revision* of its snapshot
-(see `revisions`).
+A queue manager whose dump is missing or unusable keeps its last known definitions (see `gaps`). A
+capture that is stored again becomes a new revision of its snapshot (see `revisions`).
 """
 
 import re

@@ -5,10 +5,10 @@ made, and a job adds a row only after it has given its verdict. So a retry still
 job changed.
 
 The journal has two kinds of *entry*. CHANGED says from which put time on results were changed.
-REPORTED, a *report*, says which batches and which *delivery* (a feed's period) a job's verdict
-covered, and how many messages had each problem then.
+REPORTED, a *report*, says which batches and which delivery a job's verdict covered, and how many
+messages had each problem then.
 
-A *restatement* is a run that routes a past period again. Its row of `runs` has RESTATES set.
+A restatement's row of `runs` has RESTATES set.
 """
 
 import json

@@ -7,10 +7,8 @@ A message's *turn* is the time by which the walk orders it. A hop *takes a turn*
 queue manager's round robin on. A put's *rank* is its place among all own and forwarded puts of that
 queue manager, and stands in for its put_seq during the replay.
 
-The *walk* is the routing of messages over all of their hops, which a run does if it has a hop
-limit. In `hops`, AT_QMGR is the queue manager of a hop, and AT_SEQ numbers the puts that were
-forwarded to it. A path's *ending* says how the message ends, such as delivered or blocked. A *plan*
-has the possible routes of one distinct put.
+In `hops`, AT_QMGR is the queue manager of a hop, and AT_SEQ numbers the puts that were forwarded to
+it.
 
 Source: SEMANTICS 11 (turns).
 """

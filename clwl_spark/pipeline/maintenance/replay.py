@@ -7,15 +7,13 @@ independent, so they are replayed a few at a time.
 An outcome's batch follows from the commit that added its file. Compaction hides that, which matters
 only if messages came out of order, or runs disagree on the order of snapshots.
 
-An *answer* is a distinct combination of the ANSWER columns, which many outcomes share. A queue
-manager's *history* is its round-robin counters, and a new snapshot may *reset* it. The snapshots
-whose resets it has passed are its `brought` ones.
+An *answer* is a distinct combination of the ANSWER columns, which many outcomes share. The
+snapshots whose resets a history has passed are its `brought` ones.
 
-A *plan* has the possible routes of one distinct put. It has a *choice* for each copy of the
-message, and each choice has its routes. `BucketPlans` keeps all of these in flat arrays, in which
-each `first_*` array has the offsets at which a sender's, plan's or choice's items begin. A
-parameter `batches` has the `Resets` of each batch ID. R2, R5 and the like are paragraphs of
-docs/semantics.md.
+A plan has a choice for each copy of the message, and each choice has its routes. `BucketPlans`
+keeps all of these in flat arrays, in which each `first_*` array has the offsets at which a
+sender's, plan's or choice's items begin. A parameter `batches` has the `Resets` of each batch ID.
+R2, R5 and the like are paragraphs of docs/semantics.md.
 
 Source: SEMANTICS 5, C1, C2, P21, P25.
 """

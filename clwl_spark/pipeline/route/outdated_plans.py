@@ -3,8 +3,8 @@
 A plan's ID has no settings in it, and everything that routes reuses stored plans. So they are
 corrected once, before the first run under other prefixes or another exit.
 
-A *plan* is the stored result of resolving one distinct put under one snapshot. The setting lists
-the name prefixes of dynamic queues, which count as local queues although no dump defines them.
+The setting lists the name prefixes of dynamic queues, which count as local queues although no dump
+defines them.
 """
 
 from collections.abc import Iterable

@@ -3,12 +3,8 @@
 Most columns of an outcome repeat a lot, so they are written as dictionaries. Only message_id,
 put_seq and put_time are read again from the messages.
 
-A *split* is a range of rows in a message file. An *answer* is a distinct result of routing, which
-many messages share, so each outcome has only the *code* of its answer.
-
-A *block* has the encoded results of many messages. A *walk* is a run that follows all hops, and a
-`ResultReader` unpacks blocks into rows. `indexed` always names the columns for which Delta keeps
-statistics.
+Results arrive encoded in blocks, which a `ResultReader` unpacks into rows. `indexed` always names
+the columns for which Delta keeps statistics.
 """
 
 import uuid

@@ -1,8 +1,8 @@
 """Find the times at which a change of channel status replaces one plan with another.
 
-A *timeline* is a series of snapshots that differ only in channel status. All its messages request
-the plans of its first snapshot, the *head*. When a channel of a plan changes status, another plan
-replaces it: that of the timeline's first snapshot in which its channels had those statuses.
+Where a timeline's snapshots differ only in channel status, all their messages request the plans of
+the first, the *head*. When a channel of a plan changes status, another plan replaces it: that of
+the timeline's first snapshot in which its channels had those statuses.
 
 Source: SEMANTICS 3 and 4 (status, rules 8 to 11), C1 (resets).
 """

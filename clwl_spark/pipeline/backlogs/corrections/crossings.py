@@ -1,8 +1,7 @@
 """Find the waits that end early, because MQ recorded another message beyond their channel.
 
-A *sighting* is MQ's record of a put that a receiving channel made. If its sender is known, it is a
-*crossing*: it shows that the channel ran at that time. A *link* is a sending queue manager, a
-channel and a receiving queue manager. Source: SEMANTICS P65 and P95.
+A *link* is a sending queue manager, a channel and a receiving queue manager. Source: SEMANTICS P65
+and P95.
 
 A *wait* is a row of `held_paths` for messages that are predicted to wait for a link. MAX_SKEW is
 how much two queue managers' clocks may differ. Times are in microseconds.

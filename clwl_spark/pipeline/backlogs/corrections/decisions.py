@@ -1,12 +1,9 @@
 """Choose the path of each group of messages. Source: SEMANTICS P91 to P95.
 
-A *group* is the messages that have the same prediction and the same records. A *family* is the
-groups that have the same first put. A group takes the path in its family that agrees best with its
-records, and that path is rewritten if it still does not fit them.
+A group takes the path in its family that agrees best with its records, and that path is rewritten
+if it still does not fit them.
 
-A *record* is MQ's own report of a put. A *crossing* is a record of another message, which shows
-that a channel ran. A group has *evidence* if it has either. `paths_of` opens a snapshot for
-predictions.
+A group's evidence is its records and crossings.
 """
 
 from collections import Counter, defaultdict

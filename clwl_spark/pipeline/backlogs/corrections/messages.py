@@ -1,13 +1,9 @@
 """Group messages by their prediction and their records, and apply each group's decision.
 
-A *record* is MQ's own report of a put. A *crossing* is a record of another message, which shows
-that a channel ran. A message is *held* if its path differs from its stored hops.
-
 Only the groups reach the driver.
 
-A group's *decision* is its path, and whether the records confirm or correct it. An *exchange* gives
-other messages the path that recorded ones have left, so that each route keeps its share. `paths` is
-always rows of the table of that name, which has each path as of the put.
+An *exchange* gives other messages the path that recorded ones have left, so that each route keeps
+its share. `paths` is always rows of the table of that name, which has each path as of the put.
 """
 
 from collections import defaultdict

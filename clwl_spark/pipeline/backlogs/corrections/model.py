@@ -1,8 +1,4 @@
-"""What MQ recorded about a message, and the predicted paths that are compared with it.
-
-A *record* is MQ's own report of a put. An *ending* says where a message, or a subscriber's copy,
-ends up. A *doubt* is an ending that only questions a path, and holds no message.
-"""
+"""What MQ recorded about a message, and the predicted paths that are compared with it."""
 
 import math
 from collections.abc import Collection, Sequence

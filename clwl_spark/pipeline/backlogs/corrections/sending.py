@@ -1,10 +1,8 @@
 """End the waits for a channel that another message has crossed. Source: SEMANTICS P95.
 
-A *crossing* is MQ's record of a message beyond a channel, which shows that the channel ran. A
-*wait* is a path's row for the time on a transmission queue. Its WAIT_END is null if it has not
-ended, and otherwise LEFT_AT says when it did. DELAY is the columns that say until when, and why, a
-hop was delayed. `paths` predicts where puts go under one snapshot, and `length` is that of the
-messages.
+A *wait* is a path's row for the time on a transmission queue. Its WAIT_END is null if it has not
+ended, and otherwise LEFT_AT says when it did. `paths` predicts where puts go under one snapshot,
+and `length` is that of the messages.
 """
 
 from collections.abc import Iterator, Sequence

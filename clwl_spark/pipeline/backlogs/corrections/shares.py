@@ -5,12 +5,7 @@ is traced, its records would take messages away from a broken host, and none wou
 way. So when a record moves a message from path A to path B, a message whose end has no record is
 moved from B to A.
 
-A *family* is the groups of messages that have the same first put. A *place* is a path that recorded
-messages have left, and that others can take.
-
-A path's *reach* is its route, together with where and why its messages stop. A *crossing* is a
-record of another message, which shows that a channel ran and so ends a wait for it. `chosen` pairs
-each group of a family with the predicted path that best matches its records.
+`chosen` pairs each group of a family with the predicted path that best matches its records.
 """
 
 from collections import Counter
