@@ -104,7 +104,7 @@ def routed(lake):
 
 def assert_nothing_twice(lake):
     for rows in (lake.table("outcomes"), lake.table("hops").where("hop = 1"), lake.view("puts")):
-        ids = [bytes(message_id) for (message_id,) in rows.select("message_id").collect()]
+        ids = [str(message_id) for (message_id,) in rows.select("message_id").collect()]
         assert len(ids) == len(set(ids)), rows.columns
     days = lake.sql("SELECT sum(messages) FROM traffic GROUP BY to_date(put_time)").collect()
     assert all(messages <= PUTS_A_DAY for (messages,) in days)
