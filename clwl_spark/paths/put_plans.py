@@ -43,7 +43,7 @@ UNKNOWN_NAME_REASONS: Final = frozenset({2082, 2085, 2087})
 """Reasons of puts to a name that the queue manager does not know."""
 
 
-class ResolutionStep(NamedTuple):
+class ResolvedNames(NamedTuple):
     """The names of a put at one step of name resolution."""
 
     object_name: str
@@ -118,14 +118,14 @@ class PlannedPut:
         return bool(step == FailedStep.DEFXMITQ)
 
     @property
-    def path(self) -> list[ResolutionStep]:
+    def path(self) -> list[ResolvedNames]:
         """The names that name resolution went through, in order."""
         if self.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
             return []
         steps = []
         for entry in self.plan[c.RESOLUTION_PATH] or ():
             name, _, qmgr = entry.partition("@")
-            steps.append(ResolutionStep(name, qmgr))
+            steps.append(ResolvedNames(name, qmgr))
         return steps
 
     @property

@@ -294,7 +294,7 @@ def _granted(authority_record: Row) -> set[str]:
     return set(unquote_list(authority_record.get(c.AUTHORITIES) or ""))
 
 
-class _RuleStep(NamedTuple):
+class _RuleCommand(NamedTuple):
     """A CHLAUTH rule, as a row of `definitions`, and its ACTION: REPLACE or REMOVE."""
 
     rule: Row
@@ -308,18 +308,18 @@ class _RuleStep(NamedTuple):
 
 def _chlauth_commands(current: QmgrDefinitions, target: QmgrDefinitions) -> list[str]:
     """Return the SET CHLAUTH commands that reach `target`; restrictions last, to block nobody."""
-    steps = [
-        _RuleStep(rule, "REPLACE")
+    rule_changes = [
+        _RuleCommand(rule, "REPLACE")
         for name, rule in target.rules.items()
         if rule[c.ATTRIBUTES] != current.rules.get(name, {}).get(c.ATTRIBUTES)
     ]
-    steps += [
-        _RuleStep(rule, "REMOVE")
+    rule_changes += [
+        _RuleCommand(rule, "REMOVE")
         for name, rule in current.rules.items()
         if name not in target.rules
     ]
-    steps.sort(key=_RuleStep.restricts_access)
-    return [rule_command(step.rule, step.action) for step in steps]
+    rule_changes.sort(key=_RuleCommand.restricts_access)
+    return [rule_command(rule_change.rule, rule_change.action) for rule_change in rule_changes]
 
 
 def _is_built_in(definition: ObjectDefinition) -> bool:

@@ -50,7 +50,7 @@ EVIDENCE_GROUPS: Final = 100_000
 LISTED_DAMAGE: Final = 100
 """Damaged entries that a diagnosis lists. It counts all of them."""
 
-_STEP: Final = 8 << 20
+_STRIDE: Final = 8 << 20
 
 
 class LimitError(InputError):
@@ -74,8 +74,8 @@ def check_line_length(data: bytes | bytearray | mmap, name: str) -> None:
         if end < 0:
             end = data.rfind(b"\r", start, stop)
         if end < 0:
-            steps = range(0, start, _STEP)
-            line = 1 + sum(data[at : min(at + _STEP, start)].count(b"\n") for at in steps)
+            offsets = range(0, start, _STRIDE)
+            line = 1 + sum(data[at : min(at + _STRIDE, start)].count(b"\n") for at in offsets)
             raise LimitError(
                 f"{name}:{line}: the line is longer than the limit of {format_limit(LINE_BYTES)}; "
                 "check that this is the right file, or split the line"

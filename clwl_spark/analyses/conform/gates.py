@@ -205,4 +205,4 @@ def _interval_edges(counts: pd.DataFrame) -> list[int]:
     that.
     """
     ends = pd.concat([counts[name] for name in _TIMES]).unique().tolist()
-    return sorted({at + step for at in ends for step in (-EDGE_MICROS, 0, EDGE_MICROS)})
+    return sorted({at + offset for at in ends for offset in (-EDGE_MICROS, 0, EDGE_MICROS)})

@@ -88,7 +88,7 @@ class PriorHistory:
 
 
 @dataclass(frozen=True, slots=True)
-class _EventStep:
+class _ChannelStop:
     """An event, reduced to what affects the history."""
 
     event_id: str
@@ -106,14 +106,14 @@ def prior_histories(
     qmgrs = sorted({event.what.qmgr for event in events})
     order = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
     by_qmgr = _histories_after_routing(lake, qmgrs, order)
-    steps = [_EventStep(event.event_id, event.what.qmgr, event.snapshot_id) for event in events]
-    resetting = _pending_resets(lake, by_qmgr, steps, order, materialize)
+    stops = [_ChannelStop(event.event_id, event.what.qmgr, event.snapshot_id) for event in events]
+    resetting = _pending_resets(lake, by_qmgr, stops, order, materialize)
 
     # The events' choices are not known yet, so only note which of them start with a reset.
-    for step in steps:
-        history = by_qmgr[step.qmgr]
-        if _advance_to_snapshot(history, step, order, resetting):
-            history.resetting.append(step.event_id)
+    for stop in stops:
+        history = by_qmgr[stop.qmgr]
+        if _advance_to_snapshot(history, stop, order, resetting):
+            history.resetting.append(stop.event_id)
     return by_qmgr
 
 
@@ -210,15 +210,15 @@ def _applied_by_routing(
 def _pending_resets(
     lake: Lake,
     by_qmgr: dict[str, PriorHistory],
-    steps: Sequence[_EventStep],
+    stops: Sequence[_ChannelStop],
     order: Sequence[str],
     materialize: Materialize,
 ) -> set[tuple[str, str]]:
     """Return the (qmgr, snapshot) pairs whose changes zero the workload balancing factors.
 
-    Only snapshots up to the channel stops in `steps` count, and only if not applied yet.
+    Only snapshots up to the channel stops in `stops` count, and only if not applied yet.
     """
-    needed = _unapplied_transitions(by_qmgr, steps, order)
+    needed = _unapplied_transitions(by_qmgr, stops, order)
     if not needed:
         return set()
     # Use the stored answers where there are any, and compare the snapshots only for the rest.
@@ -230,7 +230,7 @@ def _pending_resets(
 
 
 def _unapplied_transitions(
-    by_qmgr: dict[str, PriorHistory], steps: Sequence[_EventStep], order: Sequence[str]
+    by_qmgr: dict[str, PriorHistory], stops: Sequence[_ChannelStop], order: Sequence[str]
 ) -> set[_Transition]:
     """Return the snapshot changes that may still reset a queue manager's history for these events.
 
@@ -239,11 +239,11 @@ def _unapplied_transitions(
     """
     previous = dict(consecutive_pairs(order))
     transitions = set()
-    for step in steps:
-        position = order.index(step.snapshot_id) if step.snapshot_id in order else 0
+    for stop in stops:
+        position = order.index(stop.snapshot_id) if stop.snapshot_id in order else 0
         for snapshot in order[1 : position + 1]:
-            if snapshot not in by_qmgr[step.qmgr].applied_snapshots:
-                transitions.add((step.qmgr, snapshot, previous[snapshot]))
+            if snapshot not in by_qmgr[stop.qmgr].applied_snapshots:
+                transitions.add((stop.qmgr, snapshot, previous[snapshot]))
     return transitions
 
 
@@ -277,18 +277,18 @@ def _reset_verdicts(rows: DataFrame) -> dict[tuple[str, str, str], bool]:
 
 
 def _advance_to_snapshot(
-    history: PriorHistory, step: _EventStep, order: Sequence[str], resetting: set[tuple[str, str]]
+    history: PriorHistory, stop: _ChannelStop, order: Sequence[str], resetting: set[tuple[str, str]]
 ) -> bool:
     """Record in `history` that all configuration snapshots up to a channel stop are applied.
 
     Returns whether a newly applied one resets the queue manager's workload-balancing factors.
     `resetting` has the (qmgr, snapshot) pairs that do.
     """
-    if step.snapshot_id not in order:
+    if stop.snapshot_id not in order:
         return False
-    pending = set(order[: order.index(step.snapshot_id) + 1]) - history.applied_snapshots
+    pending = set(order[: order.index(stop.snapshot_id) + 1]) - history.applied_snapshots
     history.applied_snapshots |= pending
-    return any((step.qmgr, snapshot) in resetting for snapshot in pending)
+    return any((stop.qmgr, snapshot) in resetting for snapshot in pending)
 
 
 def _only_qmgrs(frame: DataFrame, qmgrs: Sequence[str]) -> DataFrame:

@@ -16,7 +16,7 @@ from clwl_spark.analyses.mqsc.statements import (
     statements_in,
 )
 from clwl_spark.analyses.review.acceptance import Acceptance
-from clwl_spark.analyses.review.order import StepCheck
+from clwl_spark.analyses.review.order import MidwayCheck
 from clwl_spark.analyses.review.result import BackOut
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import Risk, command_declaration
@@ -40,12 +40,12 @@ class _Attempt(NamedTuple):
 
     Attributes:
         texts: each queue manager's script.
-        unsafe_steps: a finding for each command after which puts fail for a while.
+        midway_failures: a finding for each command after which puts fail for a while.
     """
 
     texts: dict[str, str]
     run: ScriptRun
-    unsafe_steps: list[Finding]
+    midway_failures: list[Finding]
 
 
 def build_back_out(
@@ -118,8 +118,10 @@ def _failures_and_notes(
 
 def _problems_and_remarks(attempt: _Attempt) -> tuple[list[str], list[str]]:
     """Return the summaries of what running the back-out found: the problems, and the rest."""
-    steps = [replace(step, summary=f"{step.summary}: {step.fix}") for step in attempt.unsafe_steps]
-    findings = [*attempt.run.concerns, *steps]
+    midway = [
+        replace(each, summary=f"{each.summary}: {each.fix}") for each in attempt.midway_failures
+    ]
+    findings = [*attempt.run.concerns, *midway]
     problems = [finding.summary for finding in findings if finding.verdict != Verdict.OK]
     harmless = [finding.summary for finding in findings if finding.verdict == Verdict.OK]
     return problems, harmless
@@ -147,7 +149,7 @@ def _run_in_safe_order(
     with_commands = {qmgr: scripts[qmgr] for qmgr in sorted(scripts) if scripts[qmgr].commands}
 
     attempt = _run(with_commands, start, backwards)
-    unsafe = next(iter(attempt.unsafe_steps), None)
+    unsafe = next(iter(attempt.midway_failures), None)
     # The verdict is OK if only the order of whole files matters, which moving commands cannot fix.
     if not (unsafe and unsafe.safe_order and unsafe.verdict != Verdict.OK):
         return attempt
@@ -173,8 +175,8 @@ def _run(
     effect = Effect(start, Network(run.snapshot, start.network.stated))
     # The last argument is the recorded traffic, which a back-out does not use. No finding is
     # accepted either: `by_name` only turns the concerns into findings.
-    steps = StepCheck(effect, run.statements, edits, flows, {})
-    return _Attempt(texts, run, list(Acceptance().by_name(steps.concerns())))
+    check = MidwayCheck(effect, run.statements, edits, flows, {})
+    return _Attempt(texts, run, list(Acceptance().by_name(check.concerns())))
 
 
 def _reordered(

@@ -1,4 +1,4 @@
-"""Find the steps of a script after which messages fail for a while, and an order without any.
+"""Find the commands of a script after which messages fail for a while, and a safe order.
 
 A put *meets* a command if the command can affect the put's path.
 
@@ -679,7 +679,7 @@ def _is_working(flow: Flow) -> bool:
 
 
 @dataclass
-class StepCheck:
+class MidwayCheck:
     """Examines the states between the start and the end of a change.
 
     Attributes:
@@ -775,10 +775,10 @@ class StepCheck:
         self._examine_states(state for _, state in states)
 
         # A command is to blame only for the puts that did not fail just before it.
-        steps = [(at, state.without(at), state) for at, state in states if self._failures[state]]
-        self._examine_states(before for _, before, _ in steps)
+        failing = [(at, state.without(at), state) for at, state in states if self._failures[state]]
+        self._examine_states(before for _, before, _ in failing)
         unsafe: dict[int, _Failures] = defaultdict(dict)
-        for at, before, after in steps:
+        for at, before, after in failing:
             for put, failure in self._failures[after].items():
                 if put not in self._failures[before]:
                     unsafe[at][put] = failure

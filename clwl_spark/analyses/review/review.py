@@ -23,7 +23,7 @@ from clwl_spark.analyses.review.blame import Blame
 from clwl_spark.analyses.review.disputed import disputed_concerns
 from clwl_spark.analyses.review.faults import NewFaults
 from clwl_spark.analyses.review.flows import FlowReview
-from clwl_spark.analyses.review.order import StepCheck
+from clwl_spark.analyses.review.order import MidwayCheck
 from clwl_spark.analyses.review.resets import reset_concerns
 from clwl_spark.analyses.review.result import Review
 from clwl_spark.analyses.review.unproven import UnprovenChanges
@@ -219,8 +219,8 @@ class _Reviewer:
         if self._change.is_scripted and self._criteria.checks_order and not self._is_limited:
             statements = self._change.statements
             flows = self._comparison.changes
-            steps = StepCheck(self._effect, statements, self._edits, flows, self._traffic)
-            yield from steps.concerns()
+            midway = MidwayCheck(self._effect, statements, self._edits, flows, self._traffic)
+            yield from midway.concerns()
             yield from faults.of_restarts(statements)
 
     def _result(self, findings: Sequence[Finding], affected: Sequence[FlowChange]) -> Review:

@@ -78,7 +78,7 @@ def _skip_separators(text: str, at: int) -> int:
     return between.end() if between else at
 
 
-_STEP: Final = 1 << 20
+_STRIDE: Final = 1 << 20
 _HEAD_BYTES: Final = 64 << 10
 _LINES: Final = re.compile(rb"^[{\[]", re.MULTILINE)
 _AMQSMON_RECORD: Final = re.compile(rb"^MonitoringType: ", re.MULTILINE)
@@ -182,9 +182,9 @@ def _last_match_offset(pattern: re.Pattern[bytes], data: Bytes) -> int | None:
     """Return where a pattern last matches, searching back from the end; None if it never does."""
     # Search the end of the file first, and widen the range until it has a match or is the whole
     # file.
-    step = _STEP
+    stride = _STRIDE
     while True:
-        start = max(len(data) - step, 0)
+        start = max(len(data) - stride, 0)
         last = None
         for last in pattern.finditer(data, start):  # noqa: B007  (the last one counts)
             pass
@@ -192,7 +192,7 @@ def _last_match_offset(pattern: re.Pattern[bytes], data: Bytes) -> int | None:
             return last.start()
         if not start:
             return None
-        step *= 4
+        stride *= 4
 
 
 _JSON: Final = re.compile(

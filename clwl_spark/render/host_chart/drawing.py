@@ -300,14 +300,14 @@ class _Chart:
 
         The numbers are drawn at `top`, and the lines run down to the end of the last lane.
         """
-        step = 2 * _MARK_RADIUS + 1
-        centre = float(_LEFT - step)
+        spacing = 2 * _MARK_RADIUS + 1
+        centre = float(_LEFT - spacing)
         for number, change in enumerate(self.changes, 1):
             left = self._place(change.at)
             # This is as far right as the number can go, and still leave room for the later ones.
-            last_free = _WIDTH - _MARK_RADIUS - step * (len(self.changes) - number)
-            centre = min(max(left, centre + step), last_free)
-            line = f"M{centre:.1f} {top + 2 * _MARK_RADIUS:g}L{left:.1f} {top + step + 3:g}"
+            last_free = _WIDTH - _MARK_RADIUS - spacing * (len(self.changes) - number)
+            centre = min(max(left, centre + spacing), last_free)
+            line = f"M{centre:.1f} {top + 2 * _MARK_RADIUS:g}L{left:.1f} {top + spacing + 3:g}"
             style = {"stroke": "currentColor", "stroke_dasharray": "3 2", "fill": "none"}
             yield element("path", d=f"{line}V{self.top:g}", opacity=0.7, **style)
             yield _number(number, centre, top + _MARK_RADIUS)
@@ -315,18 +315,18 @@ class _Chart:
     def _axis(self) -> Iterator[Element]:
         """Draw the time axis. Its ticks are at round times, and the first of a day has the date."""
         history = self.history
-        step = _tick_step(history.end - history.start)
-        tick = _first_tick(history.start.astimezone(history.zone), step)
+        spacing = _tick_spacing(history.end - history.start)
+        tick = _first_tick(history.start.astimezone(history.zone), spacing)
         previous_day = None
         while tick < history.end:
             left = self._place(tick.astimezone(UTC))
             yield element("path", d=f"M{left:.1f} {self.top:g}v4", stroke=_GREY)
-            labels = _tick_labels(tick, step, is_new_day=tick.date() != previous_day)
+            labels = _tick_labels(tick, spacing, is_new_day=tick.date() != previous_day)
             for number, label in enumerate(labels, 1):
                 centre = min(left, _WIDTH - measure(label) / 2)
                 yield text_at(centre, self.top + 2 + number * _LINE, label, text_anchor="middle")
             previous_day = tick.date()
-            tick += step
+            tick += spacing
         self.top += 2 * _LINE + 8
 
     def _key(self) -> Iterator[Element]:
@@ -377,26 +377,26 @@ def _episode_label(lines: Sequence[str], share: str, left: float, top: float) ->
         yield text_at(left, top + number * _LINE, line)
 
 
-def _tick_step(axis_length: timedelta) -> timedelta:
-    """Return the shortest round step that does not give too many ticks."""
-    steps = (timedelta(minutes=minutes) for minutes in _TICK_MINUTES)
-    fitting = (step for step in steps if axis_length / step <= _MAX_TICKS)
+def _tick_spacing(axis_length: timedelta) -> timedelta:
+    """Return the shortest round spacing that does not give too many ticks."""
+    spacings = (timedelta(minutes=minutes) for minutes in _TICK_MINUTES)
+    fitting = (spacing for spacing in spacings if axis_length / spacing <= _MAX_TICKS)
     return next(fitting, axis_length / _MAX_TICKS)
 
 
-def _first_tick(start: datetime, step: timedelta) -> datetime:
-    """Return the next multiple of the step, or the next midnight if it is longer than a day."""
+def _first_tick(start: datetime, spacing: timedelta) -> datetime:
+    """Return the next multiple of the spacing, or the next midnight if it is longer than a day."""
     # Arithmetic within one zone follows its clocks, so the ticks stay round when those change.
     epoch = datetime(1970, 1, 1, tzinfo=start.tzinfo)
-    return start + (epoch - start) % min(step, timedelta(days=1))
+    return start + (epoch - start) % min(spacing, timedelta(days=1))
 
 
-def _tick_labels(tick: datetime, step: timedelta, *, is_new_day: bool) -> list[str]:
+def _tick_labels(tick: datetime, spacing: timedelta, *, is_new_day: bool) -> list[str]:
     """Return the lines below a tick: only the date if ticks are days apart, or else the time.
 
     The first time of each day gets the date below it.
     """
-    if step >= timedelta(days=1):
+    if spacing >= timedelta(days=1):
         return [f"{tick:%d %b}"]
     time = f"{tick:%H:%M}"
     return [time, f"{tick:%a} {tick.day} {tick:%b}"] if is_new_day else [time]

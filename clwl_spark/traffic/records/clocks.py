@@ -21,7 +21,7 @@ from clwl_spark.mq.traffic.activity import Operations
 from clwl_spark.mq.traffic.records import RecordError, parse_local_time
 from clwl_spark.tables.timestamps import SECOND, to_epoch_micros
 
-_ZONE_STEP: Final = 15 * 60 * SECOND
+_ZONE_UNIT: Final = 15 * 60 * SECOND
 _LARGEST_OFFSET: Final = 14 * 3600 * SECOND
 _LONGEST_DELAY: Final = 120 * SECOND
 
@@ -122,7 +122,7 @@ def _zone_offset(local: int | None, exact: int) -> int | None:
     """
     if local is None:
         return None
-    offset = round((local - exact) / _ZONE_STEP) * _ZONE_STEP
+    offset = round((local - exact) / _ZONE_UNIT) * _ZONE_UNIT
     fits = abs(offset) <= _LARGEST_OFFSET and abs(local - exact - offset) <= _LONGEST_DELAY
     return offset if fits else None
 

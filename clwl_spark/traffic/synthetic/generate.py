@@ -37,7 +37,7 @@ SLOTS: Final = 2
 _ROWS_PER_PARTITION: Final = 1_250_000
 _MIN_PARTITIONS: Final = 4
 _ONE_PARTITION_ROWS: Final = 100_000
-_SHARE_STEPS: Final = 1_000_000
+_SHARE_SCALE: Final = 1_000_000
 
 
 def generate_topology(spark: SparkSession, spec: GenerateSpec) -> dict[str, DataFrame]:
@@ -115,7 +115,7 @@ def draw_below(drawn: Column, limit: Column | int) -> Column:
 
 def in_random_share(drawn: Column, share: float) -> Column:
     """Return a condition on a random number column that holds for the fraction `share` of rows."""
-    return F.pmod(drawn, F.lit(_SHARE_STEPS)) < F.lit(round(share * _SHARE_STEPS))
+    return F.pmod(drawn, F.lit(_SHARE_SCALE)) < F.lit(round(share * _SHARE_SCALE))
 
 
 def numbered_name(prefix: str, value: Column, count: int) -> Column:
@@ -604,7 +604,7 @@ def _shift_weight(weight: Column, by: Column) -> Column:
 
 
 _INTERLEAVED_OPENS: Final = 8
-_HOT_STEPS: Final = 10_000
+_HOT_SCALE: Final = 10_000
 _QMGR_PART: Final = 12
 _PERSISTENT_SHARE: Final = 0.5
 _MAX_LENGTH: Final = 10_000
@@ -619,15 +619,15 @@ def _assign_senders(numbered: DataFrame, spec: GenerateSpec) -> DataFrame:
     """Give each synthetic message its sender and put_seq: round robin, or with one busy sender."""
     message = F.col(ID)
     # The busy sender's share is counted in steps of 1/10,000, so that integers suffice.
-    hot_steps = round(spec.hot_sender * _HOT_STEPS)
-    if hot_steps == 0 or spec.sender_count == 1:
+    hot_parts = round(spec.hot_sender * _HOT_SCALE)
+    if hot_parts == 0 or spec.sender_count == 1:
         return _assign_round_robin(numbered, spec.sender_count)
-    if hot_steps == _HOT_STEPS:
+    if hot_parts == _HOT_SCALE:
         return _assign_round_robin(numbered, 1)
 
     # A message is the busy sender's if it raises that sender's share to the next whole number.
-    hot_before = floor_div(message * F.lit(hot_steps), _HOT_STEPS)
-    hot_after = floor_div((message + F.lit(1)) * F.lit(hot_steps), _HOT_STEPS)
+    hot_before = floor_div(message * F.lit(hot_parts), _HOT_SCALE)
+    hot_after = floor_div((message + F.lit(1)) * F.lit(hot_parts), _HOT_SCALE)
     is_hot = hot_after > hot_before
     other_senders = spec.sender_count - 1
     others_before = message - hot_before

@@ -32,14 +32,14 @@ class Series(NamedTuple):
 
     Attributes:
         number: it goes into the identifiers of the line's messages, opens and groups.
-        step: microseconds between the puts.
+        interval_micros: microseconds between the puts.
         per_open: puts of one open; 0 = the line does not divide them into opens.
         per_group: the same for groups.
     """
 
     number: int
     puts: int
-    step: int
+    interval_micros: int
     per_open: int
     per_group: int
 
@@ -55,16 +55,16 @@ def parse_series(number: int, cells: Mapping[str, str | None], start: int) -> Se
         UsageError: one of them is invalid.
     """
     interval = cells.get(INTERVAL) or ""
-    step = parse_duration(interval.lower().replace(" ", "")) // timedelta(microseconds=1)
+    interval_micros = parse_duration(interval.lower().replace(" ", "")) // timedelta(microseconds=1)
     count = _parse_count(COUNT, cells)
-    if start + (count - 1) * step > LAST:
+    if start + (count - 1) * interval_micros > LAST:
         raise UsageError(
             f"this row describes repeated puts, and with interval {interval!r} the last of them "
             "would be after the year 9999. Reduce its interval or count"
         )
     per_open = _parse_count(PER_OPEN, cells) if cells.get(PER_OPEN) else 0
     per_group = _parse_count(PER_GROUP, cells) if cells.get(PER_GROUP) else 0
-    return Series(number, count, step if count > 1 else 0, per_open, per_group)
+    return Series(number, count, interval_micros if count > 1 else 0, per_open, per_group)
 
 
 def _parse_count(name: str, cells: Mapping[str, str | None]) -> int:
@@ -110,7 +110,7 @@ class _SeriesArrays(NamedTuple):
 
     number: Longs
     puts: Longs
-    step: Longs
+    interval_micros: Longs
     per_open: Longs
     per_group: Longs
 
@@ -124,7 +124,7 @@ def _advance(
     identifiers = _identifiers(series.number, index, series.per_open, series.per_group)
     for column, fallback in {**identifiers, **defaults}.items():
         columns[column] = pc.fill_null(firsts[column], fallback)
-    delays = (index * series.step).astype("timedelta64[us]")
+    delays = (index * series.interval_micros).astype("timedelta64[us]")
     columns[c.PUT_TIME] = pc.add(firsts[c.PUT_TIME], delays)
     columns[c.PUT_SEQ] = pc.add(firsts[c.PUT_SEQ], index)
     return pa.table(columns, schema=firsts.schema)

@@ -6,7 +6,7 @@ from clwl_spark.analyses.reallocate.history import (
     PriorHistory,
     _advance_to_snapshot,
     _applied_by_routing,
-    _EventStep,
+    _ChannelStop,
     _latest_per_run,
 )
 
@@ -59,7 +59,9 @@ def test_only_the_last_snapshots_of_runs_are_asked_what_they_brought(pinned, las
 def test_a_reset_is_brought_once_and_never_by_an_earlier_snapshot():
     past = PriorHistory(applied_snapshots={"S1"})
     resetting = {("L", "S2")}
-    assert not _advance_to_snapshot(past, _EventStep("E1", "L", "S1"), ORDER, resetting)
-    assert _advance_to_snapshot(past, _EventStep("E2", "L", "S3"), ORDER, resetting)
-    assert not _advance_to_snapshot(past, _EventStep("E3", "L", "S3"), ORDER, resetting)
-    assert not _advance_to_snapshot(PriorHistory(), _EventStep("E4", "L", "GONE"), ORDER, resetting)
+    assert not _advance_to_snapshot(past, _ChannelStop("E1", "L", "S1"), ORDER, resetting)
+    assert _advance_to_snapshot(past, _ChannelStop("E2", "L", "S3"), ORDER, resetting)
+    assert not _advance_to_snapshot(past, _ChannelStop("E3", "L", "S3"), ORDER, resetting)
+    assert not _advance_to_snapshot(
+        PriorHistory(), _ChannelStop("E4", "L", "GONE"), ORDER, resetting
+    )
