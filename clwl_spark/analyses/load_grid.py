@@ -60,7 +60,7 @@ class Cell(NamedTuple):
 
     Attributes:
         usual: its peak without a failure.
-        risk: set if the peak is within the limit, but bindings can take it over.
+        risk: set if the peak is within the limit, but bindings or the order can take it over.
     """
 
     gauge: Gauge
@@ -117,7 +117,7 @@ class LoadGrid:
         usual: every gauge's peak without a failure.
         peaks: for each failure, the peaks that differ from `usual`.
         limits: the declared ones, by gauge.
-        risks: by failure and gauge, where bindings can exceed its lowest limit. None stands for no
+        risks: by failure and gauge, where it can exceed its lowest limit. None stands for no
             failure, and for each failure that is not in `peaks` for that gauge.
         idle_limits: the texts of those for which no message counts, in any failure.
         expired: as in `HourlyPuts`.
@@ -191,7 +191,7 @@ class LoadGrid:
 
     @property
     def risk_text(self) -> str:
-        """A sentence on the limit that bindings can exceed by the most; blank if there is none."""
+        """A sentence on the limit that can be exceeded by the most; blank if there is none."""
         risks = [
             (cell.risk.messages - (cell.limit or 0), cell.risk, cell, failure)
             for failure, cells in self._cells.items()
@@ -284,12 +284,12 @@ class _Gauges:
         gauges = set().union(*map(self._of, keys))
         return {gauge: loads.peak(self.keys[gauge]) for gauge in gauges}
 
-    def risks(self, loads: Loads, peaks: Mapping[Gauge, Peak]) -> dict[Gauge, Risk]:
-        """Return the worst cases of the gauges that bindings can take over one of their limits."""
+    def risks(self, loads: Loads, gauges: Iterable[Gauge]) -> dict[Gauge, Risk]:
+        """Return the worst cases of the gauges that can exceed one of their limits."""
         risks = {
             gauge: loads.risk(self.keys[gauge], min(limit.fact.most for limit in limits))
-            for gauge, peak in peaks.items()
-            if (limits := self.limits.get(gauge)) and Estimate.BINDING in peak.estimates
+            for gauge in gauges
+            if (limits := self.limits.get(gauge))
         }
         return {gauge: risk for gauge, risk in risks.items() if risk}
 

@@ -42,7 +42,7 @@ _TIGHT: Final = 0.8
 _RED: Final = "#dc3545"
 _FILLS: Final = {
     "over the limit": ("#c62434", 1.0),
-    "bindings can exceed it": ("#9b59d0", 0.5),
+    "can exceed it": ("#9b59d0", 0.5),
     f"above {_TIGHT:.0%} of it": ("#e8930c", 0.55),
     "within it": ("#45a578", 0.3),
     "rises, no limit": ("#3f86d6", 0.35),

@@ -10,6 +10,8 @@ from itertools import repeat
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
+import numpy as np
+
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers, outage_case
 from clwl_spark.analyses.assertions.evaluate import (
     SHARE_TOLERANCE,
@@ -50,11 +52,14 @@ from clwl_spark.analyses.intent_checks.flows import (
 from clwl_spark.analyses.intent_checks.targets import NotEvaluatedError, Target, Targets
 from clwl_spark.analyses.load.handles import Handles, channel_reason
 from clwl_spark.analyses.load.scenarios import (
+    ORDER_REASON,
     ChannelFrom,
+    Estimate,
     Intake,
     Loaded,
     Loads,
     QueueOn,
+    Stake,
     loads_during,
 )
 from clwl_spark.analyses.load.traffic import HourlyPuts, expired_part, hourly_puts
@@ -77,7 +82,7 @@ from clwl_spark.tables import columns as c
 _Mix = Mapping[Put, float]
 """Puts whose messages are added up, with the number of messages of each."""
 _Measured = tuple[CaseClauses, Sequence[Measurement]]
-"""A case's expected value, and then the extremes that bindings allow."""
+"""A case's expected value, and then the extremes that bindings and the order allow."""
 
 
 def check_assertions(
@@ -293,7 +298,7 @@ class _TrafficCheck:
 def _outcome(values: Sequence[Measurement], required: Requirement, case: str) -> CaseOutcome:
     """Return the outcome of an expected value, or of an extreme if only that fails."""
     expected, *extremes = (case_outcome(value, required, case) for value in values)
-    failing = [outcome for outcome in extremes if not outcome.holds]
+    failing = [outcome for outcome in (expected, *extremes) if not outcome.holds]
     if not failing:
         return expected
     worst = max(failing, key=lambda outcome: outcome.violation)
@@ -337,21 +342,23 @@ class _Shift(NamedTuple):
 
     Attributes:
         competing: those that it gains, or loses if negative, because other queues take turns.
-        up: those that bindings can add to that.
+        up: those that bindings, or the order of the puts, can add to that.
         down: those that they can take away.
         reason: describes the bindings.
+        caveat: what the expected share assumes.
     """
 
     competing: float
     up: float = 0.0
     down: float = 0.0
     reason: str = ""
+    caveat: str = ""
 
 
 def _possible_shares(
     paths: Paths, mix: _Mix, target: Target, shifts: Sequence[_Shift]
 ) -> Iterator[Measurement]:
-    """Yield a target's expected share, and the highest and the lowest that bindings allow."""
+    """Yield a target's expected share, and the highest and the lowest that are possible."""
     reached = total = 0.0
     for put, messages in mix.items():
         portion = portion_of(paths, put, target, frozenset())
@@ -365,10 +372,12 @@ def _possible_shares(
     share = min(max((reached + competing) / total, 0.0), 1.0)
     name = f"the share of {target.text}"
     why = ", because other queues take turns on the same channels" if competing else ""
+    if caveat := max((shift.caveat for shift in shifts), default=""):
+        why += f" (an estimate: {caveat})"
     yield Measurement(share, f"{name} is {precise_percent(share)} (from {senders}){why}")
 
     if any(shift.reason for shift in shifts):
-        _, ups, downs, reasons = zip(*shifts, strict=True)
+        _, ups, downs, reasons, _ = zip(*shifts, strict=True)
         for sign, moved in ((1, ups), (-1, downs)):
             extreme = min(max(share + sign * sum(moved) / total, 0.0), 1.0)
             why = reasons[moved.index(max(moved))]
@@ -379,6 +388,7 @@ def _shifts(
     paths: Paths, mix: _Mix, target: Target, loads: Loads | None, handles: Handles | None
 ) -> Iterator[_Shift]:
     """Yield a shift for each hop of each put at which the weights alone do not decide."""
+    stakes: list[tuple[Put, Stake]] = []
     for put, messages in mix.items():
         # Without traffic, the share of an application's put is that of its opens.
         own_handles = handles if handles and put in handles.puts else None
@@ -387,7 +397,8 @@ def _shifts(
             is_by_channel = position > 0 or put.via == Via.CLUSTER
             is_bound = keeps_its_choice(hop, is_by_channel=is_by_channel)
             sampled = loads.competing_shares(hop.place) if loads and own_handles else {}
-            if not (sampled or (is_bound and (is_by_channel or own_handles))):
+            takes_turns = bool(loads and own_handles and loads.takes_turns(hop.place))
+            if not (takes_turns or (is_bound and (is_by_channel or own_handles))):
                 continue
             routes = reach_by_route(paths, step, target)
             parts = [part for _, part in routes]
@@ -398,6 +409,8 @@ def _shifts(
             expected = sum(_share_of(branch, sampled) * part for branch, part in routes)
             passing = messages * visits
             competing = passing * (expected - by_weights)
+            if loads and takes_turns:
+                stakes.append((hop.place, _stake(routes, sampled, passing, loads, hop.place)))
             if not is_bound:
                 yield _Shift(competing)
                 continue
@@ -409,6 +422,28 @@ def _shifts(
             up = passing * min(span, max(parts) - expected)
             down = passing * min(span, expected - min(parts))
             yield _Shift(competing, up, down, reason)
+
+    if loads and stakes:
+        least, most = loads.shifts_by_order(stakes)
+        # What the order does wherever the rotations stand is part of the expected share.
+        certain = min(max(0.0, least), most)
+        caveat = Estimate.STATED if loads.hours == [None] else ""
+        reason = ORDER_REASON if least < most else ""
+        yield _Shift(certain, most - certain, certain - least, reason, caveat)
+
+
+def _stake(
+    routes: Sequence[tuple[Branch, float]],
+    sampled: Mapping[ChannelKey, float],
+    passing: float,
+    loads: Loads,
+    place: Put,
+) -> Stake:
+    """Describe a hop's routes to `Loads.shifts_by_order`. `passing` of its messages count."""
+    fraction = passing / (loads.messages_at(place) or 1)
+    rows = [[part * fraction, _share_of(branch, sampled)] for branch, part in routes]
+    parts, shares = np.array(rows).T[:, :, None].repeat(len(loads.hours), axis=2)
+    return Stake(parts, shares)
 
 
 def _share_of(branch: Branch, sampled: Mapping[ChannelKey, float]) -> float:

@@ -5,6 +5,7 @@ replaced, only the difference has to be passed on, and most nodes are not touche
 """
 
 from collections.abc import Iterable, Mapping
+from functools import cached_property
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -97,6 +98,20 @@ class Circuit:
             onward = Edges.joined(self._leaving(has_gained))
             gains = gains[np.searchsorted(nodes, onward.sources)] * onward.shares
             nodes = onward.targets
+
+    def reach(self, nodes: Nodes) -> ByNodeAndHour:
+        """Return how much one message at each node adds to some nodes together."""
+        backwards = Circuit(self.messages.shape[1])
+        backwards.grow(len(self.messages))
+        backwards._layers = [(self._reversed, np.ones_like(self.is_altered))]
+        backwards.add(nodes, np.ones((len(nodes), self.messages.shape[1])))
+        return backwards.messages
+
+    @cached_property
+    def _reversed(self) -> Edges:
+        """All edges, from target to source. The circuit must not change afterwards."""
+        sources, targets, shares = Edges.joined(self._leaving(np.ones_like(self.is_altered)))
+        return Edges(targets, sources, shares)
 
     def spread(self, flags: NDArray[np.uint8]) -> NDArray[np.uint8]:
         """Return each node's bits of `flags`, with those of all nodes that lead to it."""

@@ -73,6 +73,11 @@ class _Opens(NamedTuple):
     largest: ByHour
     surplus: NDArray[np.float64]
 
+    @property
+    def are_single(self) -> NDArray[np.bool_]:
+        """Whether each message of an hour makes its own choice."""
+        return (self.opens == self.messages.clip(min=1)) & (self.unstated == 0)  # type: ignore[no-any-return]
+
 
 @dataclass(frozen=True)
 class Handles:
@@ -111,15 +116,17 @@ class Handles:
         shifted = np.maximum(np.maximum(surplus, chance), opens.largest - 1)
         if is_competing:
             shifted = np.where(opens.opens < _MANY_OPENS, opens.messages, shifted)
-        free = np.maximum(opens.carried + shifted, opens.unstated)
+        # Puts that each have their own open are as good as unbound, and `order.py` follows those.
+        free = np.where(opens.are_single, 0, np.maximum(opens.carried + shifted, opens.unstated))
         return (free / opens.messages.clip(min=1)).clip(0, 1)  # type: ignore[no-any-return]
 
     def choosing(self, hop: Hop) -> ByHour:
-        """Return the fraction of a put's messages that take a turn; 0 if they are only a few."""
+        """Return the fraction of a put's messages that take a turn; 0 for a few handles."""
         opens = self._opens_of(hop)
         if opens is None:
             return np.full(len(self.hours), float(self._chooses_each_time(hop)))
-        return np.where(opens.opens < _MANY_OPENS, 0, opens.opens / opens.messages.clip(min=1))
+        fraction = np.where(opens.opens < _MANY_OPENS, 0, opens.opens / opens.messages.clip(min=1))
+        return np.where(opens.are_single, 1, fraction)
 
     def reason(self, hop: Hop) -> str:
         """Explain why a put's messages need not follow the weights. It ends without a full stop."""

@@ -5,7 +5,7 @@ to queues, channels and later places. A failure alters the routes of a few place
 passes on the difference.
 
 Those loads are expected values. A limit is only safe if it also holds wherever the bound messages
-go, which `Loads.risk` checks.
+go, and with the puts in their real order, which `Loads.risk` checks.
 """
 
 from collections import defaultdict
@@ -22,7 +22,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from clwl_spark.analyses.load.circuit import Circuit, Edges, Nodes
-from clwl_spark.analyses.load.handles import ByHour, channel_reason
+from clwl_spark.analyses.load.handles import ByHour, Handles, channel_reason
+from clwl_spark.analyses.load.order import ALL_TRIALS, Order, Stop, read_orders, replay
 from clwl_spark.analyses.load.rotation import (
     Rotation,
     rotations_of,
@@ -47,6 +48,8 @@ _BALANCING_ROUNDS: Final = 3
 _DEVIATIONS: Final = 4
 """A sample's share is within this many standard deviations of the real one."""
 _KEPT_SAMPLES: Final = 1_000
+_FIRST_TRIALS: Final = 3
+"""These show whether the order matters. Only if it does are the other trials made."""
 _MAX_SAMPLED_HOURS: Final = 10_000
 """The most hours of competing puts that a sweep may have to balance again. A larger estate samples
 them only without a failure, and divides the share of a lost route by the weights."""
@@ -96,6 +99,13 @@ class Estimate(StrEnum):
     BINDING = "a bound handle or group stays with one host, which can get more than its share"
     COMPETITION = "queues with different hosts share a rotation, so the order of the puts matters"
     ORDER = "queues share a rotation, so the order of the puts decides each queue's part"
+    STATED = (
+        "stated puts have no order, so they are taken to be mixed at random. Put strictly in turn, "
+        "all of a queue's messages can go to one host"
+    )
+
+
+ORDER_REASON: Final = "queues share a rotation, and the order of their puts divides them unevenly"
 
 
 class Peak(NamedTuple):
@@ -107,13 +117,31 @@ class Peak(NamedTuple):
 
 
 class Risk(NamedTuple):
-    """The most messages that bindings allow in an hour, and the binding that adds the most."""
+    """The most messages that bindings and the order allow in an hour, and what adds the most."""
 
     messages: int
     reason: str
 
 
+class Stake(NamedTuple):
+    """A place's routes, in the order of its branches, as they count for a load or a share.
+
+    Attributes:
+        parts: by route and hour, how much a message on it adds.
+        shares: by route and hour, the share that the estimate gives it.
+    """
+
+    parts: NDArray[np.float64]
+    shares: NDArray[np.float64]
+
+    @property
+    def gains(self) -> NDArray[np.float64]:
+        """By route and hour, how much more a message on it adds than is expected."""
+        return self.parts - (self.parts * self.shares).sum(axis=0)  # type: ignore[no-any-return]
+
+
 _BITS: Final = {reason: 1 << position for position, reason in enumerate(Estimate)}
+_BY_ORDER: Final = _BITS[Estimate.ORDER] | _BITS[Estimate.COMPETITION]
 
 
 class _Nodes:
@@ -138,6 +166,7 @@ class Loads:
     _flows: "_Flows"
     _estimates: NDArray[np.uint8]
     _bindings: "_Bindings"
+    _turns: "_Turns"
 
     @cached_property
     def messages(self) -> dict[Loaded, ByHour]:
@@ -156,7 +185,7 @@ class Loads:
     @property
     def altered(self) -> list[Loaded]:
         """The queues and channels whose messages the failure may have changed."""
-        return self._loaded(self._flows.circuit.is_altered)
+        return self._loaded(self._flows.circuit.is_altered | self._turns.reordered())
 
     def peak(self, keys: Iterable[Loaded]) -> Peak:
         """Return the first hour in which some queues, or some channels, together get the most.
@@ -176,13 +205,54 @@ class Loads:
         if others:
             # The order of the puts moves messages between queues, but leaves a channel's total.
             bits &= ~_BITS[Estimate.ORDER]
+        if bits & _BY_ORDER and self.hours == [None]:
+            bits |= _BITS[Estimate.STATED]
         estimates = frozenset(reason for reason, bit in _BITS.items() if bits & bit)
         return Peak(float(total[busiest]), self.hours[busiest], estimates)
 
     def risk(self, keys: Iterable[Loaded], limit: int) -> Risk | None:
-        """Return the worst case of `peak`, if bindings can take it over a limit."""
-        risks = (self._bindings.risk(nodes, limit) for nodes in self._numbers(keys) if nodes)
+        """Return the worst case of `peak`, if bindings or the order can take it over a limit."""
+        risks = (self._risk_at(nodes, limit) for nodes in self._numbers(keys) if nodes)
         return max(filter(None, risks), default=None)
+
+    def _risk_at(self, nodes: Sequence[int], limit: int) -> Risk | None:
+        flows = self._flows
+        expected = flows.circuit.messages[nodes].sum(axis=0)
+        stakes = self._turns.stakes_in(nodes, limit)
+        rises = (flows.messages_at(put) * stake.gains.max(axis=0) for put, stake in stakes.items())
+        # The messages are read only if it matters how they are ordered or divided among handles.
+        ceiling = expected + self._bindings.ceiling(nodes) + sum(rises)
+        if round(ceiling.max()) <= limit:
+            return None
+        by_order = self._turns.rise(stakes)
+        by_bindings, reasons = self._bindings.rise(nodes)
+        most = expected + by_order + by_bindings
+        hour = most.argmax()
+        if round(most[hour]) <= max(limit, round(expected.max())):
+            return None
+        is_bound = by_bindings[hour] > by_order[hour]
+        return Risk(round(most[hour]), reasons[hour] if is_bound else ORDER_REASON)
+
+    def shifts_by_order(self, stakes: Iterable[tuple[Put, Stake]]) -> tuple[float, float]:
+        """Return the least and the most that the order adds to some stakes in the whole period.
+
+        A stake's parts are for all messages of its place. Those of one place are added up.
+        """
+        joined: dict[Put, Stake] = {}
+        for put, stake in stakes:
+            earlier = joined.get(_place_for(put))
+            parts = stake.parts + (earlier.parts if earlier else 0)
+            joined[_place_for(put)] = Stake(parts, stake.shares)
+        return self._turns.total_shifts(self._turns.contested(joined))
+
+    def messages_at(self, put: Put) -> float:
+        """Return a place's messages in the whole period."""
+        put = _place_for(put)
+        return float(self._flows.messages_at(put).sum()) if put in self._flows.places else 0.0
+
+    def takes_turns(self, put: Put) -> bool:
+        """Return whether other puts take turns on a place's channels."""
+        return self._turns.rotation_of(_place_for(put)) is not None
 
     def is_competing(self, put: Put) -> bool:
         """Return whether puts with other routes take turns on a place's channels."""
@@ -232,11 +302,12 @@ def loads_during(
     """
     usual = _Flows(paths, traffic.times(factor))
     usual_bindings = _Bindings(usual)
+    orders = _Orders(usual, factor, traffic.orders)
     for case, steps in steps_during(paths, usual.steps, cases):
         flows = usual.copy()
         estimates = flows.alter(steps, down_qmgrs(case))
         bindings = _Bindings(flows, usual_bindings)
-        yield case, Loads(traffic.hours, flows, estimates, bindings)
+        yield case, Loads(traffic.hours, flows, estimates, bindings, _Turns(flows, orders))
 
 
 class _Place(NamedTuple):
@@ -320,7 +391,8 @@ class _Flows:
     def __init__(self, paths: Paths, traffic: HourlyPuts) -> None:
         self._hours = traffic.hours
         self.handles = traffic.handles
-        self._by_factor = paths.rule_set.semantics.by_factor
+        self.silenced: list[Put] = []
+        self.by_factor = paths.rule_set.semantics.by_factor
         self.puts: dict[Put, ByHour] = defaultdict(lambda: np.zeros(len(traffic.hours)))
         for put, messages in traffic.messages.items():
             if put.qmgr not in paths.network.down:
@@ -357,9 +429,9 @@ class _Flows:
         Return each node's bits of `Estimate`.
         """
         self._follow(steps)
-        silenced = [put for put in self.puts if put.qmgr in down]
-        self._add(silenced, -1)
-        if self._is_small and (steps or silenced):
+        self.silenced = [put for put in self.puts if put.qmgr in down]
+        self._add(self.silenced, -1)
+        if self._is_small and (steps or self.silenced):
             self._balance()
         return self.circuit.spread(self._estimates)
 
@@ -427,7 +499,7 @@ class _Flows:
     def _balance(self) -> list[Rotation]:
         """Give competing puts the shares that they have together. Return their rotations."""
         uneven = []
-        for rotation in self._rotations():
+        for rotation in self.rotations(self.places):
             choosing = [put for put, routes in rotation.routes.items() if len(routes) > 1]
             if choosing and rotation.is_uneven:
                 uneven.append(rotation)
@@ -447,15 +519,16 @@ class _Flows:
             self._connect(changed)
         return uneven
 
-    def _rotations(self) -> Iterator[Rotation]:
+    def rotations(self, puts: Iterable[Put]) -> Iterator[Rotation]:
         by_qmgr = defaultdict(list)
-        for put, place in self.places.items():
+        for put in puts:
+            place = self.places[put]
             # A put without messages takes no turn from the others. Nor do opens that we ignore.
             is_counted = place.routes and (self.handles or not place.is_bound)
             if is_counted and self.messages_at(put).any():
                 by_qmgr[put.qmgr].append((put, place.routes))
-        for puts in by_qmgr.values():
-            yield from rotations_of(puts)
+        for of_qmgr in by_qmgr.values():
+            yield from rotations_of(of_qmgr)
 
     def _sample(self, rotation: Rotation) -> dict[Put, Mapping[ChannelKey, ByHour]]:
         """Return the shares of a rotation's puts, by channel. Equal inputs give the same object."""
@@ -465,7 +538,7 @@ class _Flows:
         self.sample_sizes.update(zip(puts, sample_of(messages).sum(axis=1).tolist(), strict=True))
 
         def sample() -> dict[Put, Mapping[ChannelKey, ByHour]]:
-            sampled = sampled_shares(routes, messages, by_factor=self._by_factor)
+            sampled = sampled_shares(routes, messages, by_factor=self.by_factor)
             return {
                 put: {route.key: share for route, share in zip(of_put, shares, strict=True)}
                 for put, of_put, shares in zip(puts, routes, sampled, strict=True)
@@ -499,32 +572,36 @@ class _Bindings:
         self._usual = usual
         self._fractions: dict[Put, ByHour] = {}
 
-    def risk(self, nodes: Sequence[int], limit: int) -> Risk | None:
-        """Return the most that some nodes can get in an hour, if bindings take it over a limit."""
-        flows = self._flows
+    def ceiling(self, nodes: Sequence[int]) -> ByHour:
+        """Return what some nodes gain if every bound message takes the route to them."""
+        messages = self._flows.circuit.messages
         if not self.swings:
-            return None
+            return np.zeros(messages.shape[1])
+        sources, targets, rise, _ = self._rows
+        rows = np.flatnonzero(np.isin(targets, nodes))
+        return (messages[sources[rows]] * rise[rows]).sum(axis=0)  # type: ignore[no-any-return]
+
+    def rise(self, nodes: Sequence[int]) -> tuple[ByHour, list[str]]:
+        """Return the most that bindings add to some nodes, and by hour the one that adds most."""
+        flows = self._flows
+        ceiling = self.ceiling(nodes)
+        if not ceiling.any():
+            return ceiling, [""] * len(ceiling)
         sources, targets, rise, span = self._rows
         rows = np.flatnonzero(np.isin(targets, nodes))
-        expected = flows.circuit.messages[nodes].sum(axis=0)
         gains = flows.circuit.messages[sources[rows]] * rise[rows]
-        # The messages are read only if it matters how they are divided among handles.
-        if not gains.any() or round((expected + gains.sum(axis=0)).max()) <= limit:
-            return None
         puts = [cast("Put", flows.nodes.keys[source]) for source in sources[rows].tolist()]
         own = np.array([flows.own_messages(put) for put in puts])
         forwarded = flows.circuit.messages[sources[rows]] - own
         movable = own * np.array([self.movable(put) for put in puts])
         gains = np.minimum(gains, (movable + forwarded) * span[rows, None])
-        most = expected + gains.sum(axis=0)
-        hour = most.argmax()
-        if round(most[hour]) <= limit:
-            return None
-        row = gains[:, hour].argmax()
-        reason = channel_reason(puts[row].qmgr)
-        if flows.handles and movable[row, hour] > forwarded[row, hour]:
-            reason = flows.handles.reason(flows.places[puts[row]].hop)
-        return Risk(round(most[hour]), reason)
+        reasons = [
+            flows.handles.reason(flows.places[puts[row]].hop)
+            if flows.handles and movable[row, hour] > forwarded[row, hour]
+            else channel_reason(puts[row].qmgr)
+            for hour, row in enumerate(gains.argmax(axis=0))
+        ]
+        return gains.sum(axis=0), reasons
 
     def movable(self, put: Put) -> ByHour:
         """Return the fraction of a place's own messages that can be on any of its routes."""
@@ -598,6 +675,276 @@ class _Bindings:
                     reach[load] += part * (place.shares[key] if key else 1)
         passed[put] = reach
         return reach
+
+
+class _Orders:
+    """The real order of the puts, which all cases share. It is read once, when first needed.
+
+    Attributes:
+        replays: the trials of each group, by its stops. Most failures leave those as they are.
+    """
+
+    def __init__(self, usual: _Flows, factor: float, already_read: Memo) -> None:
+        self._usual = usual
+        self._already_read = already_read
+        self.factor = factor
+        self.replays = Memo(_KEPT_SAMPLES)
+
+    @cached_property
+    def groups(self) -> list[dict[Put, ByHour]]:
+        """The puts whose messages take turns on the same queue managers, with their messages."""
+        flows = self._usual
+        if not (flows.handles and flows.handles.are_stored):
+            return []
+        sharing: dict[str, frozenset[str]] = {}
+        for put in flows.puts:
+            turning = (place for place in _later_places(flows, [put]) if flows.places[place].routes)
+            qmgrs = {put.qmgr, *(place.qmgr for place in turning)}
+            joined = frozenset(qmgrs).union(*(sharing.get(qmgr, ()) for qmgr in qmgrs))
+            sharing |= dict.fromkeys(joined, joined)
+        groups: dict[frozenset[str], dict[Put, ByHour]] = defaultdict(dict)
+        for put, messages in flows.puts.items():
+            groups[sharing[put.qmgr]][put] = messages / self.factor
+        return [group for group in groups.values() if len(group) > 1]
+
+    @cached_property
+    def sources(self) -> Nodes:
+        """The nodes at which the messages start."""
+        return np.array([self._usual.nodes.numbers[_OwnPuts(put)] for put in self._usual.puts])
+
+    @cached_property
+    def places(self) -> list[set[Put]]:
+        """The places that each group reaches without a failure."""
+        return [set(_later_places(self._usual, group)) for group in self.groups]
+
+    @cached_property
+    def read(self) -> list[Order]:
+        handles = cast("Handles", self._usual.handles)
+        hours = cast("list[datetime]", handles.hours)
+        puts = tuple(map(tuple, self.groups))
+        return self._already_read.get(puts, lambda: read_orders(handles.lake, self.groups, hours))
+
+
+class _Turns:
+    """What the real order of the puts adds to the loads of some flows, or takes from them."""
+
+    def __init__(self, flows: _Flows, orders: _Orders) -> None:
+        self._flows = flows
+        self._orders = orders
+        self._rotations: dict[str, dict[Put, Rotation]] = {}
+        self._replays: dict[tuple[int, int], dict[Put, NDArray[np.int64]]] = {}
+
+    def reordered(self) -> NDArray[np.bool_]:
+        """Return by node whether a failure can alter its turns, even if not its expected load."""
+        flows = self._flows
+        flags = np.zeros(len(flows.circuit.messages), np.uint8)
+        for number in self._touched:
+            flags[[flows.nodes.numbers[put] for put in self._orders.groups[number]]] = 1
+        return flows.circuit.spread(flags) > 0
+
+    def rotation_of(self, put: Put) -> Rotation | None:
+        """Return the rotation that a place shares with other puts; None if it has its own."""
+        if put.qmgr not in self._rotations:
+            rotations = self._flows.rotations(self._by_qmgr[put.qmgr])
+            shared = [rotation for rotation in rotations if len(rotation.routes) > 1]
+            self._rotations[put.qmgr] = {own: each for each in shared for own in each.routes}
+        return self._rotations[put.qmgr].get(put)
+
+    def stakes_in(self, nodes: Sequence[int], limit: int) -> dict[Put, Stake]:
+        """Return the places at which the order of the puts can take some nodes over a limit."""
+        flows = self._flows
+        if not self._orders.groups:
+            return {}
+        reach = flows.circuit.reach(np.array(nodes))
+        sources = self._orders.sources
+        every_message = flows.circuit.messages[sources] * np.ceil(reach[sources].round(_DIGITS))
+        if round(every_message.sum(axis=0).max()) <= limit:
+            return {}
+        stakes = {}
+        for number in np.flatnonzero(reach.any(axis=1)).tolist():
+            put = flows.nodes.keys[number]
+            if not isinstance(put, Put) or put not in flows.places:
+                continue
+            place = flows.places[put]
+            if len(place.routes) > 1 and self.rotation_of(put):
+                parts = {key: np.zeros(reach.shape[1]) for key in place.shares}
+                for key, target, _ in place.moves:
+                    if key:
+                        parts[key] += reach[flows.nodes.numbers[target]]
+                shares = [flows.route_share(put, *route) for route in place.shares.items()]
+                stakes[put] = Stake(np.array(list(parts.values())), np.array(shares))
+        return self.contested(stakes)
+
+    def contested(self, stakes: Mapping[Put, Stake]) -> dict[Put, Stake]:
+        """Leave out the places at which the order cannot matter."""
+        has_same_total: dict[int, bool] = {}
+        contested = {}
+        for put, stake in stakes.items():
+            rotation = self.rotation_of(put)
+            if not rotation or not stake.gains.round(_DIGITS).any():
+                continue
+            if id(rotation) not in has_same_total:
+                # If all puts of a rotation count alike, what one gains another loses.
+                has_same_total[id(rotation)] = not rotation.is_uneven and all(
+                    other in stakes and np.allclose(stakes[other].parts, stake.parts)
+                    for other in rotation.routes
+                )
+            if not has_same_total[id(rotation)]:
+                contested[put] = stake
+        return contested
+
+    def rise(self, stakes: Mapping[Put, Stake]) -> ByHour:
+        """Return the most that the order adds in each hour, wherever the rotations stand."""
+        by_trial = np.zeros((_FIRST_TRIALS, self._flows.circuit.messages.shape[1]))
+        for number, order, shifts, variance in self._shifts(stakes):
+            # A pattern counts with its worst start. Chance counts as it fell, and only in whole
+            # hours. Senders' chances even out, so they must not all start at the same host.
+            is_pattern = _is_clear(shifts, variance) | _is_clear_in_all(order, shifts, variance)
+            by_chance = np.roll(shifts[:_FIRST_TRIALS], number, axis=0) * (order.scales == 1)
+            rise = np.where(is_pattern, shifts.max(axis=0), by_chance)
+            np.add.at(by_trial.T, order.hours, (rise * order.scales).T)
+        return by_trial.max(axis=0) * self._orders.factor  # type: ignore[no-any-return]
+
+    def total_shifts(self, stakes: Mapping[Put, Stake]) -> tuple[float, float]:
+        """Return the least and the most that patterns in the order add in the whole period."""
+        least = most = 0.0
+        for number, order, shifts, variance in self._shifts(stakes):
+            # A whole hour continues the rotation of the one before. A stretch starts anywhere.
+            is_whole = order.scales == 1
+            in_whole = shifts[:, is_whole].sum(axis=1) * _is_clear_in_all(order, shifts, variance)
+            in_others = shifts * order.scales * (_is_clear(shifts, variance) & ~is_whole)
+            messages = np.sum(list(self._orders.groups[number].values()), axis=0)
+            unread = messages.sum() / messages[np.unique(order.hours)].sum()
+            least += unread * (in_whole.min() + in_others.min(axis=0).sum())
+            most += unread * (in_whole.max() + in_others.max(axis=0).sum())
+        return least, most
+
+    def _shifts(
+        self, stakes: Mapping[Put, Stake]
+    ) -> Iterator[tuple[int, Order, NDArray[np.float64], NDArray[np.float64]]]:
+        """Yield each group's shifts by trial and stretch, and the variance that chance gives."""
+        by_group = defaultdict(list)
+        for put in stakes:
+            for number in self._groups_at[put]:
+                by_group[number].append(put)
+        for number, at_stake in by_group.items():
+            # A bound message follows its handle, for which `_Bindings` allows.
+            is_free = {put: self._choosing(put) == 1 for put in at_stake}
+            if not any(by_hour.any() for by_hour in is_free.values()):
+                continue
+            order = self._orders.read[number]
+            if not len(order.hours):
+                continue
+            for trials in (_FIRST_TRIALS, ALL_TRIALS):
+                if (number, trials) not in self._replays:
+                    self._replays[number, trials] = self._replayed(number, trials)
+                counts = self._replays[number, trials]
+                shifts = np.zeros((trials, len(order.hours)))
+                variance = np.zeros_like(shifts)
+                for put in filter(counts.__contains__, at_stake):
+                    gains = (stakes[put].gains * is_free[put])[:, order.hours]
+                    shifts += (counts[put] * gains).sum(axis=1)
+                    of_one = (stakes[put].shares[:, order.hours] * gains**2).sum(axis=0)
+                    variance += counts[put].sum(axis=1) * of_one
+                if not (
+                    _is_clear(shifts, variance).any() or _is_clear_in_all(order, shifts, variance)
+                ):
+                    break
+            yield number, order, shifts, variance
+
+    def _replayed(self, number: int, trials: int) -> dict[Put, NDArray[np.int64]]:
+        """Return the messages at a group's stops, by trial, route and stretch."""
+        flows = self._flows
+        # The puts of a queue manager that is down keep their index, but are not followed.
+        puts = [None if put in flows.silenced else put for put in self._orders.groups[number]]
+        stops: dict[Put, Stop] = {}
+        for put in filter(None, puts):
+            self._add_stop(put, stops, ())
+
+        def make_trials() -> dict[Put, NDArray[np.int64]]:
+            order = self._orders.read[number]
+            counts = [
+                replay(order, puts, stops, trial, by_factor=flows.by_factor)
+                for trial in range(trials)
+            ]
+            return {put: np.array([of_trial[put] for of_trial in counts]) for put in stops}
+
+        return self._orders.replays.get((number, trials, *puts, *stops.items()), make_trials)
+
+    def _add_stop(self, put: Put, stops: dict[Put, Stop], path: tuple[Put, ...]) -> bool:
+        """Add a place and the later ones, as far as turns are taken. Return whether any are."""
+        place = self._flows.places.get(put)
+        if put in stops or put in path or place is None:
+            return put in stops
+        onward: dict[ChannelKey | None, Put | None] = dict.fromkeys(place.shares or [None])
+        onward |= {
+            key: target
+            for key, target, _ in place.moves
+            if isinstance(target, Put) and self._add_stop(target, stops, (*path, put))
+        }
+        heights = [stops[later].height for later in onward.values() if later]
+        if place.routes or heights:
+            routes = tuple({route.key: route for route in place.routes}.values())
+            choosing = tuple(self._choosing(put).tolist())
+            stops[put] = Stop(routes, tuple(onward.values()), choosing, 1 + max(heights, default=0))
+        return put in stops
+
+    def _choosing(self, put: Put) -> ByHour:
+        """Return the fraction of a place's messages that take a turn."""
+        place = self._flows.places[put]
+        if place.routes and place.is_bound and self._flows.handles:
+            return self._flows.handles.choosing(place.hop)
+        return np.full(self._flows.circuit.messages.shape[1], float(bool(place.routes)))
+
+    @cached_property
+    def _touched(self) -> list[int]:
+        """The groups of which the failure alters some place."""
+        altered = self._flows.changed.union(self._flows.silenced)
+        places = enumerate(self._orders.places)
+        return [number for number, usual in places if not altered.isdisjoint(usual)]
+
+    @cached_property
+    def _groups_at(self) -> dict[Put, list[int]]:
+        places = self._orders.places.copy()
+        for number in self._touched:
+            places[number] = set(_later_places(self._flows, self._orders.groups[number]))
+        groups = defaultdict(list)
+        for number, of_group in enumerate(places):
+            for put in of_group:
+                groups[put].append(number)
+        return groups
+
+    @cached_property
+    def _by_qmgr(self) -> dict[str, list[Put]]:
+        by_qmgr = defaultdict(list)
+        for put in self._flows.places:
+            by_qmgr[put.qmgr].append(put)
+        return by_qmgr
+
+
+def _is_clear(shifts: NDArray[np.float64], variance: NDArray[np.float64]) -> NDArray[np.bool_]:
+    """Return by stretch whether some trial's shift is more than chance would give."""
+    return (np.abs(shifts) > _DEVIATIONS * np.sqrt(variance) + 1).any(axis=0)  # type: ignore[no-any-return]
+
+
+def _is_clear_in_all(
+    order: Order, shifts: NDArray[np.float64], variance: NDArray[np.float64]
+) -> bool:
+    """Return whether the whole hours together show a pattern, as those of few messages can."""
+    is_whole = order.scales == 1
+    return bool(_is_clear(shifts[:, is_whole].sum(axis=1), variance[:, is_whole].sum(axis=1)))
+
+
+def _later_places(flows: _Flows, puts: Iterable[Put]) -> list[Put]:
+    """Return some places, and all that they lead to."""
+    places = [put for put in puts if put in flows.places]
+    found = set(places)
+    for put in places:  # The list grows as further places are found.
+        for _, target, _ in flows.places[put].moves:
+            if isinstance(target, Put) and target in flows.places and target not in found:
+                found.add(target)
+                places.append(target)
+    return places
 
 
 def _reached_steps(paths: Paths, puts: Iterable[Put]) -> dict[Put, Step]:

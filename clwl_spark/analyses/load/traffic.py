@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
@@ -23,6 +23,7 @@ from clwl_spark.pipeline.ledger.horizon import horizon
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.routing.plans.classes import COUNT, GREATEST
+from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.zone import lake_zone
@@ -59,12 +60,14 @@ class HourlyPuts:
         hours: the start of each hour that has puts. Puts that the user states make one hour, None.
         handles: how the messages are bound. It is needed only to check a limit or a share.
         expired: the part of the period whose messages the lake no longer has; None = it has all.
+        orders: what `read_orders` has returned, so that all assertions share one query.
     """
 
     hours: Sequence[datetime | None]
     messages: Mapping[Put, ByHour]
     handles: Handles | None = None
     expired: Expired | None = None
+    orders: Memo = field(default_factory=Memo, compare=False, repr=False)
 
     def times(self, factor: float) -> "HourlyPuts":
         """Return the traffic with every count multiplied."""
