@@ -125,8 +125,8 @@ def _with_default_start(lake: Lake, sources: Sources, settings: IngestSettings) 
     if settings.valid_from or settings.from_capture:
         return settings
     captured = files_time(sources, settings.zone)
-    if captured and not captured.is_stated and lake.exists(SNAPSHOTS.name):
-        heads = snapshot_catalog(lake).ordered
+    if captured and not captured.is_stated:
+        heads = snapshot_catalog(lake, or_empty=True).ordered
         if any(start_of(head) >= captured.time for head in heads):
             return settings
     return replace(settings, from_capture=True)

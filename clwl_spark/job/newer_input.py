@@ -14,6 +14,7 @@ from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ingest.revisions import start_of
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import JOB_JOURNAL, LOADS, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -107,7 +108,7 @@ def _newer_capture(
     """Return the job's capture, or else the lake's last, if it follows the puts and their own."""
     lake = context.lake
     rows = lake.in_memory(SNAPSHOTS.name, names=[c.SNAPSHOT_ID, c.LOADED_AT]).drop_null()
-    loaded_at = {row[c.SNAPSHOT_ID]: row[c.LOADED_AT] for row in rows.to_pylist()}
+    loaded_at = dict(column_tuples(rows, c.SNAPSHOT_ID, c.LOADED_AT))
     # A snapshot with a base is a change that an event or the user has dated, and not a capture.
     heads = [
         head

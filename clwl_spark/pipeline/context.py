@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final, NamedTuple, Self, TypeVar
+from typing import Any, Final, Self, TypeVar
 from zoneinfo import ZoneInfo
 
 import structlog
@@ -24,7 +24,7 @@ from clwl_spark.snapshots.catalog import (
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.engines import Engine, session_engine
-from clwl_spark.store.history import States, table_states
+from clwl_spark.store.history import table_states
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import TIMED_TABLES
 from clwl_spark.store.zone import lake_zone
@@ -52,18 +52,6 @@ TRAFFIC_TABLES: Final = (*SNAPSHOT_TABLES, MESSAGES.name, RUNS.name, XMITQ_LINKS
 @dataclass(frozen=True, slots=True)
 class _CachedResults:
     by_key: Memo = field(default_factory=lambda: Memo(_MAX_RESULTS))
-
-
-class _ReadSemantics(NamedTuple):
-    """The lake's semantics, and the version of `runs` that they were read from."""
-
-    versions: States
-    semantics: Semantics
-
-
-@dataclass(slots=True)
-class _CachedSemantics:
-    latest: _ReadSemantics | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,16 +167,7 @@ class Context:
 
     def semantics(self) -> Semantics:
         """Return the workload algorithm variant to use: as configured, else as last routed."""
-        cache = self.cache(_CachedSemantics)
-        # The lake's part is cached until `runs` changes. Without its version, it is read each time.
-        versions = table_states(self.source, [RUNS.name])
-        if versions is None:
-            return self.settings.wanted.or_those(lake_semantics(self.source))
-        latest = cache.latest
-        if latest is None or latest.versions != versions:
-            latest = _ReadSemantics(versions, lake_semantics(self.source))
-            cache.latest = latest
-        return self.settings.wanted.or_those(latest.semantics)
+        return self.settings.wanted.or_those(lake_semantics(self.source))
 
     def rule_set(self) -> RuleSet:
         """Return the workload algorithm variant and the configured cluster workload exit."""

@@ -73,7 +73,7 @@ def set_zone(lake: Lake, name: str) -> None:
         lake.write_property(TIME_ZONE, name)
         return
     with exclusively(lake, PATIENCE), releasing():
-        dated = [table for table in _DATED if lake.exists(table.name) and lake.count(table.name)]
+        dated = [table for table in _DATED if lake.count(table.name)]
         marks = list(_marks_covering(lake, dated))
         for table in dated:
             date = F.expr(date_sql(c.PUT_TIME, ZoneInfo(name)))

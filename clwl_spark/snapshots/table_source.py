@@ -121,15 +121,8 @@ class TableSource(ABC):
         return self.few_in_memory(table, column, values, 0, names=[column]) is not None
 
     def greatest(self, table: str, column: str) -> list[dict[str, Any]]:
-        """Return the rows that have the greatest value in a numeric column, as dicts."""
-        frame = self.read(table)
-        rows = rows_at_hand(frame)
-        if rows is not None:
-            rows = where_greatest(rows, column)
-        else:
-            maximum = frame.agg(F.max(column)).collect()[0][0]
-            rows = to_arrow(frame.where(F.col(column) == maximum))
-        return cast("list[dict[str, Any]]", rows.cast(self.declared_schema(table)).to_pylist())
+        """Return a small table's rows that have the greatest number in a column, as dicts."""
+        return list(where_greatest(self.in_memory(table), column).to_pylist())
 
     def count(self, table: str) -> int:
         """Count the rows of a table."""

@@ -1340,11 +1340,13 @@ class DeltaTables(WritableSource):
     def update(
         self, table: str, frame: DataFrame, on: Mapping[str, str], times: TimeRanges = ALWAYS
     ) -> None:
-        """Update rows in one commit, and add none.
+        """Update rows in one commit, and add none. A missing table is not created.
 
         `on` maps columns of the table to the columns of `frame` that they must equal. The new
         values are in the columns that both have. Only files with put `times` are read.
         """
+        if not self.exists(table):
+            return
         self._before_write(table)
         condition = _merge_condition(on, times)
         stored = self.as_stored(table)
@@ -1379,7 +1381,9 @@ class DeltaTables(WritableSource):
             self._require_spark(table)
 
     def delete(self, table: str, column: str, *values: str | int) -> None:
-        """Delete the rows that have one of the values in a column. At least one is required."""
+        """Delete the rows that have one of the values in a column. A missing table has none."""
+        if not (values and self.exists(table)):
+            return
         condition = one_of(column, values)
 
         def delete_in_folder(folder: str) -> bool:

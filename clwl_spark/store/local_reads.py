@@ -47,7 +47,6 @@ from clwl_spark.store.protocol import (
     cached_per_version,
     cached_rows,
     files_reaching,
-    has_long_lists,
     open_table,
     partitions_among,
     query_version,
@@ -524,9 +523,7 @@ def _is_inlined(spark: SparkSession, table: DeltaTable, files: pa.Table, types: 
     if is_embedded(spark) and partitions_among(table, types.names):
         return True  # Sail reads the Parquet files themselves, which lack the partition values.
     row_counts = files["num_records"].to_pylist()
-    has_few_rows = None not in row_counts and sum(row_counts) <= INLINE_ROWS
-    # Few rows can still take long to read, if their arrays have many values.
-    return has_few_rows and not has_long_lists(table)
+    return None not in row_counts and sum(row_counts) <= INLINE_ROWS
 
 
 def _read_all_rows(table: DeltaTable) -> pa.Table:

@@ -21,7 +21,7 @@ import re
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -57,11 +57,9 @@ from clwl_spark.store.local_reads import commit_actions
 from clwl_spark.store.local_writes import CommitOptions, commit
 from clwl_spark.store.periods import Period
 from clwl_spark.store.protocol import (
-    FEW_VALUES,
     add_actions,
     files_reaching,
     has_unsafe_name,
-    max_column_values,
     open_table,
     unknown_features,
 )
@@ -297,7 +295,7 @@ def period_removal(
 def _period_mask(folder: str, file: File, period: Period, columns: pa.Schema) -> pa.ChunkedArray:
     """Return for each row of a data file whether it is in a period. Only `columns` are read."""
     source = _path_or_bytes(join_path(folder, file["name"]))
-    batches = _read_batches(source, file, columns, _BATCH_ROWS)
+    batches = _read_batches(source, file, columns)
     return pa.chunked_array(map(period.mask, batches), pa.bool_())
 
 
@@ -325,15 +323,13 @@ class _GroupReader:
         self._without = without
         # Download now: the readers for Azure and Google cannot run while delta-rs waits for rows.
         self._sources = [_path_or_bytes(join_path(folder, file["name"])) for file in files]
-        self.row_group_size = _row_group_size(self._sources)
         self.failure = ""
 
     def batches(self) -> Iterator[pa.RecordBatch]:
         """Yield the files' rows, and stop at the first file that cannot be read."""
-        batch_rows = self.row_group_size or _BATCH_ROWS
         for file, source in zip(self._files, self._sources, strict=True):
             try:
-                for rows in _read_batches(source, file, self._schema, batch_rows):
+                for rows in _read_batches(source, file, self._schema):
                     yield self._kept_rows(rows)
             except (OSError, pa.ArrowException) as error:
                 self.failure = f"{file['path']}: {error}"
@@ -356,7 +352,7 @@ def _rewrite_files(
     reader = _GroupReader(folder, group, schema, without)
     with closing(TemporaryFolder("clwl-compaction-")) as scratch:
         rows = pa.RecordBatchReader.from_batches(schema, reader.batches())
-        _write_temporary_table(scratch.path, rows, table, reader.row_group_size)
+        _write_temporary_table(scratch.path, rows, table)
         if reader.failure:
             raise DeltaError(reader.failure)
         # The temporary table's only commit lists the new files with their statistics.
@@ -365,9 +361,7 @@ def _rewrite_files(
         return [_copy_into_table(scratch.path, folder, new_file) for new_file in new_files]
 
 
-def _write_temporary_table(
-    scratch: Path, rows: pa.RecordBatchReader, like: DeltaTable, row_group_size: int | None
-) -> None:
+def _write_temporary_table(scratch: Path, rows: pa.RecordBatchReader, like: DeltaTable) -> None:
     """Write a table with the partitions and statistics of `like`, and one file per partition."""
     metadata = like.metadata()
     statistics_properties = {
@@ -379,25 +373,8 @@ def _write_temporary_table(
         partition_by=metadata.partition_columns,
         configuration=statistics_properties,
         target_file_size=_NO_LIMIT,
-        writer_properties=WriterProperties(
-            compression="ZSTD", compression_level=4, max_row_group_size=row_group_size
-        ),
+        writer_properties=WriterProperties(compression="ZSTD", compression_level=4),
     )
-
-
-def _row_group_size(sources: Sequence[str | pa.Buffer]) -> int | None:
-    """Return a smaller Parquet row group size if the files have long arrays; otherwise None."""
-    values_per_row = 1
-    for source in sources:
-        with suppress(OSError, pa.ArrowException):  # reading its rows reports the error
-            footer = pq.read_metadata(source)
-            file_average = max_column_values(footer) // max(footer.num_rows, 1)
-            values_per_row = max(values_per_row, file_average)
-
-    # A row group should have at most FEW_VALUES values in a column, so that it is read quickly.
-    if values_per_row * _BATCH_ROWS <= FEW_VALUES:
-        return None
-    return max(FEW_VALUES // values_per_row, 1)
 
 
 def _path_or_bytes(file: str) -> str | pa.Buffer:
@@ -409,7 +386,7 @@ def _path_or_bytes(file: str) -> str | pa.Buffer:
 
 
 def _read_batches(
-    source: str | pa.Buffer, file: File, schema: pa.Schema, batch_rows: int
+    source: str | pa.Buffer, file: File, schema: pa.Schema
 ) -> Iterator[pa.RecordBatch]:
     """Yield a Parquet file's rows in a table's schema, filling in partition values and nulls."""
     # Spark writes timestamps as INT96, whose range does not fit Arrow's nanoseconds.
@@ -423,7 +400,7 @@ def _read_batches(
         }
         # Other columns are left out, as readers do: with the change data feed, files have some.
         names_to_read = [name for name in schema.names if name in present]
-        for batch in parquet.iter_batches(batch_rows, columns=names_to_read):
+        for batch in parquet.iter_batches(_BATCH_ROWS, columns=names_to_read):
             yield _conform_batch(batch, schema, fillers)
 
 

@@ -20,7 +20,6 @@ from urllib.parse import unquote
 
 import pyarrow as pa
 import pyarrow.compute as pc
-import pyarrow.parquet as pq
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError, DeltaProtocolError
 from pyarrow.dataset import (
@@ -49,7 +48,6 @@ INT96_AS_MICROS: Final = ParquetReadOptions(coerce_int96_timestamp_unit="us")
 _SKIPPED_BY: Final = (
     "snapshot_id",
     "batch_id",
-    "mark_id",
     "load_id",
     "run_id",
     "qmgr",
@@ -140,8 +138,6 @@ SMALL_FILES: Final = 16
 SMALL_ROWS: Final = 5_000
 SMALL_BYTES: Final = 2**19
 """Beyond one of these a reader gains by leaving out the files and columns that it does not need."""
-FEW_VALUES: Final = 2**18
-"""This many values of a list column are read in milliseconds, however few rows they are in."""
 _OPENING: Final[dict[str, threading.Lock]] = {}
 """Held while a table of an object store is opened, by folder."""
 
@@ -463,35 +459,9 @@ def cached_rows(table: DeltaTable) -> pa.Table | None:
     row_counts = files["num_records"].to_pylist()
     total_bytes = sum(files["size_bytes"].to_pylist())
     has_few_rows = None not in row_counts and sum(row_counts) <= SMALL_ROWS
-    if not has_few_rows or total_bytes > SMALL_BYTES or has_long_lists(table):
+    if not has_few_rows or total_bytes > SMALL_BYTES:
         return None
     return arrow_dataset(table).to_table().combine_chunks()
-
-
-@cached_per_version
-def has_long_lists(table: DeltaTable) -> bool:
-    """Return whether a Delta table's array columns hold too many values to read quickly.
-
-    That happens to `runs` after months: each row names all snapshots, which takes almost no bytes.
-    """
-    has_arrays = any(field.type.type == "array" for field in table.schema().fields)
-    if not has_arrays:
-        return False
-    files = arrow_dataset(table).get_fragments()
-    value_count = sum(max_column_values(file.metadata) for file in files)
-    return value_count > FEW_VALUES
-
-
-def max_column_values(file: pq.FileMetaData) -> int:
-    """Return the number of values in a Parquet file's fullest column, counting list elements."""
-    row_groups = [file.row_group(index) for index in range(file.num_row_groups)]
-    most_values = file.num_rows
-    for index in range(file.num_columns):
-        is_repeated = file.schema.column(index).max_repetition_level > 0  # In a list or a map.
-        if is_repeated:
-            value_count = sum(row_group.column(index).num_values for row_group in row_groups)
-            most_values = max(most_values, value_count)
-    return int(most_values)
 
 
 def log_state(folder: str, version: int, look: Look = seen_fingerprint) -> tuple[object, ...]:

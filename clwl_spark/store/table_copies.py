@@ -25,6 +25,7 @@ import pyarrow.compute as pc
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
 
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.conf import (
     allows_setting,
     in_one_task,
@@ -449,12 +450,8 @@ def after_replace(
 
 def after_merge(keys: Sequence[str], old: pa.Table, new: pa.Table) -> pa.Table | None:
     """Return the rows whose keys a MERGE did not write; None if old keys repeat."""
-    old_keys = _key_tuples(old, keys)
+    old_keys = column_tuples(old, *keys)
     if len(set(old_keys)) < len(old_keys):  # MERGE updates each of those rows.
         return None
-    written = set(_key_tuples(new, keys))
+    written = set(column_tuples(new, *keys))
     return old.filter(pa.array([key not in written for key in old_keys], pa.bool_()))
-
-
-def _key_tuples(rows: pa.Table, keys: Sequence[str]) -> list[tuple[object, ...]]:
-    return list(zip(*(rows[key].to_pylist() for key in keys), strict=True))

@@ -36,7 +36,6 @@ from clwl_spark.tables import (
     MESSAGES,
     QUEUE_MANAGERS,
     QUEUES,
-    SNAPSHOTS,
     SUBSCRIPTIONS,
     TOPICS,
 )
@@ -125,11 +124,9 @@ def puts_before_first_capture(inquiry: Inquiry) -> Iterator[Doubt]:
 
 def _copy_of_first_capture(lake: Lake) -> _Copy | None:
     """Return the snapshot that serves the puts before the first capture; None if there is none."""
-    if not (lake.exists(SNAPSHOTS.name) and lake.exists(MESSAGES.name)):
-        return None
-    copy_ids = (head.snapshot_id for head in snapshot_catalog(lake).valid if head.is_copy)
-    copy_id = next(copy_ids, None)
-    if copy_id is None:
+    heads = snapshot_catalog(lake, or_empty=True).valid
+    copy_id = next((head.snapshot_id for head in heads if head.is_copy), None)
+    if copy_id is None or not lake.exists(MESSAGES.name):
         return None
     period = snapshot_periods(lake)[copy_id]
     return _Copy(copy_id, from_epoch_micros(period.start), from_epoch_micros(period.end))

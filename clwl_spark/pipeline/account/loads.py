@@ -18,7 +18,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.diff import diff_frame
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import LOAD_PROBLEMS, LOADS, SNAPSHOTS
+from clwl_spark.tables import LOAD_PROBLEMS, LOADS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import (
     CONTENT,
@@ -102,8 +102,6 @@ def _describe_rejection(problem: Row) -> tuple[str, str]:
 def _loaded_rows(inquiry: Inquiry, problems: Sequence[Row]) -> dict[str, int]:
     """Return the number of valid records of each load that also had invalid ones."""
     load_ids = [problem[LOAD_ID] for problem in problems if problem[c.KIND] == LoadProblem.INVALID]
-    if not load_ids:
-        return {}
     loads = inquiry.lake.in_memory(LOADS.name, LOAD_ID, load_ids, names=[LOAD_ID, ROWS])
     # A load has a row for each table that it wrote, and a record can be in several. So the largest
     # number counts: it is sorted last, and overwrites the others.
@@ -191,7 +189,7 @@ def repeated_hours(inquiry: Inquiry) -> Iterator[Doubt]:
 
 def _first_change(lake: Lake, since: datetime, until: datetime) -> datetime | None:
     """Return when the configuration first changed between two times; None if it did not."""
-    refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
+    refs = snapshot_catalog(lake, or_empty=True).refs
     for before, after in pairwise(refs):
         # A new snapshot need not differ from the one before it, so their rows are compared too.
         is_within = to_epoch_micros(since) < after.valid_from < to_epoch_micros(until)

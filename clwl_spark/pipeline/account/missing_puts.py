@@ -333,15 +333,12 @@ def _expected_feed_time(lake: Lake, newest_run: Row) -> datetime:
 
 def _stated_times(lake: Lake, snapshot_ids: Sequence[str]) -> list[datetime]:
     """Return the times that some snapshots' dumps state in a header, or tables in a column."""
-    if not snapshot_ids:
-        return []
     log = lake.in_memory(CAPTURE_LOG.name, c.SNAPSHOT_ID, snapshot_ids)
     dumps = log.filter(pc.field("has_footer").is_valid())
     tables = lake.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, snapshot_ids)
     histories = tables.filter(pc.field("fingerprint") != "")
-    return [
-        time for rows in (dumps, histories) for time in rows["captured_at"].drop_null().to_pylist()
-    ]
+    times = dumps["captured_at"].to_pylist() + histories["captured_at"].to_pylist()
+    return list(filter(None, times))
 
 
 def _shortfall_doubt(

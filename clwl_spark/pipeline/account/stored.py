@@ -17,13 +17,12 @@ from clwl_spark.pipeline.account.inquiry import Inquiry
 from clwl_spark.pipeline.account.missing_puts import check_volumes
 from clwl_spark.pipeline.account.reading import LAKE_FINDERS, PERIOD_FINDERS, find_doubts
 from clwl_spark.pipeline.account.unplaced import CHANGE_DOUBTS
-from clwl_spark.pipeline.coverage.periods import SourceKind, SourcePeriod
+from clwl_spark.pipeline.coverage.periods import SourcePeriod
 from clwl_spark.pipeline.ledger.horizon import horizon
 from clwl_spark.pipeline.ledger.stated_handles import are_handles_stated
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import STORED_COVERAGE, STORED_DOUBTS
-from clwl_spark.tables import columns as c
 from clwl_spark.tables.account import FOUND_AT
 from clwl_spark.time_options import TimeSpan
 
@@ -61,14 +60,10 @@ def store_doubts(
 
 
 def _store_coverage(lake: Lake, periods: Sequence[SourcePeriod]) -> None:
-    """Replace the rows behind the view `coverage`, unless they are the same."""
+    """Replace the rows behind the view `coverage`."""
     rows = [period.to_row() for period in periods]
-    stored = lake.in_memory(STORED_COVERAGE.name).to_pylist()
-    if {tuple(row.values()) for row in rows} == {tuple(row.values()) for row in stored}:
-        return
-    lake.create([STORED_COVERAGE])
     table = pa.Table.from_pylist(rows, lake.arrow_schema(STORED_COVERAGE.name))
-    lake.replace(STORED_COVERAGE.name, table, c.KIND, [kind.value for kind in SourceKind])
+    lake.overwrite(STORED_COVERAGE.name, table)
 
 
 def _all_doubts(
@@ -132,9 +127,7 @@ def _replace_all(lake: Lake, doubts: dict[Doubt, datetime]) -> None:
     """Replace all rows of `stored_doubts` with these doubts and the times when they were found."""
     rows = [asdict(doubt) | {FOUND_AT: found_at} for doubt, found_at in doubts.items()]
     table = pa.Table.from_pylist(rows, lake.arrow_schema(STORED_DOUBTS.name))
-    lake.create([STORED_DOUBTS])
-    # `replace` deletes the rows that have some values in a column, so it is given every kind.
-    lake.replace(STORED_DOUBTS.name, table, c.KIND, [kind.value for kind in DoubtKind])
+    lake.overwrite(STORED_DOUBTS.name, table)
 
 
 def _was_not_checked(doubt: Doubt, inquiry: Inquiry) -> bool:

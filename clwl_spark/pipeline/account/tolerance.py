@@ -212,8 +212,7 @@ def tolerance_of_rows(rows: Sequence[Row]) -> Tolerance:
 
 def store_options(lake: Lake, values: Collection[str], rejected_share: float) -> None:
     """Store a starting job's --accept values and rejected share in place of the previous job's."""
-    stored = read_tolerance(lake)
-    _store(lake, stored, stored.with_options(values, rejected_share))
+    _store(lake, read_tolerance(lake).with_options(values, rejected_share))
 
 
 def store_first_causes(
@@ -223,17 +222,12 @@ def store_first_causes(
 
     In later jobs the name accepts those causes, and does not hide new ones.
     """
-    stored = read_tolerance(lake)
-    _store(lake, stored, stored.remembering(failures, failed_opens))
+    _store(lake, read_tolerance(lake).remembering(failures, failed_opens))
 
 
-def _store(lake: Lake, stored: Tolerance, wanted: Tolerance) -> None:
-    """Replace the rows of `tolerances` with `wanted`, unless that equals the `stored` one."""
-    if wanted == stored:
-        return
-    rows = pa.Table.from_pylist(list(_rows(wanted)), lake.arrow_schema(TOLERANCES.name))
-    # `replace` deletes the rows that have some values in a column, so it is given every kind.
-    lake.replace(TOLERANCES.name, rows, c.KIND, [kind.value for kind in ToleranceKind])
+def _store(lake: Lake, tolerance: Tolerance) -> None:
+    rows = pa.Table.from_pylist(list(_rows(tolerance)), lake.arrow_schema(TOLERANCES.name))
+    lake.overwrite(TOLERANCES.name, rows)
 
 
 def _rows(tolerance: Tolerance) -> Iterator[Row]:

@@ -12,7 +12,7 @@ from clwl_spark.pipeline.counts.quarantined import quarantined_periods
 from clwl_spark.pipeline.ledger.intake.pending import count_backlog
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS, SNAPSHOTS
+from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.tables.timestamps import from_epoch_micros
@@ -60,9 +60,7 @@ def _span_of_backlog(lake: Lake, backlog: int) -> TimeSpan:
 
 def quarantined_snapshots(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield a doubt for each quarantined snapshot whose puts were routed with an earlier one."""
-    if not inquiry.lake.exists(SNAPSHOTS.name):
-        return
-    catalog = snapshot_catalog(inquiry.lake)
+    catalog = snapshot_catalog(inquiry.lake, or_empty=True)
     for head, span in quarantined_periods(catalog):
         if not span.overlaps(inquiry.span):
             continue

@@ -15,7 +15,6 @@ from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotHead, snapshot
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.time_ranges import NEVER, TimeRanges
-from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
@@ -45,9 +44,9 @@ def quarantined_periods(catalog: SnapshotCatalog) -> Iterator[tuple[SnapshotHead
 
 def _periods_of(lake: Lake) -> list[tuple[SnapshotHead, TimeSpan]]:
     """Return the quarantined periods that overlap a lake's period."""
-    if lake.memory is not None or not lake.exists(SNAPSHOTS.name):
+    if lake.memory is not None:
         return []
-    periods = quarantined_periods(snapshot_catalog(lake))
+    periods = quarantined_periods(snapshot_catalog(lake, or_empty=True))
     return [(head, span) for head, span in periods if span.overlaps(lake.span)]
 
 

@@ -13,7 +13,7 @@ from clwl_spark.pipeline.ingest.revisions import start_of
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import CAPTURE_LOG, RUNS, SNAPSHOTS, TABLE_CAPTURES
+from clwl_spark.tables import RUNS, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
 
@@ -31,9 +31,8 @@ def valid_captures(lake: Lake) -> list[Capture]:
 
     One with a base only inherits the holes of that base, and a copy only serves earlier puts.
     """
-    if not (lake.exists(CAPTURE_LOG.name) and lake.exists(SNAPSHOTS.name)):
-        return []
-    heads = [head for head in snapshot_catalog(lake).valid if not (head.base or head.is_copy)]
+    valid = snapshot_catalog(lake, or_empty=True).valid
+    heads = [head for head in valid if not (head.base or head.is_copy)]
     starts = [start_of(head) for head in heads]
     names = [head.snapshot_id for head in heads]
     return [Capture(*cells) for cells in zip_longest(names, starts, starts[1:])]

@@ -34,13 +34,10 @@ _SHORTEST_DAY: Final = 23 * HOUR
 
 def feed_periods(context: Context) -> Iterator[SourcePeriod]:
     """Yield the covered periods and the holes of each feed."""
-    loads_by_feed = feed_loads(context.lake)
-    if not loads_by_feed:
-        return
     empty = context.lake.in_memory(LOAD_PROBLEMS.name, c.KIND, [LoadProblem.EMPTY.value])
     expiries = recorded_changes(context.lake, ChangeKind.EXPIRED)
     kept = TimeRanges.during(TimeSpan(max((x.put_time for x in expiries), default=None)))
-    for feed, loads in loads_by_feed.items():
+    for feed, loads in feed_loads(context.lake).items():
         own = [row for row in empty.to_pylist() if row[loading.FILE] == FEED_LABEL + feed]
         yield from _periods_of(context, feed, loads, own, kept)
 

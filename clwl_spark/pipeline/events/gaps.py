@@ -60,9 +60,5 @@ def joined(gaps: Sequence[Gap]) -> list[Gap]:
 
 def write_gaps(lake: Lake, snapshot_id: str, gaps: Sequence[Gap]) -> None:
     """Replace the gaps of a snapshot's timeline."""
-    table = TIMELINE_GAPS.name
-    if gaps:
-        rows = lake.arrow_rows(table, [(snapshot_id, *gap) for gap in gaps])
-        lake.replace(table, rows, c.SNAPSHOT_ID, [snapshot_id])
-    elif lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]).num_rows:
-        lake.delete(table, c.SNAPSHOT_ID, snapshot_id)
+    rows = lake.arrow_rows(TIMELINE_GAPS.name, [(snapshot_id, *gap) for gap in gaps])
+    lake.replace(TIMELINE_GAPS.name, rows, c.SNAPSHOT_ID, [snapshot_id])

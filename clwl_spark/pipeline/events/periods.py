@@ -24,6 +24,7 @@ from clwl_spark.pipeline.events.start_commands import resolve_starts
 from clwl_spark.pipeline.snapshots.scrapes import ScrapedOutages, scraped_statuses
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import current_versions
@@ -258,7 +259,7 @@ class _SnapshotTimes(NamedTuple):
 def _load_times(lake: Lake) -> dict[str, Any]:
     """Return each snapshot's `loaded_at`."""
     snapshots = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
-    return {row[c.SNAPSHOT_ID]: row[c.LOADED_AT] for row in snapshots.to_pylist()}
+    return dict(column_tuples(snapshots, c.SNAPSHOT_ID, c.LOADED_AT))
 
 
 def _capture_times(lake: Lake) -> dict[str, dict[str, Any]]:

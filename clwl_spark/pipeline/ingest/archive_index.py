@@ -135,14 +135,8 @@ class ArchiveIndex:
             # read.
             skipped = self._skipped.get(file, (None, None, None))
             rows.append((file, version, self._options, json.dumps(records), *skipped))
-        stored_rows = {tuple(row.values()) for row in self._stored_rows}
-        if set(rows) == stored_rows:
-            return
-
         # The rows that were read with other options are deleted too.
-        all_options = {self._options, *(row["options"] for row in self._stored_rows)}
-        table = self._lake.arrow_rows(ARCHIVE_FILES.name, rows)
-        self._lake.replace(ARCHIVE_FILES.name, table, "options", all_options)
+        self._lake.overwrite(ARCHIVE_FILES.name, self._lake.arrow_rows(ARCHIVE_FILES.name, rows))
 
 
 def _identity(document: Document) -> tuple[str, str]:

@@ -7,8 +7,6 @@ A step is *automatic* if clwl derived it from loaded events, and not at the user
 from datetime import datetime
 from typing import Final
 
-from pyspark.sql import functions as F
-
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.events.timelines import remove_steps
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
@@ -110,8 +108,8 @@ def _was_routed_under(lake: Lake, snapshot_id: str) -> bool:
 
 def _reject_if_in_use(lake: Lake, snapshot_id: str) -> None:
     """Raise if an unfinished routing run uses the snapshot."""
-    unfinished = lake.read_or_empty(RUNS.name).where(F.col("finished_at").isNull()).collect()
-    if any(snapshot_id in run_snapshots(lake, run.asDict()) for run in unfinished):
+    unfinished = [run for run in lake.in_memory(RUNS.name).to_pylist() if not run["finished_at"]]
+    if any(snapshot_id in run_snapshots(lake, run) for run in unfinished):
         raise LakeStateError(
             f"an unfinished routing run in {lake.root} is using snapshot '{snapshot_id}'; "
             "nothing was deleted. Run `clwl route` to finish it first."

@@ -20,6 +20,7 @@ from clwl_spark.pipeline.snapshots.capture_log import read_log, write_log
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
 from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
 from clwl_spark.snapshots.catalog import EARLIER, SnapshotHead, snapshot_catalog
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.marks import outermost_times
@@ -126,7 +127,7 @@ def _first_capture(lake: Lake) -> SnapshotHead | None:
 
 
 def _all_snapshots(lake: Lake) -> Sequence[SnapshotHead]:
-    return snapshot_catalog(lake).ordered if lake.exists(SNAPSHOTS.name) else ()
+    return snapshot_catalog(lake, or_empty=True).ordered
 
 
 def _is_copy_of(lake: Lake, copy: SnapshotHead, first: SnapshotHead) -> bool:
@@ -138,7 +139,7 @@ def _is_copy_of(lake: Lake, copy: SnapshotHead, first: SnapshotHead) -> bool:
     if copy.snapshot_id != first.snapshot_id + EARLIER:
         return False
     rows = lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [copy.snapshot_id, first.snapshot_id])
-    loaded_at = {row[c.SNAPSHOT_ID]: row[c.LOADED_AT] for row in rows.to_pylist()}
+    loaded_at = dict(column_tuples(rows, c.SNAPSHOT_ID, c.LOADED_AT))
     return bool(loaded_at[first.snapshot_id] <= loaded_at[copy.snapshot_id])
 
 

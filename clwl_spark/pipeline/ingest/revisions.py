@@ -21,7 +21,7 @@ from clwl_spark.pipeline.snapshots.capture_log import CaptureState, QmgrCapture,
 from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import INGEST_REJECTS, SNAPSHOTS
+from clwl_spark.tables import INGEST_REJECTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import from_epoch_micros
 
@@ -60,7 +60,7 @@ class Revisions:
     @cached_property
     def _heads(self) -> Sequence[SnapshotHead]:
         """The captures in order. Steps of a timeline are left out, because later loads add some."""
-        heads = snapshot_catalog(self.lake).ordered if self.lake.exists(SNAPSHOTS.name) else ()
+        heads = snapshot_catalog(self.lake, or_empty=True).ordered
         # A copy only serves the puts before the first capture. `changed_tables` is set for a step.
         stored = (head for head in heads if not (head.being_written or head.is_copy))
         return [head for head in stored if head.changed_tables is None]

@@ -201,7 +201,7 @@ class StoredTables:
 
     def __init__(self, lake: Lake) -> None:
         self._lake = lake
-        heads = snapshot_catalog(lake).ordered if lake.exists(SNAPSHOTS.name) else ()
+        heads = snapshot_catalog(lake, or_empty=True).ordered
         self._names = {head.snapshot_id for head in heads}
         self._rows_by_snapshot = defaultdict(list)
         for row in lake.in_memory(TABLE_CAPTURES.name).to_pylist():
@@ -215,7 +215,7 @@ class StoredTables:
         }
         incomplete: dict[str, dict[str, QmgrCapture]] = defaultdict(dict)
         states = [state.value for state in CaptureState if state != _COMPLETE]
-        for row in lake.in_memory(CAPTURE_LOG.name, "state", states).to_pylist() if latest else ():
+        for row in lake.in_memory(CAPTURE_LOG.name, "state", states).to_pylist():
             incomplete[row[c.SNAPSHOT_ID]][row[c.QMGR]] = QmgrCapture.of(row)
 
         self.histories: Histories = defaultdict(dict)

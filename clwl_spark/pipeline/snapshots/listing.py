@@ -26,7 +26,7 @@ from clwl_spark.errors import LakeStateError, first_names
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import EARLIER, SnapshotCatalog, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import EVENT_MARKS, GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -81,14 +81,11 @@ def list_snapshots(lake: Lake) -> list[SnapshotEntry]:
     """Return all snapshots, in the order in which they come into force."""
     counts = _count_rows(lake)
     heads = {head[c.SNAPSHOT_ID]: head for head in lake.in_memory(SNAPSHOTS.name).to_pylist()}
-    if not heads:
-        return []
     # The catalog is read separately, so it can have a snapshot that was written meanwhile.
-    replaced_by = {head.snapshot_id: head.replaced_by for head in snapshot_catalog(lake).ordered}
     return [
-        _entry_of(snapshot_id, heads, counts, replacement)
-        for snapshot_id, replacement in replaced_by.items()
-        if snapshot_id in heads
+        _entry_of(head.snapshot_id, heads, counts, head.replaced_by)
+        for head in snapshot_catalog(lake, or_empty=True).ordered
+        if head.snapshot_id in heads
     ]
 
 
@@ -188,8 +185,8 @@ class UncheckedSnapshotError(LakeStateError):
 
 def checked_snapshots(lake: TableSource) -> set[str]:
     """Return the snapshots whose current content went through all quality gates, pass or fail."""
-    heads = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT)).to_pylist()
-    loaded_at = {head[c.SNAPSHOT_ID]: head[c.LOADED_AT] for head in heads}
+    heads = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
+    loaded_at = dict(column_tuples(heads, c.SNAPSHOT_ID, c.LOADED_AT))
 
     checked = set()
     for validation in _read_validations(lake):
@@ -223,9 +220,9 @@ def automatic_steps(lake: TableSource) -> dict[str, str]:
     loaded events.
     """
     steps = lake.steps() if isinstance(lake, Lake) else {}
-    marks = lake.in_memory(EVENT_MARKS.name).to_pylist() if steps else ()
+    marks = lake.in_memory(EVENT_MARKS.name)
     # `event_marks` has a row for each root.
-    roots = {mark[c.SNAPSHOT_ID] for mark in marks}
+    roots = set(marks[c.SNAPSHOT_ID].to_pylist())
     return {step_id: step.root for step_id, step in steps.items() if step.root in roots}
 
 

@@ -189,8 +189,7 @@ def forget_plans(lake: Lake, snapshot_ids: Collection[str]) -> None:
     names = sorted(snapshot_ids)
     plans = lake.in_memory(ROUTE_PLANS.name, c.SNAPSHOT_ID, names, names=[c.PLAN_ID])
     for batch in plans.to_batches(_PLANS_PER_DELETE):
-        if batch.num_rows:
-            lake.delete(ROUTE_CANDIDATES.name, c.PLAN_ID, *batch[c.PLAN_ID].to_pylist())
+        lake.delete(ROUTE_CANDIDATES.name, c.PLAN_ID, *batch[c.PLAN_ID].to_pylist())
     if plans.num_rows:
         lake.delete(ROUTE_PLANS.name, c.SNAPSHOT_ID, *names)
     _delete_rows_naming(lake, SNAPSHOT_RESETS.name, (c.SNAPSHOT_ID, c.PREVIOUS_ID), names)
@@ -294,10 +293,8 @@ def _record_replacements(
     table = SNAPSHOT_REPLACEMENTS.name
     # What was recorded for these names applied to their earlier starts, or to dropped snapshots.
     _delete_rows_naming(lake, table, (c.SNAPSHOT_ID, c.REPLACES), sorted(new_starts))
-
-    replacements = list(_replacements(lake, new_starts, stored_heads))
-    if replacements:
-        lake.append(table, lake.arrow_rows(table, sorted(replacements)))
+    replacements = sorted(_replacements(lake, new_starts, stored_heads))
+    lake.append(table, lake.arrow_rows(table, replacements))
 
 
 def _replacements(
@@ -334,8 +331,7 @@ def _write_heads(lake: Lake, heads: _Heads, snapshot_ids: set[str]) -> None:
 
 def _as_head_table(lake: Lake, heads: Sequence[Row]) -> pa.Table:
     """Convert heads to Arrow. The columns that they lack are null."""
-    rows = [[head.get(column) for column in SNAPSHOTS.names] for head in heads]
-    return lake.arrow_rows(SNAPSHOTS.name, rows)
+    return pa.Table.from_pylist(list(heads), lake.declared_schema(SNAPSHOTS.name))
 
 
 def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int]:

@@ -333,11 +333,8 @@ def _store_load(stored: StoredPeriod, survey: _Survey) -> Row | None:
     }
     lake = stored.lake
     earlier_rows = lake.in_memory(LOADS.name, loading.CONTENT, [period.load_id]).to_pylist()
-    if not earlier_rows:  # An append takes Spark far fewer jobs than a MERGE.
-        lake.append(LOADS.name, _as_loads(lake, load))
-        return load
-    (earlier, *_) = earlier_rows
-    is_finished = earlier[c.LOADED_AT] and not earlier[loading.UNLOADED_AT]
+    earlier: Row = next(iter(earlier_rows), {})
+    is_finished = earlier.get(c.LOADED_AT) and not earlier[loading.UNLOADED_AT]
     if not is_finished:
         lake.merge(LOADS.name, _as_loads(lake, load))
         return load
@@ -475,8 +472,7 @@ def _add_puts(
     if REPEATED_PUTS.name in new.tables:
         lake.create([REPEATED_PUTS])
     # Some puts are older than stored ones, so the routing results from those times on are stale.
-    if new.late_times:
-        mark_late(lake, new.late_times)
+    mark_late(lake, new.late_times)
     # The ID is random, because the same period is written again whenever it changes.
     transaction = load_transaction(uuid.uuid4().hex)
     for table, rows in new.tables.items():

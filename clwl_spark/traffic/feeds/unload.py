@@ -112,8 +112,7 @@ def _mark_unloaded(stored: StoredPeriod) -> None:
         and load[loading.UNTIL] <= period.end
     ]
     load_ids = [load[loading.LOAD_ID] for load in emptied]
-    if load_ids and lake.exists(CLOSED_HANDLES.name):
-        lake.delete(CLOSED_HANDLES.name, loading.LOAD_ID, *load_ids)
+    lake.delete(CLOSED_HANDLES.name, loading.LOAD_ID, *load_ids)
     # Other feeds no longer repeat these loads.
     problems = Problems.read(lake)
     problems.delete([row for row in problems.stored if row[loading.REPEATS] in load_ids])

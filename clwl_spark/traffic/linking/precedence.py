@@ -99,7 +99,6 @@ def adopt_recorded_times(lake: Lake, records: DataFrame, since: int) -> None:
         return
     matching_columns = {name: name for name in MESSAGE} | {c.PUT_TIME: _LISTED_TIME}
     # A retry finds the puts in `messages`, so that table comes last.
-    if lake.exists(REPEATED_PUTS.name):
-        lake.update(REPEATED_PUTS.name, moved, matching_columns)
+    lake.update(REPEATED_PUTS.name, moved, matching_columns)
     with changing_messages(lake, from_epoch_micros(first_changed), _REASON):
         lake.update(MESSAGES.name, moved, matching_columns)

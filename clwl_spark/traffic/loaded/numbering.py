@@ -45,7 +45,7 @@ from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
 from clwl_spark.store.time_ranges import END, TimeRanges
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, ROUTER_MEMORY, Table, loading
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, Table, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import (
@@ -140,8 +140,6 @@ def _last_expired_puts(lake: Lake, qmgrs: Collection[str]) -> dict[str, LastPut]
     The routing state still has that number, and new puts must be numbered after it. `qmgrs` are the
     senders that have no stored message.
     """
-    if not lake.exists(ROUTER_MEMORY.name):
-        return {}
     routed = {
         state.qmgr: LastPut(state.highest_put_seq or 0, put_time=0)
         for state in list_states(lake)
@@ -533,7 +531,8 @@ _PUT_KEY: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, loading.LOAD_ID)
 
 def mark_late(lake: Lake, times: Collection[int]) -> None:
     """Mark stored route predictions as stale from these times, as older puts arrived late."""
-    record_stale(lake, times, _LATE_REASON)
+    if times:
+        record_stale(lake, times, _LATE_REASON)
 
 
 @releasing()
@@ -549,9 +548,9 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
         LakeStateError: the restatement is not possible; nothing is changed.
     """
     late_times = _recorded_late_times(lake)
-    loads = current_loads(lake) if late_times else []
+    loads = current_loads(lake)
     # Either no put was loaded late, or everything has been unloaded since.
-    if not loads:
+    if not (late_times and loads):
         return
     # Only puts that will be routed again may change their numbers.
     since = max(min(late_times), _start_of_restatement(lake, restated_from))

@@ -33,7 +33,7 @@ from clwl_spark.snapshots.catalog import (
     timeline_starts,
 )
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, QUEUES, REPEATED_PUTS, SNAPSHOTS
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, QUEUES, REPEATED_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.compare.overlap import IDENTITY
 from clwl_spark.traffic.model import LoadFile
@@ -149,8 +149,7 @@ class Completion:
     @cached_property
     def _refs(self) -> Sequence[SnapshotRef]:
         """The snapshots that routing uses, in time order."""
-        has_any = self._lake.exists(SNAPSHOTS.name)
-        return timeline_starts(snapshot_catalog(self._lake).refs) if has_any else ()
+        return timeline_starts(snapshot_catalog(self._lake, or_empty=True).refs)
 
     @cached_property
     def _paths_of(self) -> OpenPaths:

@@ -394,7 +394,6 @@ def finish_killed_loads(lake: Lake) -> None:
         prefer_records(lake, records.cast(lake.declared_schema(REPEATED_PUTS.name)))
     link_loads(lake, load_ids)
     apply_backouts(lake, load_ids)
-    lake.create([LOADS])
     _write_loads(lake, [{**load, c.LOADED_AT: datetime.now(UTC)} for load in written])
 
 
@@ -436,8 +435,7 @@ def _write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -
     Those for the `pending` tables, which are not written yet, get no `loaded_at`.
     """
     loads = [{**row, c.LOADED_AT: None} if row[c.TABLE] in pending else row for row in rows]
-    if loads:
-        lake.merge(LOADS.name, pa.Table.from_pylist(loads, lake.arrow_schema(LOADS.name)))
+    lake.merge(LOADS.name, pa.Table.from_pylist(loads, lake.arrow_schema(LOADS.name)))
 
 
 def write_rejects(

@@ -54,8 +54,6 @@ def dead_letter_queues(lake: Lake) -> list[str]:
 
     One text has both names, so that a query can match a record's queue with a single `isin`.
     """
-    if not lake.exists(QUEUE_MANAGERS.name):
-        return []
     names = [c.QMGR, c.DEADQ]
     pairs = lake.in_memory(QUEUE_MANAGERS.name, names=names).group_by(names).aggregate([])
     return [f"{pair[c.QMGR]} {pair[c.DEADQ]}" for pair in pairs.to_pylist() if pair[c.DEADQ]]
