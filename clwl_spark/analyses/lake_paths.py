@@ -11,7 +11,7 @@ from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Flow, build_flow
 from clwl_spark.paths.model import MAX_HOPS, Put
 from clwl_spark.paths.network import Network, open_network
-from clwl_spark.paths.steps import Step
+from clwl_spark.paths.steps import FlowHop
 from clwl_spark.pipeline.context import Context
 from clwl_spark.tables import columns as c
 
@@ -69,13 +69,13 @@ def flows_through(
     return flows, True, len(others[_MAX_PUTS:])
 
 
-def eventual_steps(paths: Paths, flow: Flow) -> Sequence[Step]:
+def eventual_flow_hops(paths: Paths, flow: Flow) -> Sequence[FlowHop]:
     """Return the hops of a put's messages, including those beyond a channel that is down."""
     # `eventual` is how the messages end once the channels run again, and `endings` is how they end
     # now. The two are the same object if none of the messages waits.
     if flow.eventual is flow.endings:
-        return flow.steps
-    return build_flow(flow.put, paths.steps, paths.network, MAX_HOPS, waits=False).steps
+        return flow.flow_hops
+    return build_flow(flow.put, paths.flow_hops, paths.network, MAX_HOPS, waits=False).flow_hops
 
 
 def _objects_used(paths: Paths, flow: Flow) -> Iterator[tuple[str, str]]:
@@ -84,19 +84,19 @@ def _objects_used(paths: Paths, flow: Flow) -> Iterator[tuple[str, str]]:
     for own_flow in (flow, *copies.values()):
         for ending in own_flow.eventual:
             yield c.QUEUE, ending.queue
-        for step in eventual_steps(paths, own_flow):
-            yield from _objects_of_step(step)
+        for flow_hop in eventual_flow_hops(paths, own_flow):
+            yield from _objects_of_flow_hop(flow_hop)
 
 
-def _objects_of_step(step: Step) -> Iterator[tuple[str, str]]:
+def _objects_of_flow_hop(flow_hop: FlowHop) -> Iterator[tuple[str, str]]:
     """Yield (kind, name) of what one hop resolves, and of the links by which messages leave it."""
-    put = step.hop.place
-    plan = step.hop.plan
+    put = flow_hop.hop.place
+    plan = flow_hop.hop.plan
     resolved = (*(plan[c.RESOLUTION_PATH] or ()), plan[c.RESOLVED_OBJECT])
     for name in (put.object_name, put.object_qmgr, *resolved):
         yield c.QUEUE, name
     yield c.QMGR, put.qmgr
-    for crossing in step.crossings:
+    for crossing in flow_hop.crossings:
         yield c.QUEUE, crossing.link.xmitq
         yield c.CHANNEL, crossing.link.channel
         yield c.QMGR, crossing.link.qmgr

@@ -1,7 +1,7 @@
 """The peak hour of each host under each single failure, with the declared limits.
 
-A *gauge* is a column of the grid: a whole host, or the queues or the channel that a limit names.
-A whole host's load includes the messages that it forwards as a gateway.
+Each `Gauge` is a column of the grid. A whole host's load includes the messages that it forwards as
+a gateway.
 """
 
 from collections import defaultdict

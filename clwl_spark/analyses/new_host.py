@@ -554,7 +554,7 @@ def simulate_new_host(
 def _reasons_for_no_messages(flow: Flow, new: str, paths: Paths) -> Iterator[str]:
     """Yield why a new host gets none of a put's messages: failures, then eliminating rules."""
     yield from (ending.detail for ending in flow.eventual if ending.is_harm and ending.qmgr == new)
-    for put in paths.steps:
+    for put in paths.flow_hops:
         yield from _rule_against_host(put, new, paths)
 
 

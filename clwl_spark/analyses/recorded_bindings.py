@@ -141,10 +141,10 @@ def _outdated_in_period(kinds: Sequence[Row], real: Paths, replayed: Paths) -> I
     kinds = [kind for kind in kinds if kind["qmgr"] in real.network.defined]
     flows = real.flows(map(_put_of, kinds))
     places = {hop.place for flow in flows.values() for hop in flow.hops}
-    replayed_steps = replayed.steps_at(places)
+    replayed_flow_hops = replayed.flow_hops_at(places)
     for kind in kinds:
         real_hops = flows[_put_of(kind)].hops
-        pairs = [(hop, replayed_steps[hop.place].hop) for hop in real_hops]
+        pairs = [(hop, replayed_flow_hops[hop.place].hop) for hop in real_hops]
         kept_share, rest = _compare_choices(kind[c.RECORDED_ROUTE], pairs)
         if kept_share < 1:
             yield _Outdated(kind[_KIND], kind[_PERIOD], kept_share, rest)

@@ -16,7 +16,7 @@ from clwl_spark.mq.vocabulary import TIER_OF_WAITING, ObjectType, PlanKind, Reas
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.put_plans import PutPlan, shares_by_choice
-from clwl_spark.paths.steps import Step
+from clwl_spark.paths.steps import FlowHop
 from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
@@ -36,14 +36,14 @@ ROUTES: Final = pa.schema(
 """A put on `qmgr`, one of its results, and whether it is a first hop. Tables add their counts."""
 
 
-def visited_steps(flow: Flow) -> Iterator[tuple[Step, float]]:
+def visited_flow_hops(flow: Flow) -> Iterator[tuple[FlowHop, float]]:
     """Yield each hop of a flow, with the expected number of times that a message makes it.
 
     A hop in an endless loop counts once.
     """
     return (
-        (step, visits if isfinite(visits) else 1.0)
-        for step, visits in zip(flow.steps, flow.visits, strict=True)
+        (flow_hop, visits if isfinite(visits) else 1.0)
+        for flow_hop, visits in zip(flow.flow_hops, flow.visits, strict=True)
     )
 
 
@@ -51,8 +51,8 @@ def later_requests(flows: Iterable[tuple[Flow, float]], snapshot_id: str) -> dic
     """Count the expected puts after the first hop, given flows and their numbers of messages."""
     counts: dict[Request, float] = defaultdict(float)
     for flow, messages in flows:
-        for step, visits in list(visited_steps(flow))[1:]:
-            counts[step.hop.place.request(snapshot_id)] += messages * visits
+        for flow_hop, visits in list(visited_flow_hops(flow))[1:]:
+            counts[flow_hop.hop.place.request(snapshot_id)] += messages * visits
     return dict(counts)
 
 

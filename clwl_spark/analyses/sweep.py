@@ -19,7 +19,7 @@ from clwl_spark.analyses.intent import LoadLimit
 from clwl_spark.analyses.load.traffic import HourlyPuts
 from clwl_spark.analyses.load_grid import Cell, LoadGrid, compute_grid
 from clwl_spark.analyses.options import SweepTarget
-from clwl_spark.analyses.route_counts import FirstHop, first_hops, visited_steps
+from clwl_spark.analyses.route_counts import FirstHop, first_hops, visited_flow_hops
 from clwl_spark.analyses.what_if.comparison import waits_for_sender
 from clwl_spark.analyses.what_if.on_plans import Basis, Workload, one_message_each
 from clwl_spark.logs import OnProgress
@@ -38,7 +38,7 @@ from clwl_spark.paths.entry_points import entry_points
 from clwl_spark.paths.flows import Endings, Flow, flow_of_stopped_sender
 from clwl_spark.paths.model import Ending, Put, StatusOverride, rank_endings
 from clwl_spark.paths.put_plans import PutPlan, Statuses, replan_with_statuses
-from clwl_spark.paths.steps import Step
+from clwl_spark.paths.steps import FlowHop
 from clwl_spark.paths.verdicts import Assessment, Verdict, describe_assumptions, verdict_on_endings
 from clwl_spark.rows import Row
 from clwl_spark.tables import ROUTE_CANDIDATES
@@ -361,12 +361,12 @@ class LaterHopCosts:
         number of messages. `paths` are those without the outage.
         """
         cost = self._costs[case]
-        for step, visits in list(visited_steps(change.after))[1:]:
-            usual = paths.steps[step.hop.place]
+        for flow_hop, visits in list(visited_flow_hops(change.after))[1:]:
+            usual = paths.flow_hops[flow_hop.hop.place]
             # A hop that the failure does not affect is the same object in both flows.
-            if usual is not step:
+            if usual is not flow_hop:
                 old = _sent_shares(usual)
-                new = _sent_shares(step)
+                new = _sent_shares(flow_hop)
                 gains = {
                     channel: messages * visits * max(share - old[channel], 0.0)
                     for channel, share in new.items()
@@ -388,7 +388,7 @@ class LaterHopCosts:
         return cost
 
 
-def _sent_shares(step: Step) -> defaultdict[Hashable, float]:
+def _sent_shares(flow_hop: FlowHop) -> defaultdict[Hashable, float]:
     """Return the share of a hop's messages that is sent over each link.
 
     The messages that stay on the queue manager have the key "", and those that wait have None.
@@ -396,7 +396,7 @@ def _sent_shares(step: Step) -> defaultdict[Hashable, float]:
     shares: defaultdict[Hashable, float] = defaultdict(float)
     # A publication's route has a transfer for each subscriber at its end, but is counted once.
     one_per_route = {
-        id(transfer.branch): transfer for transfer in step.transfers if transfer.branch
+        id(transfer.branch): transfer for transfer in flow_hop.transfers if transfer.branch
     }
     for transfer in one_per_route.values():
         if transfer.crossing:
@@ -739,7 +739,8 @@ class _Sweep:
         delayed = [
             change.put
             for change in changes
-            if waits_for_sender(change.after.steps[0]) > waits_for_sender(change.before.steps[0])
+            if waits_for_sender(change.after.flow_hops[0])
+            > waits_for_sender(change.before.flow_hops[0])
         ]
         requests = len({put.request("") for put in delayed})
         cost.messages_waiting += sum(self._workload.messages[put] for put in delayed)
@@ -760,7 +761,7 @@ class _Sweep:
 
 def _is_forwarded(flow: Flow) -> bool:
     """Return whether a flow crosses a channel on a hop after the first."""
-    return any(step.crossings for step in flow.steps[1:])
+    return any(flow_hop.crossings for flow_hop in flow.flow_hops[1:])
 
 
 def _worst_first(case: SweepCase) -> tuple[Any, ...]:

@@ -337,8 +337,10 @@ def _open_paths(lake: TableSource, request: TraceRequest) -> Paths:
 
 def _build_trace(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:
     """Build a put's trace: its hops, final shares and warnings, even past a stopped channel."""
-    levels, visits = walk_hops(flow.put, lambda put: paths.steps[put].hop.onward, request.most_hops)
-    hops = [paths.steps[put].hop for put in levels]
+    levels, visits = walk_hops(
+        flow.put, lambda put: paths.flow_hops[put].hop.onward, request.most_hops
+    )
+    hops = [paths.flow_hops[put].hop for put in levels]
     snapshot_id = paths.network.snapshot_id
     ends = _ending_shares(hops, levels, visits)
     subscriptions = _subscriptions_on_path(paths, [*hops, *flow.hops])

@@ -107,8 +107,8 @@ def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
 
 def _obstacles_in_flows(usage: FlowUsage) -> Iterator[tuple[Obstacle, Connection, Shares]]:
     """Yield each obstacle that a flow meets, with its channel and the puts that would cross it."""
-    for step, puts in usage.steps:
-        for transfer in step.transfers:
+    for flow_hop, puts in usage.flow_hops:
+        for transfer in flow_hop.transfers:
             if not transfer.crossing:
                 continue
             link = transfer.crossing.link

@@ -26,8 +26,8 @@ def stale_cache_findings(usage: FlowUsage) -> Iterator[Finding]:
     if not records:
         return
     hops: dict[str, list[tuple[Hop, Shares]]] = defaultdict(list)
-    for step, puts in usage.steps:
-        hops[step.hop.place.qmgr].append((step.hop, puts))
+    for flow_hop, puts in usage.flow_hops:
+        hops[flow_hop.hop.place.qmgr].append((flow_hop.hop, puts))
     for record in records:
         shares = [
             (put, share * _affected_share(record, hop))

@@ -79,7 +79,9 @@ def stage_limit(network: Network, stage: Stage, column: str) -> int | None:
 
 def accepted_length(network: Network, flow: Flow) -> int:
     """Return the MAXMSGL of a flow's first transmission queues; 0 if it uses no channel."""
-    first_links = [crossing.link for step in flow.steps[:1] for crossing in step.crossings]
+    first_links = [
+        crossing.link for flow_hop in flow.flow_hops[:1] for crossing in flow_hop.crossings
+    ]
     xmitqs = [Stage(link.qmgr, "queue", link.xmitq) for link in first_links]
     xmitq_limits = [stage_limit(network, xmitq, c.MAXMSGL) or LONGEST_MESSAGE for xmitq in xmitqs]
     qmgr_limit = stage_limit(network, Stage(flow.put.qmgr, "qmgr", ""), c.MAXMSGL)

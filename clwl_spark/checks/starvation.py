@@ -91,7 +91,9 @@ def starvation_findings(usage: FlowUsage) -> Iterator[Finding]:
     Examples are a lower CLWLRANK, PUT(DISABLED), and a queue that is not shared in the cluster.
     """
     hops = [
-        (step.hop, puts) for step, puts in usage.steps if step.hop.plan[c.KIND] != PlanKind.TOPIC
+        (flow_hop.hop, puts)
+        for flow_hop, puts in usage.flow_hops
+        if flow_hop.hop.plan[c.KIND] != PlanKind.TOPIC
     ]
     yield from _setting_findings(usage, hops)
 
@@ -312,9 +314,9 @@ def _ignored_clussdr_finding(usage: FlowUsage, sender: Row, receiver: Row, ignor
     channel = sender[c.CHANNEL]
     host = receiver[c.QMGR]
     shares: Shares = []
-    for step, puts in usage.steps:
-        if step.hop.place.qmgr == qmgr and any(
-            candidate[c.CHANNEL] == channel for candidate in step.hop.candidates
+    for flow_hop, puts in usage.flow_hops:
+        if flow_hop.hop.place.qmgr == qmgr and any(
+            candidate[c.CHANNEL] == channel for candidate in flow_hop.hop.candidates
         ):
             shares += puts
     flows = usage.affected(shares)

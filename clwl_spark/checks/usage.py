@@ -17,7 +17,7 @@ from clwl_spark.paths.findings import (
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Put
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.steps import Step
+from clwl_spark.paths.steps import FlowHop
 
 Shares = list[tuple[Put, float]]
 """Puts, each with a share of its messages."""
@@ -119,14 +119,14 @@ class FlowUsage:
         return totals
 
     @cached_property
-    def steps(self) -> list[tuple[Step, Shares]]:
+    def flow_hops(self) -> list[tuple[FlowHop, Shares]]:
         """Each distinct hop of all traced puts, with the puts that reach it and their shares."""
-        steps: dict[Put, tuple[Step, Shares]] = {}
+        flow_hops: dict[Put, tuple[FlowHop, Shares]] = {}
         for put, flow in self.flows.items():
-            for step, visits in zip(flow.steps, flow.visits, strict=True):
-                _, shares = steps.setdefault(step.hop.place, (step, []))
+            for flow_hop, visits in zip(flow.flow_hops, flow.visits, strict=True):
+                _, shares = flow_hops.setdefault(flow_hop.hop.place, (flow_hop, []))
                 shares.append((put, min(visits, 1.0)))  # A loop visits a hop more than once.
-        return list(steps.values())
+        return list(flow_hops.values())
 
 
 def impact_if_used(impact: Impact, is_used: object) -> Impact:

@@ -2,8 +2,7 @@
 
 Every step stores its result once, so the job can be killed and repeated at any point.
 
-An *account* says how the puts of a period end, and has the doubts about that. The *changes* are the
-results that have changed since the last job's verdict.
+The *changes* are the results that have changed since the last job's verdict.
 """
 
 from collections.abc import Iterator

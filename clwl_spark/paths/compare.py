@@ -172,8 +172,8 @@ def subscriptions(flow: Flow) -> set[Subscription]:
     """Return the subscriptions that get a copy of a flow's messages."""
     return {
         transfer.subscription
-        for step in flow.steps
-        for transfer in step.transfers
+        for flow_hop in flow.flow_hops
+        for transfer in flow_hop.transfers
         if transfer.subscription
     }
 

@@ -30,7 +30,7 @@ from clwl_spark.paths.model import MAX_HOPS, Ending, Hop, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import PutPlan, plan_requests, topic_string
 from clwl_spark.paths.queues import channel_fallback
-from clwl_spark.paths.steps import Step, evaluate_hop, publication_arrivals
+from clwl_spark.paths.steps import FlowHop, evaluate_hop, publication_arrivals
 from clwl_spark.paths.subscriptions import Arrival, Subscription, find_subscribers
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.spark.embedded import queries_released
@@ -52,7 +52,7 @@ class Paths:
     Attributes:
         shortcut: is asked for plans before a planning pass is run.
         plans: the cache of `plans_of`.
-        steps: the cache of `steps_at`.
+        flow_hops: the cache of `flow_hops_at`.
         subscribers: the cache of `match_subscriptions`.
         head: the paths of a snapshot with the same subscriptions, which matches them instead.
     """
@@ -61,7 +61,7 @@ class Paths:
     rule_set: RuleSet = field(default_factory=RuleSet)
     shortcut: PlanShortcut | None = None
     plans: dict[Request, PutPlan] = field(default_factory=dict, repr=False)
-    steps: dict[Put, Step] = field(default_factory=dict, repr=False)
+    flow_hops: dict[Put, FlowHop] = field(default_factory=dict, repr=False)
     subscribers: dict[Arrival, list[Subscription]] = field(default_factory=dict, repr=False)
     head: "Paths | None" = field(default=None, repr=False)
 
@@ -85,7 +85,7 @@ class Paths:
         """Trace where each put's messages end, ignoring the copies that STREAMQ makes."""
         distinct = dict.fromkeys(puts)
         self.explore(distinct, most_hops)
-        return {put: build_flow(put, self.steps, self.network, most_hops) for put in distinct}
+        return {put: build_flow(put, self.flow_hops, self.network, most_hops) for put in distinct}
 
     def streams(self, flow: Flow) -> list[tuple[Put, float]]:
         """Return the puts to STREAMQs that a put's delivered messages cause, with shares."""
@@ -104,7 +104,9 @@ class Paths:
         ordered = sorted(set(puts), key=lambda put: (put.object_name, put))
         for start in range(0, len(ordered), _FLOWS_AT_ONCE):
             network = replace(self.network)  # The copy has an empty cache.
-            paths = Paths(network, self.rule_set, self.shortcut, dict(self.plans), dict(self.steps))
+            paths = Paths(
+                network, self.rule_set, self.shortcut, dict(self.plans), dict(self.flow_hops)
+            )
             with queries_released(network.snapshot.spark):
                 # An iterator lets go of the flows once they have all been yielded.
                 flows = iter(paths.flows(ordered[start : start + _FLOWS_AT_ONCE]).values())
@@ -158,7 +160,7 @@ class Paths:
         return dict(shares)
 
     def explore(self, puts: Iterable[Put], most_hops: int = MAX_HOPS) -> None:
-        """Compute and cache the steps of these puts, and of every later hop that they reach.
+        """Compute and cache the hops of these puts, and of every later hop that they reach.
 
         The search is breadth-first, so that all puts of one round share a planning pass.
         """
@@ -166,8 +168,8 @@ class Paths:
         lowest_numbers = dict(hop_numbers)
         while hop_numbers:
             next_round: dict[Put, int] = {}
-            for put, step in self.steps_at(hop_numbers).items():
-                for next_put in step.next_puts:
+            for put, flow_hop in self.flow_hops_at(hop_numbers).items():
+                for next_put in flow_hop.next_puts:
                     # A put on the same queue manager is not a further hop.
                     number = hop_numbers[put] + int(next_put.qmgr != put.qmgr)
                     if number < lowest_numbers.get(next_put, most_hops + 1):
@@ -175,10 +177,10 @@ class Paths:
                         next_round[next_put] = number
             hop_numbers = next_round
 
-    def steps_at(self, puts: Collection[Put]) -> dict[Put, Step]:
+    def flow_hops_at(self, puts: Collection[Put]) -> dict[Put, FlowHop]:
         """Return what becomes of each put's messages on their first hop only; cached."""
         snapshot_id = self.network.snapshot_id
-        uncached = {put: put.request(snapshot_id) for put in puts if put not in self.steps}
+        uncached = {put: put.request(snapshot_id) for put in puts if put not in self.flow_hops}
         if uncached:
             plans = self.plans_of(uncached.values())
             hops = []
@@ -187,10 +189,10 @@ class Paths:
                 hops.append(
                     build_hop(put, planned.plan, planned.routes, self.network, planned.candidates)
                 )
-            self.steps.update(zip(uncached, self.steps_of(hops), strict=True))
-        return {put: self.steps[put] for put in puts}
+            self.flow_hops.update(zip(uncached, self.flow_hops_of(hops), strict=True))
+        return {put: self.flow_hops[put] for put in puts}
 
-    def steps_of(self, hops: Collection[Hop]) -> list[Step]:
+    def flow_hops_of(self, hops: Collection[Hop]) -> list[FlowHop]:
         """Work out what becomes of the messages at each of these hops, given their routes."""
         network = self.network
         # Fetch the rows and subscribers of all hops at once, because each fetch is a scan.
@@ -202,24 +204,26 @@ class Paths:
         )
 
         has_exit = self.rule_set.exit_function is not None
-        steps = (evaluate_hop(network, hop, self.subscribers, has_exit=has_exit) for hop in hops)
-        return [self._with_dynamic_queue(step) for step in steps]
+        flow_hops = (
+            evaluate_hop(network, hop, self.subscribers, has_exit=has_exit) for hop in hops
+        )
+        return [self._with_dynamic_queue(flow_hop) for flow_hop in flow_hops]
 
-    def _with_dynamic_queue(self, step: Step) -> Step:
+    def _with_dynamic_queue(self, flow_hop: FlowHop) -> FlowHop:
         """Report a delivery to an assumed dynamic queue under its pattern, such as `AMQ.*`."""
-        put = step.hop.place
-        plan = step.hop.plan
+        put = flow_hop.hop.place
+        plan = flow_hop.hop.plan
         if plan[c.KIND] != PlanKind.LOCAL or topic_string(plan) is not None:
-            return step
+            return flow_hop
         queue = plan[c.RESOLVED_OBJECT]
-        transfer = step.transfers[0]  # A local put has only one.
+        transfer = flow_hop.transfers[0]  # A local put has only one.
         pattern = dynamic_pattern(queue, self.rule_set.semantics.dynamic_prefixes)
         is_delivered = transfer.ending and transfer.ending.disposition == Disposition.DELIVERED
         if not pattern or not is_delivered or self.network.queue(put.qmgr, queue):
-            return step
+            return flow_hop
 
         ending = Ending(Disposition.DELIVERED, put.qmgr, pattern)
-        doubts = step.doubts
+        doubts = flow_hop.doubts
         if not self.network.is_ingested(put.qmgr):
             ending = not_ingested_ending(put.qmgr, put.qmgr)
         elif put.persistence == Persistence.YES:
@@ -228,7 +232,7 @@ class Paths:
                 ending = problem
             elif problem:
                 doubts = [*doubts, problem]
-        return Step(step.hop, [transfer._replace(ending=ending)], doubts)
+        return FlowHop(flow_hop.hop, [transfer._replace(ending=ending)], doubts)
 
     def plans_of(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Return each put's possible routes, running the workload rules for uncached ones."""

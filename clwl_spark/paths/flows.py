@@ -1,6 +1,6 @@
 """Flows: all paths of one put, and the share of its messages with each ending.
 
-A `Step` says what becomes of the messages at one hop. A `Flow` adds up the steps of a put, each
+A `FlowHop` says what becomes of the messages at one hop. A `Flow` adds up the hops of a put, each
 weighted by how often a message gets there.
 
 Source: SEMANTICS 11.
@@ -33,7 +33,7 @@ from clwl_spark.paths.queues import (
     as_nonpersistent,
     channel_fallback,
 )
-from clwl_spark.paths.steps import Step, Transfer
+from clwl_spark.paths.steps import FlowHop, Transfer
 from clwl_spark.paths.visits import SHARE_DECIMALS, Loop, walk_hops
 from clwl_spark.rows import Row
 
@@ -45,8 +45,8 @@ class Flow:
     """Where the messages of one put go, and how they end.
 
     Attributes:
-        steps: each put that messages get to, once, nearest first.
-        visits: by step, how often a message is put there on average.
+        flow_hops: each put that messages get to, once, nearest first.
+        visits: by hop, how often a message is put there on average.
         endings: the share of the messages with each ending. The shares add up to 1, except in a
             publication, where each subscriber's copy counts as 1.
         eventual: the endings once all waiting messages have been sent.
@@ -54,7 +54,7 @@ class Flow:
     """
 
     put: Put
-    steps: Sequence[Step]
+    flow_hops: Sequence[FlowHop]
     visits: Sequence[float]
     endings: Endings
     eventual: Endings
@@ -63,17 +63,17 @@ class Flow:
     @property
     def hops(self) -> list[Hop]:
         """The hops on all paths of a put, each with the routes that it chooses from."""
-        return [step.hop for step in self.steps]
+        return [flow_hop.hop for flow_hop in self.flow_hops]
 
     @property
     def crossings(self) -> list[Crossing]:
         """The predicted result of each channel that a put's messages cross, on all their paths."""
-        return [crossing for step in self.steps for crossing in step.crossings]
+        return [crossing for flow_hop in self.flow_hops for crossing in flow_hop.crossings]
 
     @property
     def is_publication(self) -> bool:
         """Whether the put reaches a topic at some hop, so that shares count subscribers' copies."""
-        return any(topic_string(step.hop.plan) is not None for step in self.steps)
+        return any(topic_string(flow_hop.hop.plan) is not None for flow_hop in self.flow_hops)
 
     @property
     def problems(self) -> dict[Ending, float]:
@@ -84,8 +84,8 @@ class Flow:
             for ending, share in endings.items()
             if ending.is_harm or ending.is_unknown
         }
-        for step, visits in zip(self.steps, self.visits, strict=True):
-            for doubt in step.doubts:
+        for flow_hop, visits in zip(self.flow_hops, self.visits, strict=True):
+            for doubt in flow_hop.doubts:
                 problems.setdefault(doubt, min(visits, 1.0))
         return problems
 
@@ -112,17 +112,17 @@ class Flow:
     def path_to(self, ending: Ending) -> list[Hop]:
         """Return the hops of a shortest path from the put to where some of its messages end.
 
-        If no step has the ending, as for a loop, the path leads to the ending's queue manager.
+        If no hop has the ending, as for a loop, the path leads to the ending's queue manager.
         """
         hops_before: dict[Put, list[Hop]] = {self.put: []}
         best_guess: list[Hop] = []
-        for step in self.steps:
-            path = [*hops_before[step.hop.place], step.hop]
-            if _is_origin_of(step, ending):
+        for flow_hop in self.flow_hops:
+            path = [*hops_before[flow_hop.hop.place], flow_hop.hop]
+            if _is_origin_of(flow_hop, ending):
                 return path
-            if not best_guess or step.hop.place.qmgr == ending.qmgr:
+            if not best_guess or flow_hop.hop.place.qmgr == ending.qmgr:
                 best_guess = path
-            for transfer in step.transfers:
+            for transfer in flow_hop.transfers:
                 if transfer.to and not transfer.wait:
                     hops_before.setdefault(transfer.to, path)
         return best_guess
@@ -144,12 +144,12 @@ class Flow:
         }
 
 
-def _is_origin_of(step: Step, ending: Ending) -> bool:
-    """Return whether an ending arises at a step, or results from a put that fails there."""
-    own_endings = list(step.doubts)
-    for transfer in step.transfers:
+def _is_origin_of(flow_hop: FlowHop, ending: Ending) -> bool:
+    """Return whether an ending arises at a hop, or results from a put that fails there."""
+    own_endings = list(flow_hop.doubts)
+    for transfer in flow_hop.transfers:
         own_endings += filter(None, (transfer.wait, transfer.ending))
-    # A step has a refusal where the flow has what the channel then does, such as dead-lettering.
+    # A hop has a refusal where the flow has what the channel then does, such as dead-lettering.
     return any(
         own == ending or (own.reason and fault_key(own) == fault_key(ending)) for own in own_endings
     )
@@ -160,15 +160,20 @@ def flow_of_stopped_sender(put: Put) -> Flow:
     qmgr = put.qmgr
     refusal = refused_ending(qmgr, 0, "QMGR_DOWN", qmgr, (f"{qmgr} is down", f"start {qmgr}"))
     endings = {refusal: 1.0}
-    return Flow(put, steps=(), visits=(), endings=endings, eventual=endings)
+    return Flow(put, flow_hops=(), visits=(), endings=endings, eventual=endings)
 
 
 def build_flow(
-    put: Put, steps: Mapping[Put, Step], network: Network, max_hops: int, *, waits: bool = True
+    put: Put,
+    flow_hops: Mapping[Put, FlowHop],
+    network: Network,
+    max_hops: int,
+    *,
+    waits: bool = True,
 ) -> Flow:
     """Return the shares of a put's messages that are delivered, refused and so on, over all hops.
 
-    `steps` must have every hop. With `waits=False`, messages pass channels that are down.
+    `flow_hops` must have every hop. With `waits=False`, messages pass channels that are down.
     """
     if put.qmgr in network.down:
         return flow_of_stopped_sender(put)
@@ -176,14 +181,14 @@ def build_flow(
     def onward(source: Put) -> list[tuple[Put, float]]:
         return [
             (transfer.to, transfer.share)
-            for transfer in steps[source].transfers
+            for transfer in flow_hops[source].transfers
             if transfer.to and not (waits and transfer.wait)
         ]
 
     hop_numbers, expected = walk_hops(put, onward, max_hops)
-    reached = {hop_put: steps[hop_put] for hop_put in hop_numbers}
+    reached = {hop_put: flow_hops[hop_put] for hop_put in hop_numbers}
     shares = chain(
-        _first_put_refusals(network, put, steps[put]),
+        _first_put_refusals(network, put, flow_hops[put]),
         _endings_on_routes(reached, expected.visits, waits=waits),
         _endings_in_loops(list(reached), expected.loops),
     )
@@ -191,16 +196,18 @@ def build_flow(
 
     eventual: Endings = endings
     if any(ending.disposition == Disposition.WAITING for ending in endings):
-        eventual = build_flow(put, steps, network, max_hops, waits=False).endings
+        eventual = build_flow(put, flow_hops, network, max_hops, waits=False).endings
     return Flow(put, list(reached.values()), expected.visits, endings, eventual)
 
 
-def _first_put_refusals(network: Network, put: Put, step: Step) -> list[tuple[Ending, float]]:
+def _first_put_refusals(
+    network: Network, put: Put, flow_hop: FlowHop
+) -> list[tuple[Ending, float]]:
     """Return the failures of a flow's first put, with shares.
 
     An application gets a reason code, while a channel dead-letters the message or blocks.
     """
-    refusals = _refusals(step)
+    refusals = _refusals(flow_hop)
     if not refusals or put.via != Via.CLUSTER:
         return refusals
     fallback = channel_fallback(network, put.qmgr, "", put.length)
@@ -208,13 +215,13 @@ def _first_put_refusals(network: Network, put: Put, step: Step) -> list[tuple[En
 
 
 def _endings_on_routes(
-    reached: Mapping[Put, Step], visits: Sequence[float], *, waits: bool
+    reached: Mapping[Put, FlowHop], visits: Sequence[float], *, waits: bool
 ) -> Iterator[tuple[Ending, float]]:
-    """Yield the endings on the routes of all steps, each with its share of the flow's messages."""
-    for step, visit_count in zip(reached.values(), visits, strict=True):
+    """Yield the endings on the routes of all hops, each with its share of the flow's messages."""
+    for flow_hop, visit_count in zip(reached.values(), visits, strict=True):
         if not isfinite(visit_count):
-            continue  # The step is in a closed loop, whose messages never end.
-        for transfer in step.transfers:
+            continue  # The hop is in a closed loop, whose messages never end.
+        for transfer in flow_hop.transfers:
             transfer_share = visit_count * transfer.share
             if waits and transfer.wait:
                 yield transfer.wait, transfer_share
@@ -252,17 +259,17 @@ def _nonpersistent_endings(network: Network, endings: Endings) -> dict[Ending, f
     return totals
 
 
-def _refusals(step: Step) -> list[tuple[Ending, float]]:
+def _refusals(flow_hop: FlowHop) -> list[tuple[Ending, float]]:
     """Return the failures of the MQPUT at one hop, each with its share of the messages."""
     return [
         (transfer.ending, transfer.share)
-        for transfer in step.transfers
+        for transfer in flow_hop.transfers
         if transfer.ending and transfer.ending.disposition == Disposition.REFUSED
     ]
 
 
 def _transfer_endings(
-    transfer: Transfer, reached: Mapping[Put, Step]
+    transfer: Transfer, reached: Mapping[Put, FlowHop]
 ) -> list[tuple[Ending, float]]:
     """Return the endings, with shares, of messages that end on a route or fail at its far end."""
     next_put = transfer.to
@@ -272,15 +279,16 @@ def _transfer_endings(
             return []
         return [(transfer.ending, 1.0)]
 
-    next_step = reached.get(next_put)
-    if next_step is None:
+    next_flow_hop = reached.get(next_put)
+    if next_flow_hop is None:
         text = f"the hop limit is reached before {next_put.qmgr}"
         ending = unknown_ending(
             next_put.qmgr, "HOP_LIMIT", next_put.object_name, text, "increase --hops"
         )
         return [(ending, 1.0)]
     return [
-        (transfer.fallback.applied_to(refusal), share) for refusal, share in _refusals(next_step)
+        (transfer.fallback.applied_to(refusal), share)
+        for refusal, share in _refusals(next_flow_hop)
     ]
 
 

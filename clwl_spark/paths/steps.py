@@ -1,4 +1,4 @@
-"""Steps: what becomes of the messages on each route of one hop.
+"""Work out what becomes of the messages on each route of one hop.
 
 `evaluate_hop` adds to a hop what its plan does not show: whether each channel runs, whether each
 queue takes the message, and which subscribers get a copy.
@@ -85,7 +85,7 @@ class Transfer(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class FlowHop:
     """A hop, what becomes of its messages, and the reasons to doubt that."""
 
     hop: Hop
@@ -113,12 +113,14 @@ class Step:
         return [put for put in dict.fromkeys(puts) if put]
 
 
-def evaluate_hop(network: Network, hop: Hop, subscribers: Subscribers, *, has_exit: bool) -> Step:
+def evaluate_hop(
+    network: Network, hop: Hop, subscribers: Subscribers, *, has_exit: bool
+) -> FlowHop:
     """Work out what becomes of a hop's messages, from channel status, limits and subscriptions."""
     lookup_problem = None if hop.is_queued else repository_lookup_problem(network, hop)
     if lookup_problem and lookup_problem.is_harm:
         # The MQOPEN fails, so no route is taken.
-        return Step(
+        return FlowHop(
             hop, [Transfer(branch.share, branch, ending=lookup_problem) for branch in hop.branches]
         )
 
@@ -135,7 +137,7 @@ def evaluate_hop(network: Network, hop: Hop, subscribers: Subscribers, *, has_ex
     for transfer in transfers:
         if transfer.crossing:
             doubts += transfer.crossing.doubts
-    return Step(hop, transfers, doubts)
+    return FlowHop(hop, transfers, doubts)
 
 
 def publication_arrivals(hop: Hop, snapshot_id: str) -> list[Arrival]:

@@ -47,7 +47,9 @@ def excluded_subscriptions(paths: Paths, flow: Flow) -> list[ExcludedSubscriptio
     network = paths.network
     if not flow.is_publication or not _uses_qmgr_scope(network):
         return []
-    served = {transfer.subscription for step in flow.steps for transfer in step.transfers}
+    served = {
+        transfer.subscription for flow_hop in flow.flow_hops for transfer in flow_hop.transfers
+    }
     origins = dict.fromkeys(
         arrival
         for hop in flow.hops

@@ -54,7 +54,7 @@ BY_FACTOR: Final = "by_factor"
 AVAILABLE: Final = "available"
 """Pairs of a snapshot's position and the sender's `available_channels` from there on."""
 STEPS: Final = "steps"
-STEP_COLUMNS: Final = (c.PLAN_ID, "since", "to")
+PLAN_CHANGE_COLUMNS: Final = (c.PLAN_ID, "since", "to")
 """From the microsecond `since` until the next step, the plan `to` replaces `plan_id`."""
 PLAN_COLUMNS: Final = (
     c.PLAN_ID,
@@ -222,7 +222,7 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
         chosen: every (qmgr, dest_qmgr, channel) that a binding may still use. With None, the facts
             have the transmission queue of every channel, and not only of these and of the routes.
         resets: by queue manager, the snapshots that reset its history.
-        steps: (qmgr, *STEP_COLUMNS).
+        steps: (qmgr, *PLAN_CHANGE_COLUMNS).
         available: by queue manager, its `AVAILABLE`.
         by_factor: `Semantics.by_factor` of the plans.
 
@@ -234,7 +234,7 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
     routes = routes.join(plans.select([c.PLAN_ID, c.QMGR]), c.PLAN_ID, join_type="inner")
     used_channels = None if chosen is None else _distinct_channels(routes, chosen)
     attributes_by_qmgr = _sender_rows(plans, used_channels, topology)
-    steps_by_qmgr = {} if steps is None else _columns_by_qmgr(steps, STEP_COLUMNS)
+    steps_by_qmgr = {} if steps is None else _columns_by_qmgr(steps, PLAN_CHANGE_COLUMNS)
     routes_by_qmgr = _columns_by_qmgr(routes, ROUTE_COLUMNS)
     origin_columns = [name for name in ORIGIN_COLUMNS if name in plans.column_names]
     plans_by_qmgr = _columns_by_qmgr(plans, [*PLAN_COLUMNS, *origin_columns])

@@ -2,9 +2,7 @@
 
 Names and units follow Prometheus' conventions: seconds, bytes, and `_total` for counters.
 
-A *doubt* is a reason to distrust the counts, such as a missing dump. A period's *account* has its
-verdict and doubts, and an `Inquiry` caches what is read for one. The inquiry's `tolerance` has the
-failures that the user has *accepted* with --accept.
+The inquiry's `tolerance` has the failures that the user has *accepted* with --accept.
 
 Source: Prometheus, "Exposition formats"; OpenTelemetry, "OTLP/JSON", ExportMetricsServiceRequest.
 """

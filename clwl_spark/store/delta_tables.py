@@ -10,7 +10,7 @@ Terms:
 - A mirror is the driver's copy of a table's log, through which it reads small files (`mirror`).
 - A copy holds what Spark has read of a table's newest version (`table_copies`). It serves the
   tables that have no mirror.
-- A step is a snapshot that is stored as changes to an earlier one. Its root is the whole snapshot
+- A patch is a snapshot that is stored as changes to an earlier one. Its root is the whole snapshot
   at the start of that chain, and its place is its position after the root (`stored_changes`).
 - A frame has its rows "at hand" if it carries an Arrow copy of them, so that no query is needed.
 - In the condition of a MERGE, `t` is the table and `s` is the source of the new rows.
@@ -125,7 +125,7 @@ from clwl_spark.store.spark_tables import (
     replace_frame,
     update_frame,
 )
-from clwl_spark.store.stored_changes import StoredChange, timeline_steps, with_steps
+from clwl_spark.store.stored_changes import StoredChange, timeline_patches, with_patches
 from clwl_spark.store.table_copies import (
     MAX_ROWS,
     TableCopy,
@@ -156,7 +156,7 @@ _Answer = TypeVar("_Answer")
 
 CHECKPOINTS: Final = "_checkpoints"
 _SNAPSHOT_TABLES: Final = frozenset(table.name for table in SNAPSHOT_CONTENT)
-"""The tables that hold the content of snapshots. Reading one may have to rebuild steps."""
+"""The tables that hold the content of snapshots. Reading one may have to rebuild patches."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -382,11 +382,11 @@ class DeltaTables(WritableSource):
         if frame is None:
             raise MissingLakeError(table, f"lake {self.root}")
         conformed = conform_to_table(frame, like or TABLES[table])
-        return self._select_with_steps(table, conformed, column, values)
+        return self._select_with_patches(table, conformed, column, values)
 
     def read_from(self, table: str, at_least: AtLeast) -> DataFrame:
         """Read a table, possibly skipping files below the column minimums in `at_least`."""
-        # The rows of a step are in no file of the table, and a lake in memory has no files.
+        # The rows of a patch are in no file of the table, and a lake in memory has no files.
         can_skip_files = table not in _SNAPSHOT_TABLES and self.memory is None
         frame = self._load_in_span(table, at_least) if can_skip_files else None
         if frame is None:
@@ -454,7 +454,7 @@ class DeltaTables(WritableSource):
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
         conformed = conform_to_table(frame, TABLES[table])
-        return self._select_with_steps(table, conformed, column, values)
+        return self._select_with_patches(table, conformed, column, values)
 
     def stored(self, table: str) -> DataFrame:
         """Read a table as stored, without rebuilding the snapshots that are kept as changes."""
@@ -463,7 +463,7 @@ class DeltaTables(WritableSource):
             return frame_from_rows(self.spark, [], TABLES[table].schema)
         return conform_to_table(frame, TABLES[table])
 
-    def steps(self) -> dict[str, StoredChange]:
+    def patches(self) -> dict[str, StoredChange]:
         """Return the snapshots that are stored as changes to an earlier one, by ID and in order."""
         if self.memory is not None:
             return {}
@@ -476,36 +476,38 @@ class DeltaTables(WritableSource):
             return {}
         if not self.exists(SNAPSHOT_CHANGES.name):
             return {}
-        step_rows = _stored_as_changes(self.in_memory(SNAPSHOTS.name))
-        return timeline_steps(step_rows.to_pylist())
+        patch_rows = _stored_as_changes(self.in_memory(SNAPSHOTS.name))
+        return timeline_patches(patch_rows.to_pylist())
 
-    def _selected_steps(self, table: str, column: str, values: Sequence[Any]) -> list[StoredChange]:
-        """Return the steps whose rows can have one of `values` in `column`.
+    def _selected_patches(
+        self, table: str, column: str, values: Sequence[Any]
+    ) -> list[StoredChange]:
+        """Return the patches whose rows can have one of `values` in `column`.
 
         A read must rebuild those, because their rows are stored only as changes.
         """
         if table not in _SNAPSHOT_TABLES:
             return []
-        steps = self.steps()
-        if steps and column == c.SNAPSHOT_ID:
+        patches = self.patches()
+        if patches and column == c.SNAPSHOT_ID:
             snapshot_ids = dict.fromkeys(values)  # This drops duplicates and keeps the order.
-            return [steps[snapshot_id] for snapshot_id in snapshot_ids if snapshot_id in steps]
-        # A filter on any other column can match rows of every step.
-        return list(steps.values())
+            return [patches[snapshot_id] for snapshot_id in snapshot_ids if snapshot_id in patches]
+        # A filter on any other column can match rows of every patch.
+        return list(patches.values())
 
-    def _select_with_steps(
+    def _select_with_patches(
         self, table: str, frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]
     ) -> DataFrame:
         """Return a table's rows with one of `values` in `column`; all rows if it is blank.
 
         Topology snapshots that are stored only as changes are rebuilt first.
         """
-        selected = self._selected_steps(table, column, values)
+        selected = self._selected_patches(table, column, values)
         if selected:
-            timeline = _steps_leading_to(selected, self.steps().values())
-            snapshot_ids = [step.snapshot_id for step in timeline]
+            timeline = _patches_leading_to(selected, self.patches().values())
+            snapshot_ids = [patch.snapshot_id for patch in timeline]
             changes = self.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, snapshot_ids)
-            frame = with_steps(frame, TABLES[table], selected, changes, timeline)
+            frame = with_patches(frame, TABLES[table], selected, changes, timeline)
         return where_in(frame, column, values)
 
     def _is_absent(self, table: str) -> bool:
@@ -567,8 +569,8 @@ class DeltaTables(WritableSource):
         The result is None if only a DataFrame can read them.
         """
         selection = self._selection(table, column, values)
-        if self._selected_steps(table, column, values):
-            return None  # Steps are only rebuilt as a DataFrame.
+        if self._selected_patches(table, column, values):
+            return None  # Patches are only rebuilt as a DataFrame.
         unfiltered = self._read_small_or_empty(table, column, values)
         if unfiltered is None:
             return None
@@ -648,8 +650,8 @@ class DeltaTables(WritableSource):
         schema = self.declared_schema(table)
         if not self.uses_delta_rs:
             return None
-        # Only a DataFrame applies the lake's period, or rebuilds steps.
-        if self._is_limited(table) or self._selected_steps(table, column, values):
+        # Only a DataFrame applies the lake's period, or rebuilds patches.
+        if self._is_limited(table) or self._selected_patches(table, column, values):
             return None
         left_out = set() if without is None else _files_written_by(self.path(table), without)
         optional = {declared.name for declared in TABLES[table].columns if declared.optional}
@@ -832,7 +834,7 @@ class DeltaTables(WritableSource):
             return self._load_in_span(table, at_least={})
 
         if column:
-            column, values = self._widen_filter_for_steps(table, column, values)
+            column, values = self._widen_filter_for_patches(table, column, values)
 
         # Use the mirror, or else the copy of a small table. With delta-rs there is neither.
         mirror = self.backend.mirror(table)
@@ -843,21 +845,21 @@ class DeltaTables(WritableSource):
             return self._load(table, column=column, values=values)
         return frame_from_arrow(self.spark, select_rows(rows, column, values))
 
-    def _widen_filter_for_steps(
+    def _widen_filter_for_patches(
         self, table: str, column: str, values: Sequence[str] | Sequence[int]
     ) -> tuple[str, Sequence[str] | Sequence[int]]:
-        """Widen a filter so that it also reads the stored rows from which steps are rebuilt.
+        """Widen a filter so that it also reads the stored rows from which patches are rebuilt.
 
-        A step has no rows of its own in the table. The result is a column and its values, where a
+        A patch has no rows of its own in the table. The result is a column and its values, where a
         blank column selects all rows.
         """
-        steps = self._selected_steps(table, column, values)
-        if not steps:
+        patches = self._selected_patches(table, column, values)
+        if not patches:
             return column, values
         if column != c.SNAPSHOT_ID:
-            return "", values  # A step can change this column, so all rows are needed.
-        # A step is rebuilt from the rows of its root.
-        roots = {step.root for step in steps}
+            return "", values  # A patch can change this column, so all rows are needed.
+        # A patch is rebuilt from the rows of its root.
+        roots = {patch.root for patch in patches}
         return column, [*map(str, values), *roots]
 
     def _load_files(self, table: str, mirror: Mirror, files: pa.Table) -> DataFrame | None:
@@ -1526,14 +1528,14 @@ def _are_few(rows: DataFrame, max_rows: int | None) -> bool:
     return rows_at_hand(rows) is not None or (max_rows is not None and max_rows <= DRIVER_ROWS)
 
 
-def _steps_leading_to(
-    selected: Sequence[StoredChange], all_steps: Iterable[StoredChange]
+def _patches_leading_to(
+    selected: Sequence[StoredChange], all_patches: Iterable[StoredChange]
 ) -> list[StoredChange]:
-    """Return the selected steps, and the earlier steps from the same roots, which they build on."""
+    """Return the selected patches, and the earlier ones of their roots, which they build on."""
     last_place_by_root: dict[str, int] = {}
-    for step in selected:
-        last_place_by_root[step.root] = max(last_place_by_root.get(step.root, 0), step.place)
-    return [step for step in all_steps if step.place <= last_place_by_root.get(step.root, 0)]
+    for patch in selected:
+        last_place_by_root[patch.root] = max(last_place_by_root.get(patch.root, 0), patch.place)
+    return [patch for patch in all_patches if patch.place <= last_place_by_root.get(patch.root, 0)]
 
 
 def _stored_as_changes(snapshots: pa.Table) -> pa.Table:

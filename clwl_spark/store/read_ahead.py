@@ -49,9 +49,9 @@ class ReadAhead(Lake):
 
     @classmethod
     def over(cls, lake: Lake, snapshot_ids: Iterable[str]) -> "ReadAhead":
-        # A step is rebuilt from its changes, so no scan has its rows.
-        steps = lake.steps()
-        whole = [name for name in dict.fromkeys(snapshot_ids) if name not in steps]
+        # A patch is rebuilt from its changes, so no scan has its rows.
+        patches = lake.patches()
+        whole = [name for name in dict.fromkeys(snapshot_ids) if name not in patches]
         attributes = {each.name: getattr(lake, each.name) for each in fields(Lake)}
         return cls(**attributes, snapshot_ids=whole)
 

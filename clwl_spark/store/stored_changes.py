@@ -4,7 +4,7 @@ A snapshot of a timeline names its base, and `snapshot_changes` has the rows in 
 The base may be such a snapshot itself. The first one, the root, is stored whole. Each base has at
 most one such successor, so a root's snapshots form a line.
 
-Such a snapshot is a *step*, and its *place* is its position in the line, from 1.
+A snapshot that is stored as changes is called a *patch*.
 """
 
 from collections import defaultdict
@@ -26,7 +26,7 @@ _PLACE: Final = "place_"
 _FIRST: Final = "first_"
 _END: Final = "end_"
 _GONE: Final = "gone_"
-_STEPS: Final = f"{c.SNAPSHOT_ID} string, {_ROOT} string, {_PLACE} bigint"
+_PATCHES: Final = f"{c.SNAPSHOT_ID} string, {_ROOT} string, {_PLACE} bigint"
 _NEVER: Final = 2**62
 """The `_END` of a change that no later snapshot replaces."""
 _VALIDITY_FIELDS: Final = (
@@ -55,60 +55,60 @@ class _RowChange(NamedTuple):
     is_deleted: bool
 
 
-def timeline_steps(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredChange]:
+def timeline_patches(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredChange]:
     """Map each snapshot stored as changes to the full snapshot it builds on, and its distance."""
     successor_of = {
         snapshot[c.BASE]: snapshot[c.SNAPSHOT_ID]
         for snapshot in snapshots
         if snapshot[c.CHANGED_TABLES] is not None  # It is null if the snapshot is stored whole.
     }
-    # A root is a base that is not a step itself.
+    # A root is a base that is not a patch itself.
     roots = successor_of.keys() - set(successor_of.values())
 
-    steps: dict[str, StoredChange] = {}
+    patches: dict[str, StoredChange] = {}
     for root in roots:
         snapshot_id = successor_of.get(root)
         place = 1
         while snapshot_id is not None:
-            steps[snapshot_id] = StoredChange(snapshot_id, root, place)
+            patches[snapshot_id] = StoredChange(snapshot_id, root, place)
             snapshot_id = successor_of.get(snapshot_id)
             place += 1
-    return steps
+    return patches
 
 
-def with_steps(
+def with_patches(
     stored: DataFrame,
     table: Table,
     selected: Sequence[StoredChange],
     changes: pa.Table,
     line: Iterable[StoredChange],
 ) -> DataFrame:
-    """Return a table's `stored` rows, plus the rebuilt rows of the `selected` steps.
+    """Return a table's `stored` rows, plus the rebuilt rows of the `selected` patches.
 
-    `line` has those steps and all the earlier ones that they build on. `changes` has their rows of
-    `snapshot_changes`.
+    `line` has those patches and all the earlier ones that they build on. `changes` has their rows
+    of `snapshot_changes`.
 
     Grain: that of the table, before and after.
     """
     spark = stored.sparkSession
-    step_rows = [(step.snapshot_id, step.root, step.place) for step in selected]
-    steps = F.broadcast(frame_from_rows(spark, step_rows, _STEPS))
+    patch_rows = [(patch.snapshot_id, patch.root, patch.place) for patch in selected]
+    patches = F.broadcast(frame_from_rows(spark, patch_rows, _PATCHES))
 
     # Each selected snapshot starts as a copy of its root.
-    roots = sorted({step.root for step in selected})
+    roots = sorted({patch.root for patch in selected})
     root_rows = stored.where(F.col(c.SNAPSHOT_ID).isin(roots))
-    rows = root_rows.withColumnRenamed(c.SNAPSHOT_ID, _ROOT).join(steps, _ROOT)
+    rows = root_rows.withColumnRenamed(c.SNAPSHOT_ID, _ROOT).join(patches, _ROOT)
 
     edits = _changed_rows(table, changes, line)
     if edits.num_rows:
-        rows = _apply_edits(rows, table, frame_from_arrow(spark, edits), steps)
+        rows = _apply_edits(rows, table, frame_from_arrow(spark, edits), patches)
     return stored.unionByName(rows.select(*stored.columns))
 
 
-def _apply_edits(rows: DataFrame, table: Table, edits: DataFrame, steps: DataFrame) -> DataFrame:
-    """Replace or delete each step's rows, by key, with the edits that are in force at its place."""
+def _apply_edits(rows: DataFrame, table: Table, edits: DataFrame, patches: DataFrame) -> DataFrame:
+    """Replace or delete each patch's rows, by key, with the edits in force at its place."""
     in_force = (F.col(_PLACE) >= F.col(_FIRST)) & (F.col(_PLACE) < F.col(_END))
-    changed = edits.join(steps, _ROOT).where(in_force)
+    changed = edits.join(patches, _ROOT).where(in_force)
     unchanged = rows.join(changed.select(*table.keys), list(table.keys), "left_anti")
     upserts = changed.where(~F.col(_GONE))
     return unchanged.unionByName(upserts, allowMissingColumns=True)
@@ -129,7 +129,7 @@ def _changed_rows(table: Table, changes: pa.Table, line: Iterable[StoredChange])
 
 
 def _with_validity(root: str, history: Iterable[_RowChange]) -> list[dict[str, Any]]:
-    """Return a row for each change of one table row, with the range of steps in which it holds.
+    """Return a row for each change of one table row, with the range of patches in which it holds.
 
     A change holds from its own place until the next change of that row.
     """
@@ -145,15 +145,15 @@ def _changes_by_row(
     table: Table, changes: pa.Table, line: Iterable[StoredChange]
 ) -> dict[tuple[str, str], list[_RowChange]]:
     """Group the changes that the snapshots of `line` make to a table by (root, row key)."""
-    steps = {step.snapshot_id: step for step in line}
+    patches = {patch.snapshot_id: patch for patch in line}
     changes_by_row: dict[tuple[str, str], list[_RowChange]] = defaultdict(list)
     columns = [changes[name].to_pylist() for name in (c.SNAPSHOT_ID, c.TABLE, ROW_KEY, ROW_VALUES)]
     for snapshot_id, table_name, row_key, values in zip(*columns, strict=True):
-        if table_name != table.name or snapshot_id not in steps:
+        if table_name != table.name or snapshot_id not in patches:
             continue
-        step = steps[snapshot_id]
+        patch = patches[snapshot_id]
         # The key and the values are stored as JSON. The values are null if the row was deleted.
         row = parse_changed_row(table, row_key, values)
-        change = _RowChange(step.place, row, is_deleted=values is None)
-        changes_by_row[step.root, row_key].append(change)
+        change = _RowChange(patch.place, row, is_deleted=values is None)
+        changes_by_row[patch.root, row_key].append(change)
     return changes_by_row

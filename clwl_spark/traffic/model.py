@@ -285,7 +285,7 @@ class LoadFile:
         return self.rows.keys() >= {MESSAGES.name, OBSERVED_ROUTES.name}
 
     @property
-    def is_numbered(self) -> bool:
+    def needs_put_seq(self) -> bool:
         """Whether clwl generates the put_seq of all its puts, because the file gives none."""
         # There are no `keys` if no field is mapped to put_seq, or if the rows are on the executors.
         if self.keys is None:

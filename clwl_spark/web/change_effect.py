@@ -86,7 +86,7 @@ def change_effect(changes: Sequence[FlowChange]) -> Row:
     for change in changes:
         if not change.is_changed:
             continue
-        is_sender_down = not change.after.steps
+        is_sender_down = not change.after.flow_hops
         if is_sender_down:
             totals["not_put"] += change.messages
             continue

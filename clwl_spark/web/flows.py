@@ -13,7 +13,7 @@ from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
 from clwl_spark.analyses.diagnose.traffic import recorded_puts
 from clwl_spark.analyses.explain.explain import Explanation, explain_with_paths
 from clwl_spark.analyses.explain.explain import explain as explain_uncached
-from clwl_spark.analyses.lake_paths import eventual_steps, flows_through, snapshot_paths
+from clwl_spark.analyses.lake_paths import eventual_flow_hops, flows_through, snapshot_paths
 from clwl_spark.analyses.trace import Trace
 from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal, lake_version
 from clwl_spark.commands import explain, trace
@@ -320,11 +320,11 @@ def _flow_row(paths: Paths, flow: Flow) -> Row:
     # Take the highest-ranked ending that is not ok, or else the first.
     worst = min(endings, key=lambda ending: ending_state(ending) == "ok")
     # The relays are the queue managers after the first hop that send the messages over a channel.
-    later = eventual_steps(paths, flow)[1:]
+    later = eventual_flow_hops(paths, flow)[1:]
     relays = {
-        step.hop.place.qmgr
-        for step in later
-        if any(transfer.crossing for transfer in step.transfers)
+        flow_hop.hop.place.qmgr
+        for flow_hop in later
+        if any(transfer.crossing for transfer in flow_hop.transfers)
     }
     # The worst result can be a mere doubt about the path, which has no share among the endings. It
     # is then shown as 1. `assumed` means that a channel's status is missing, so that even a

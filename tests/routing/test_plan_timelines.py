@@ -11,8 +11,8 @@ from support.lakes.templates import lake_with
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.planning.plans import DraftPlans
-from clwl_spark.routing.plans.bucket_plans import read_plan_steps, snapshot_schedule
-from clwl_spark.routing.plans.plan_maker import drafts_for_steps
+from clwl_spark.routing.plans.bucket_plans import read_plan_changes, snapshot_schedule
+from clwl_spark.routing.plans.plan_maker import drafts_for_plan_changes
 from clwl_spark.routing.plans.plan_timelines import PlanTimeline, PlanTimelines
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.frames import frame_from_rows
@@ -137,7 +137,7 @@ def test_a_message_has_the_plan_of_the_last_step_of_its_own_plan_up_to_its_put_t
         {name: [x[at] for x in part] for at, name in enumerate(["plan_id", "since", "to"])}
         for part in (rows[::2], rows[1::2])
     ]
-    found = read_plan_steps([None, *documents], {x: at for at, x in enumerate(PLAN_IDS)})
+    found = read_plan_changes([None, *documents], {x: at for at, x in enumerate(PLAN_IDS)})
     times = np.arange(-4, 5)
     for at, plan_id in enumerate(PLAN_IDS):
         wanted, now = [], plan_id
@@ -170,7 +170,7 @@ def test_a_variant_has_all_candidates_of_its_head_with_the_statuses_of_its_own_t
     found = DraftPlans(plans, frame_from_rows(spark, rows, ways), plans, None)
     line = PlanTimeline(LINE, {"L": {A: [(0, "BINDING"), (1, "STOPPED"), (3, "RUNNING")]}})
     first, second = steps = [*line.steps(1, REQUEST, [A, B])]
-    made = drafts_for_steps(found, steps, keep_lazy)
+    made = drafts_for_plan_changes(found, steps, keep_lazy)
     names = {x["snapshot_id"]: x["plan_id"] for x in made.plans.collect()}
     assert names == {"H1": first.to, "H3": second.to}
     assert first.to != second.to

@@ -14,9 +14,9 @@ from clwl_spark.pipeline.ingest.drop import drop_snapshot
 from clwl_spark.pipeline.snapshots.write import (
     RowChange,
     SnapshotRow,
-    TimelineStep,
+    TimelinePatch,
     first_used,
-    require_no_later_steps,
+    require_no_later_patches,
     require_no_timeline,
     write_timeline,
 )
@@ -31,7 +31,7 @@ GONE = RowChange("channel_status", STATUS, "REMOVED", "events.json:2")
 
 
 def moment(name, hours, *changes):
-    return TimelineStep(name, NOON + timedelta(hours=hours), changes)
+    return TimelinePatch(name, NOON + timedelta(hours=hours), changes)
 
 
 def rooted(spark, folder):
@@ -110,13 +110,13 @@ def test_no_snapshot_of_a_line_may_change_but_any_other(lake, name):
 @pytest.mark.parametrize(("name", "later"), [("S1", 3), ("Z", 2), ("M", 1)])
 def test_what_is_followed_says_by_how_many_and_which_to_drop_first(lake, name, later):
     with pytest.raises(LakeStateError, match=f"because {later} .* the last, 'B'"):
-        require_no_later_steps(lake, name)
+        require_no_later_patches(lake, name)
 
 
 def test_the_end_of_a_line_is_dropped_with_its_changes_and_others_stay(spark, tmp_path):
     lake = with_line(spark, tmp_path)
     assert drop_snapshot(lake, "B") == drop_snapshot(lake, "APART") == []
-    assert set(lake.steps()) == {"Z", "M"}
+    assert set(lake.patches()) == {"Z", "M"}
     assert of(lake, "snapshot_changes", "B") == of(lake, "cluster_channels", "APART") == []
     assert len(of(lake, "cluster_channels", "M")) == 2
 

@@ -8,7 +8,7 @@ import pytest
 from support.lakes.templates import lake_with
 
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.stored_changes import StoredChange, timeline_steps
+from clwl_spark.store.stored_changes import StoredChange, timeline_patches
 
 pytestmark = pytest.mark.full
 
@@ -81,19 +81,22 @@ def expected(*names: str) -> list[tuple]:
 def test_a_step_comes_behind_its_base_in_whatever_order_rows_are():
     rows = [snapshot("Z", None), snapshot("B", "Z"), snapshot("A", "B"), snapshot("C", "A")]
     for order in permutations(rows):
-        found = [*timeline_steps(order).items()]
+        found = [*timeline_patches(order).items()]
         assert found == [(x, StoredChange(x, "Z", at)) for at, x in enumerate("BAC", 1)]
 
 
 @pytest.mark.quick
 def test_a_whole_snapshot_with_a_base_is_no_step_and_may_be_a_root():
     rows = [snapshot("A", "R"), snapshot("W", "A", as_changes=False), snapshot("B", "W")]
-    assert timeline_steps(rows) == {"A": StoredChange("A", "R", 1), "B": StoredChange("B", "W", 1)}
+    assert timeline_patches(rows) == {
+        "A": StoredChange("A", "R", 1),
+        "B": StoredChange("B", "W", 1),
+    }
 
 
 @pytest.mark.quick
 def test_bases_that_go_round_in_a_circle_are_no_line():
-    assert timeline_steps([snapshot("A", "B"), snapshot("B", "A"), snapshot("C", "C")]) == {}
+    assert timeline_patches([snapshot("A", "B"), snapshot("B", "A"), snapshot("C", "C")]) == {}
 
 
 def test_every_snapshot_is_whole_and_a_change_replaces_all_of_a_row(lake):

@@ -196,7 +196,7 @@ def small(lake, load, tmp_path, events, base=()):
 
 def steps(lake):
     """Return the names of the snapshots that events have created, in order."""
-    return sorted(lake.steps())
+    return sorted(lake.patches())
 
 
 def statuses(lake, snapshot_id):

@@ -4,8 +4,8 @@ A question is one put under one set of assumed outages. Several assertions can s
 
 A line, or leg, is a transmission queue together with the channel that serves it.
 
-A flow is the path engine's prediction for one put. Its steps are the puts on each queue manager
-that the messages reach, and a transfer is one route out of a step. Its `endings` map each outcome,
+A flow is the path engine's prediction for one put. Its hops are the puts on each queue manager
+that the messages reach, and a transfer is one route out of a hop. Its `endings` map each outcome,
 such as arrival on a queue, to its share of the messages now. `eventual` has the endings once the
 waiting messages have been sent.
 """
@@ -47,7 +47,7 @@ from clwl_spark.paths.model import MAX_HOPS, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.paths.readers import InstanceReaders, ReaderState, readers_at
-from clwl_spark.paths.steps import Step, Transfer
+from clwl_spark.paths.steps import FlowHop, Transfer
 from clwl_spark.paths.visits import walk_hops
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.snapshot import Snapshot
@@ -203,7 +203,7 @@ def _build_answer(
 
 def _put_reason(flow: Flow) -> int:
     """Return the reason code of a put that fails for all messages, or else 0."""
-    reason: int = flow.steps[0].hop.plan[c.REASON]
+    reason: int = flow.flow_hops[0].hop.plan[c.REASON]
     if reason:
         return reason
     # Name resolution succeeded, but the put still fails if every one of its routes is refused.
@@ -213,7 +213,7 @@ def _put_reason(flow: Flow) -> int:
 
 def _first_hop_routes(flow: Flow) -> tuple[RouteShare, ...]:
     """Return the routes that a put's messages take successfully at the first hop."""
-    hop = flow.steps[0].hop
+    hop = flow.flow_hops[0].hop
     # Without workload balancing, all messages go to the queue manager that the name resolves to.
     if not hop.routes:
         dest = hop.plan[c.QMGR if hop.plan[c.KIND] == PlanKind.LOCAL else c.RESOLVED_QMGR]
@@ -251,11 +251,11 @@ def share_sent_to(paths: Paths, start: Put, target: ShareTarget, *, waits: bool)
     reached = Put("", "")
 
     def onward(put: Put) -> Iterator[tuple[Put, float]]:
-        step = paths.steps.get(put)
-        if not step:
+        flow_hop = paths.flow_hops.get(put)
+        if not flow_hop:
             return
-        for transfer in step.transfers:
-            if is_sent_to(step, transfer, target):
+        for transfer in flow_hop.transfers:
+            if is_sent_to(flow_hop, transfer, target):
                 yield reached, transfer.share
             elif transfer.to and not (waits and transfer.wait):
                 yield transfer.to, transfer.share
@@ -265,7 +265,7 @@ def share_sent_to(paths: Paths, start: Put, target: ShareTarget, *, waits: bool)
     return min(visits.get(reached, 0.0), 1.0)
 
 
-def is_sent_to(step: Step, transfer: Transfer, target: ShareTarget) -> bool:
+def is_sent_to(flow_hop: FlowHop, transfer: Transfer, target: ShareTarget) -> bool:
     """Return whether a route out of a hop goes to the queue manager and channel of a target.
 
     A part of the target that is None matches anything. A route that crosses no channel counts as
@@ -274,9 +274,9 @@ def is_sent_to(step: Step, transfer: Transfer, target: ShareTarget) -> bool:
     to, over = target
     if transfer.crossing is None:
         is_refused = transfer.ending and transfer.ending.disposition == Disposition.REFUSED
-        return not over and not is_refused and to == step.hop.place.qmgr
+        return not over and not is_refused and to == flow_hop.hop.place.qmgr
     link = transfer.crossing.link
-    plan = step.hop.plan
+    plan = flow_hop.hop.plan
     # The queue manager that a definition addresses can lie beyond the channel's other end.
     addressed = plan[c.RESOLVED_QMGR] if plan[c.KIND] == PlanKind.XMITQ else link.dest
     return to in (None, link.dest, addressed) and over in (None, link.channel)
@@ -292,7 +292,7 @@ def _summarize_path(
     ends = _final_destinations(flow, replies)
     flows = [flow, *(reply for reply, _ in replies or ())]
     # The path as a graph: each put -> the puts that follow it, with their shares.
-    onward = {step.hop.place: list(_next_puts(step)) for step in flow.steps}
+    onward = {flow_hop.hop.place: list(_next_puts(flow_hop)) for flow_hop in flow.flow_hops}
     return WholePath(
         ends=tuple(ends),
         hops=_longest_path(flow.put, onward),
@@ -360,7 +360,7 @@ def _readers_reached(flow: Flow, snapshot: Snapshot) -> list[InstanceReaders]:
 
 def _clusters_crossed(flow: Flow) -> frozenset[str]:
     """Return the clusters of the channels that a flow's messages use on any hop."""
-    transfers = (transfer for step in flow.steps for transfer in step.transfers)
+    transfers = (transfer for flow_hop in flow.flow_hops for transfer in flow_hop.transfers)
     routes = (transfer.branch.route for transfer in transfers if transfer.branch)
     # A route with a PUT_REASON fails, so its channel is not used.
     return frozenset(
@@ -414,13 +414,13 @@ def _with_get_disabled(readers: Iterable[InstanceReaders], flow: Flow) -> list[I
     ]
 
 
-def _next_puts(step: Step) -> Iterator[tuple[Put, float]]:
+def _next_puts(flow_hop: FlowHop) -> Iterator[tuple[Put, float]]:
     """Yield (put, share) for each put that follows from one hop on the next queue manager.
 
     Messages that wait for a channel are left out. If a route ends on arrival at a queue manager,
     its put has a blank object name.
     """
-    for transfer in step.transfers:
+    for transfer in flow_hop.transfers:
         if transfer.wait:
             continue
         crossing = transfer.crossing

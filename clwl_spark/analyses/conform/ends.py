@@ -449,9 +449,11 @@ class Gateways:
         host = passage.visit.host
         at = self._snapshots.index(passage.place.snapshot_id)
         earlier = self._snapshots[:at][-_EARLIER_SNAPSHOTS:]
-        steps = (self._paths_of(snapshot).steps_at([put])[put] for snapshot in reversed(earlier))
+        flow_hops = (
+            self._paths_of(snapshot).flow_hops_at([put])[put] for snapshot in reversed(earlier)
+        )
         is_stored = (*passage.place, host) in self._stored_bindings
-        return is_stored or any(host in valid_hosts(step.hop) for step in steps)
+        return is_stored or any(host in valid_hosts(flow_hop.hop) for flow_hop in flow_hops)
 
     @cached_property
     def _stored_bindings(self) -> set[tuple[str, ...]]:

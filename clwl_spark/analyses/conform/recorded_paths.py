@@ -14,7 +14,7 @@ from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import MAX_HOPS, Hop, Put
 from clwl_spark.paths.put_plans import topic_string
-from clwl_spark.paths.steps import Step, Transfer
+from clwl_spark.paths.steps import FlowHop, Transfer
 from clwl_spark.routing.choice.recorded import RecordedPut, recorded_hosts
 from clwl_spark.routing.links.channel_handles import idle_limit
 from clwl_spark.tables import columns as c
@@ -60,8 +60,8 @@ def follow_record(
     visits: list[Visit] = []
     arrived_by: Transfer | None = None
     for _ in range(MAX_HOPS):
-        step = paths.steps_at([put])[put]
-        hop = step.hop
+        flow_hop = paths.flow_hops_at([put])[put]
+        hop = flow_hop.hop
         host = _recorded_host(paths, hop, record)
         if not _has_single_path(hop):
             break
@@ -72,7 +72,7 @@ def follow_record(
             is_traced = _is_traced(record, put.qmgr, host)
             visits.append(Visit(hop, host, is_traced, *_channel_handle(paths, hop, arrived_by)))
 
-        transfer = _transfer_to(step, host)
+        transfer = _transfer_to(flow_hop, host)
         if transfer is None:
             # The path cannot be followed further, so the recorded host is the last one known.
             last_qmgr = host if visits else None
@@ -124,15 +124,15 @@ def _recorded_host(paths: Paths, hop: Hop, record: Sequence[RecordedPut]) -> str
     return hosts.pop() if len(hosts) == 1 else None
 
 
-def _transfer_to(step: Step, host: str | None) -> Transfer | None:
-    """Return the transfer by which a step sends messages to a host; None if there is none.
+def _transfer_to(flow_hop: FlowHop, host: str | None) -> Transfer | None:
+    """Return the transfer by which a hop sends messages to a host; None if there is none.
 
-    If the host is not known, the transfer is known only if the step has no choice of hosts.
+    If the host is not known, the transfer is known only if the hop has no choice of hosts.
     """
     if host is None:
-        has_choice = len(valid_hosts(step.hop)) > 1
-        return None if has_choice else next(iter(step.transfers), None)
-    for transfer in step.transfers:
+        has_choice = len(valid_hosts(flow_hop.hop)) > 1
+        return None if has_choice else next(iter(flow_hop.transfers), None)
+    for transfer in flow_hop.transfers:
         route = transfer.branch and transfer.branch.route
         if route and route[c.DEST_QMGR] == host:
             return transfer

@@ -9,7 +9,7 @@ from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import MAX_HOPS, Put
 from clwl_spark.paths.put_plans import topic_string
-from clwl_spark.paths.steps import Step, Transfer
+from clwl_spark.paths.steps import FlowHop, Transfer
 from clwl_spark.routing.choice.recorded import RecordedPut
 from clwl_spark.tables import columns as c
 
@@ -61,38 +61,38 @@ def _follow(paths: Paths, puts: tuple[Put, ...], so_far: Way, ways: Ways) -> Non
     but the last of them made.
     """
     put = puts[-1]
-    step = paths.steps_at([put])[put]
-    hop = step.hop
+    flow_hop = paths.flow_hops_at([put])[put]
+    hop = flow_hop.hop
     if topic_string(hop.plan) is not None:
         ways.is_publication = True
         return
 
     ways.candidates.update(row[c.DEST_QMGR] for row in hop.candidates)
     # A hop after the first is a gateway if it can send the message on.
-    if so_far and _can_forward(step):
+    if so_far and _can_forward(flow_hop):
         ways.gateways.add(put.qmgr)
         ways.channels.update(valid_routes(hop))
 
-    for transfer in step.transfers:
+    for transfer in flow_hop.transfers:
         way = (*so_far, RecordedPut(put.qmgr, _chosen_host(transfer), ""))
         if not transfer.next_hop:
             _end_way(way, transfer, ways)
         elif transfer.next_hop not in puts and len(puts) < MAX_HOPS:
             _follow(paths, (*puts, transfer.next_hop), way, ways)
 
-    for host in _idle_hosts(step):
+    for host in _idle_hosts(flow_hop):
         ways.by_end[host].add((*so_far, RecordedPut(put.qmgr, host, "")))
         ways.has_idle_routes = True
 
 
-def _can_forward(step: Step) -> bool:
-    other_hosts = valid_hosts(step.hop) - {step.hop.place.qmgr}
-    return bool(step.crossings or other_hosts)
+def _can_forward(flow_hop: FlowHop) -> bool:
+    other_hosts = valid_hosts(flow_hop.hop) - {flow_hop.hop.place.qmgr}
+    return bool(flow_hop.crossings or other_hosts)
 
 
-def _idle_hosts(step: Step) -> set[str]:
+def _idle_hosts(flow_hop: FlowHop) -> set[str]:
     """Return the valid hosts that CLWLMRUC leaves without a transfer, although MQ may use them."""
-    return valid_hosts(step.hop) - set(map(_chosen_host, step.transfers))
+    return valid_hosts(flow_hop.hop) - set(map(_chosen_host, flow_hop.transfers))
 
 
 def _chosen_host(transfer: Transfer) -> str:

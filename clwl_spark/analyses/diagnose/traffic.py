@@ -131,11 +131,11 @@ def is_under(source: TableSource, snapshot_id: str) -> Column:
     # future.
     end = min((other for other in starts.values() if other > start), default=-EVER)
     return F.unix_micros(c.PUT_TIME).between(
-        starts[_with_earlier_steps(source, snapshot_id)[0]], end - 1
+        starts[_with_earlier_patches(source, snapshot_id)[0]], end - 1
     )
 
 
-def _with_earlier_steps(source: TableSource, snapshot_id: str) -> list[str]:
+def _with_earlier_patches(source: TableSource, snapshot_id: str) -> list[str]:
     """Return a snapshot and the earlier ones with the same definitions, the oldest first.
 
     They differ only by channel events. Such an event repairs no definition, so the traffic before
@@ -162,7 +162,7 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
 
     stored_counts = _current_counts(lake, paths)
     is_own = is_under(lake, paths.network.snapshot_id)
-    snapshot_ids = _with_earlier_steps(lake, paths.network.snapshot_id)
+    snapshot_ids = _with_earlier_patches(lake, paths.network.snapshot_id)
     # This selects the outcomes that were routed under these snapshots.
     is_routed = is_own & F.col(c.SNAPSHOT_ID).isin(snapshot_ids)
     if stored_counts:

@@ -1,7 +1,4 @@
-"""List what changed on an incident's paths, snapshot by snapshot.
-
-A *step* is a snapshot that continues the one before it, and only changes the status of channels.
-"""
+"""List what changed on an incident's paths, snapshot by snapshot."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
@@ -51,13 +48,13 @@ def change_history(
     it.
 
     Args:
-        channels: those on the paths. A timeline's steps that touch none are not compared.
+        channels: those on the paths. A timeline's patches that touch none are not compared.
         preferred: the snapshots to compare first, if there are too many.
     """
     if not between:
         return ChangeHistory()
     *earlier, last = between
-    relevant = _without_unrelated_steps(lake, earlier, channels)
+    relevant = _without_unrelated_patches(lake, earlier, channels)
     # The last snapshot is always compared. A skipped one's changes appear under the next that is.
     selected = _at_most(relevant, _MAX_COMPARISONS - 1, preferred)
     compared = [*selected, last]
@@ -74,12 +71,12 @@ def change_history(
     return ChangeHistory(changes, routine, len(relevant) - len(selected))
 
 
-def _without_unrelated_steps(
+def _without_unrelated_patches(
     lake: Lake, refs: Sequence[SnapshotRef], channels: Collection[str]
 ) -> list[SnapshotRef]:
-    """Return the snapshots, without the steps that change the status of none of these channels."""
-    steps = [ref.snapshot_id for ref in refs if ref.continues]
-    touching = _steps_touching(lake, steps, channels)
+    """Leave out the patches that change the status of none of these channels."""
+    patches = [ref.snapshot_id for ref in refs if ref.continues]
+    touching = _patches_touching(lake, patches, channels)
     return [ref for ref in refs if not ref.continues or ref.snapshot_id in touching]
 
 
@@ -92,12 +89,12 @@ def _at_most(
     return [ref for ref in refs if ref in selected]
 
 
-def _steps_touching(lake: Lake, steps: Sequence[str], channels: Collection[str]) -> set[str]:
-    """Return those of a timeline's steps that change the status of one of some channels."""
-    if not steps:
+def _patches_touching(lake: Lake, patches: Sequence[str], channels: Collection[str]) -> set[str]:
+    """Return those of a timeline's patches that change the status of one of some channels."""
+    if not patches:
         return set()
     touching = set()
-    for change in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, steps).to_pylist():
+    for change in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, patches).to_pylist():
         row = parse_changed_row(TABLES[change[c.TABLE]], change[ROW_KEY], change[ROW_VALUES])
         if row[c.CHANNEL] in channels:
             touching.add(change[c.SNAPSHOT_ID])

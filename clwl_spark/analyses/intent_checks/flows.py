@@ -11,7 +11,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Branch, Hop, Put
 from clwl_spark.paths.readers import ReaderState, readers_at
-from clwl_spark.paths.steps import Step
+from clwl_spark.paths.steps import FlowHop
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 
@@ -54,14 +54,14 @@ def portion_of(paths: Paths, put: Put, target: Target, ignored: frozenset[str]) 
     return Portion(min(reached, total), total)
 
 
-def reach_by_route(paths: Paths, step: Step, target: Target) -> list[tuple[Branch, float]]:
+def reach_by_route(paths: Paths, flow_hop: FlowHop, target: Target) -> list[tuple[Branch, float]]:
     """Return each route of a hop, with the fraction of its messages that reaches a target."""
-    reached = {id(branch): 0.0 for branch in step.hop.branches}
-    for transfer in step.transfers:
+    reached = {id(branch): 0.0 for branch in flow_hop.hop.branches}
+    for transfer in flow_hop.transfers:
         branch, ending = transfer.branch, transfer.ending
         if branch is None or not branch.share:
             continue
-        if not target.is_final and is_sent_to(step, transfer, (target.host, target.channel)):
+        if not target.is_final and is_sent_to(flow_hop, transfer, (target.host, target.channel)):
             part = 1.0
         elif transfer.to:
             part = portion_of(paths, transfer.to, target, frozenset()).reached
@@ -69,7 +69,7 @@ def reach_by_route(paths: Paths, step: Step, target: Target) -> list[tuple[Branc
             has_arrived = target.is_final and ending and ending.has_arrived
             part = float(bool(has_arrived and ending and (ending.queue, ending.qmgr) == target[:2]))
         reached[id(branch)] = reached.get(id(branch), 0.0) + part * transfer.share / branch.share
-    return [(branch, reached[id(branch)]) for branch in step.hop.branches]
+    return [(branch, reached[id(branch)]) for branch in flow_hop.hop.branches]
 
 
 def bypassed_hosts(paths: Paths, put: Put, standby: Target, standbys: Standbys) -> list[str]:
@@ -83,10 +83,10 @@ def bypassed_hosts(paths: Paths, put: Put, standby: Target, standbys: Standbys) 
 
     def decided_from(place: Put) -> set[str] | None:
         """Return the bypassed hosts; None if the standby is reached without any choice."""
-        if place in verdicts or place not in paths.steps:
+        if place in verdicts or place not in paths.flow_hops:
             return verdicts.get(place, set())
         verdicts[place] = set()  # This ends a loop.
-        step = paths.steps[place]
+        flow_hop = paths.flow_hops[place]
         if not standby.is_final and (place.qmgr, place.object_name) == (
             standby.host,
             standby.queue,
@@ -96,7 +96,7 @@ def bypassed_hosts(paths: Paths, put: Put, standby: Target, standbys: Standbys) 
 
         bypassed: set[str] = set()
         undecided = set()
-        for transfer in step.transfers:
+        for transfer in flow_hop.transfers:
             ending = transfer.ending
             if transfer.to:
                 later = decided_from(transfer.to)
@@ -111,13 +111,13 @@ def bypassed_hosts(paths: Paths, put: Put, standby: Target, standbys: Standbys) 
             # When a cluster channel delivers to the standby, the choice was the sender's.
             is_delivery = place.via == Via.CLUSTER and place.qmgr == standby.host
             others = (
-                [] if is_delivery else _other_candidates(step.hop, undecided, standby, standbys)
+                [] if is_delivery else _other_candidates(flow_hop.hop, undecided, standby, standbys)
             )
             if not (others or bypassed):
                 verdicts[place] = None
                 return None
             for candidate in others:
-                bypassed.update(_hosts_served(paths, step.hop, candidate, standby, standbys))
+                bypassed.update(_hosts_served(paths, flow_hop.hop, candidate, standby, standbys))
         verdicts[place] = bypassed
         return bypassed
 

@@ -36,7 +36,7 @@ from clwl_spark.analyses.intent_checks.proposed import load_name, loaded_groups,
 from clwl_spark.analyses.intent_checks.targets import NotEvaluatedError, Target, Targets
 from clwl_spark.analyses.load.scenarios import loads_during
 from clwl_spark.analyses.load.traffic import HourlyPuts, hourly_puts
-from clwl_spark.analyses.route_counts import visited_steps
+from clwl_spark.analyses.route_counts import visited_flow_hops
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import first_names
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, Bind
@@ -389,11 +389,11 @@ class HourlyCheck:
         passing: dict[_Rotation, float] = defaultdict(float)
         for group in groups:
             paths = self._paths_of(group.snapshot_id)
-            for step, visits in visited_steps(paths.flow(group.put)):
-                qmgr = step.hop.place.qmgr
+            for flow_hop, visits in visited_flow_hops(paths.flow(group.put)):
+                qmgr = flow_hop.hop.place.qmgr
                 rows = [
                     (branch.route, branch.share, reach)
-                    for branch, reach in reach_by_route(paths, step, target)
+                    for branch, reach in reach_by_route(paths, flow_hop, target)
                     if branch.route
                 ]
                 if len(rows) > 1:

@@ -63,7 +63,7 @@ from clwl_spark.analyses.load.scenarios import (
     loads_during,
 )
 from clwl_spark.analyses.load.traffic import HourlyPuts, expired_part, hourly_puts
-from clwl_spark.analyses.route_counts import visited_steps
+from clwl_spark.analyses.route_counts import visited_flow_hops
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.checks.binding_notes import keeps_its_choice
 from clwl_spark.checks.standbys import Standbys
@@ -160,7 +160,7 @@ class _TrafficCheck:
         flows = self._paths.flows(traffic.messages if traffic else ())
         # A misspelled --put would give every host the load 0, which is within every limit.
         for put, flow in flows.items() if traffic and traffic.hours == [None] else ():
-            reason = flow.steps[0].hop.plan[c.REASON]
+            reason = flow.flow_hops[0].hop.plan[c.REASON]
             if reason and put.qmgr not in self._paths.network.down:
                 failure = f"the stated put to {put.target} on {put.qmgr} fails"
                 raise NotEvaluatedError(f"{failure} with {reason_text(reason)}")
@@ -392,15 +392,15 @@ def _shifts(
     for put, messages in mix.items():
         # Without traffic, the share of an application's put is that of its opens.
         own_handles = handles if handles and put in handles.puts else None
-        for position, (step, visits) in enumerate(visited_steps(paths.flow(put))):
-            hop = step.hop
+        for position, (flow_hop, visits) in enumerate(visited_flow_hops(paths.flow(put))):
+            hop = flow_hop.hop
             is_by_channel = position > 0 or put.via == Via.CLUSTER
             is_bound = keeps_its_choice(hop, is_by_channel=is_by_channel)
             sampled = loads.competing_shares(hop.place) if loads and own_handles else {}
             takes_turns = bool(loads and own_handles and loads.takes_turns(hop.place))
             if not (takes_turns or (is_bound and (is_by_channel or own_handles))):
                 continue
-            routes = reach_by_route(paths, step, target)
+            routes = reach_by_route(paths, flow_hop, target)
             parts = [part for _, part in routes]
             span = max(parts) - min(parts)
             if span <= SHARE_TOLERANCE:

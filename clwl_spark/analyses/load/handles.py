@@ -180,10 +180,10 @@ class Handles:
     def _targets(self) -> dict[tuple[str, ...], tuple[int, str]]:
         """Return the rotation and bind option of each put that binds, or takes turns with one."""
         rotations: dict[object, dict[tuple[str, ...], str]] = defaultdict(dict)
-        for put, step in self.paths.steps_at(self.puts).items():
-            routes = _routes(step.hop)
+        for put, flow_hop in self.paths.flow_hops_at(self.puts).items():
+            routes = _routes(flow_hop.hop)
             if routes and (put.object_type, put.via) == (ObjectType.QUEUE, Via.LOCAL):
-                rotations[put.qmgr, routes][_target(put)] = effective_bind(step.hop)
+                rotations[put.qmgr, routes][_target(put)] = effective_bind(flow_hop.hop)
         return {
             target: (number, option)
             for number, options in enumerate(rotations.values())

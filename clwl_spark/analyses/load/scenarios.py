@@ -35,10 +35,10 @@ from clwl_spark.analyses.load.traffic import HourlyPuts
 from clwl_spark.checks.binding_notes import keeps_its_choice
 from clwl_spark.mq.algorithm.shares import ChannelKey, Route
 from clwl_spark.mq.vocabulary import Persistence, Via
-from clwl_spark.paths.changes.outages import OutageCase, down_qmgrs, steps_during
+from clwl_spark.paths.changes.outages import OutageCase, down_qmgrs, flow_hops_during
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Hop, Put
-from clwl_spark.paths.steps import Step
+from clwl_spark.paths.steps import FlowHop
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.tables import columns as c
 
@@ -303,9 +303,9 @@ def loads_during(
     usual = _Flows(paths, traffic.times(factor))
     usual_bindings = _Bindings(usual)
     orders = _Orders(usual, factor, traffic.orders)
-    for case, steps in steps_during(paths, usual.steps, cases):
+    for case, flow_hops in flow_hops_during(paths, usual.flow_hops, cases):
         flows = usual.copy()
-        estimates = flows.alter(steps, down_qmgrs(case))
+        estimates = flows.alter(flow_hops, down_qmgrs(case))
         bindings = _Bindings(flows, usual_bindings)
         yield case, Loads(traffic.hours, flows, estimates, bindings, _Turns(flows, orders))
 
@@ -349,11 +349,11 @@ def _place_for(put: Put) -> Put:
     return replace(put, persistence=Persistence.UNKNOWN) if is_plain else put
 
 
-def _place_of(step: Step, *, is_reached_by_channel: bool) -> _Place:
+def _place_of(flow_hop: FlowHop, *, is_reached_by_channel: bool) -> _Place:
     moves: list[tuple[ChannelKey | None, Put | Loaded, float]] = []
     shares: dict[ChannelKey, float] = {}
     carried = set()
-    for transfer in step.transfers:
+    for transfer in flow_hop.transfers:
         route = transfer.branch and transfer.branch.route
         key = (route[c.DEST_QMGR], route[c.CHANNEL]) if route else None
         if key:
@@ -372,17 +372,17 @@ def _place_of(step: Step, *, is_reached_by_channel: bool) -> _Place:
         elif transfer.ending and transfer.ending.has_arrived:
             queue = QueueOn(transfer.ending.queue, transfer.ending.qmgr)
             moves.append((key, queue, transfer.share))
-    is_bound = keeps_its_choice(step.hop, is_by_channel=is_reached_by_channel)
-    is_one_handle = is_bound and (is_reached_by_channel or step.hop.place.via == Via.CLUSTER)
-    routes = () if is_one_handle else routes_in_rotation(step.hop)
-    return _Place(moves, routes, shares, step.hop, is_bound)
+    is_bound = keeps_its_choice(flow_hop.hop, is_by_channel=is_reached_by_channel)
+    is_one_handle = is_bound and (is_reached_by_channel or flow_hop.hop.place.via == Via.CLUSTER)
+    routes = () if is_one_handle else routes_in_rotation(flow_hop.hop)
+    return _Place(moves, routes, shares, flow_hop.hop, is_bound)
 
 
 class _Flows:
     """The messages at every place, queue and channel.
 
     Attributes:
-        steps: those of the places that the puts can reach without a failure.
+        flow_hops: those of the places that the puts can reach without a failure.
         sampled: the shares of the places that compete for channels, by channel.
         sample_sizes: the number of choices on which each of those rests.
         changed: the places whose routes or shares differ from those that were copied.
@@ -397,7 +397,7 @@ class _Flows:
         for put, messages in traffic.messages.items():
             if put.qmgr not in paths.network.down:
                 self.puts[_place_for(put)] += messages
-        self.steps = _reached_steps(paths, self.puts)
+        self.flow_hops = _reached_flow_hops(paths, self.puts)
 
         self.nodes = _Nodes()
         self.circuit = Circuit(len(traffic.hours))
@@ -407,7 +407,7 @@ class _Flows:
         self.sample_sizes: dict[Put, int] = {}
         self._samples = Memo(_KEPT_SAMPLES)
         self.changed: set[Put] = set()
-        self._follow(self.steps)
+        self._follow(self.flow_hops)
         self._add(self.puts, 1)
         rotations = self._balance()
         self.circuit.compact()
@@ -423,15 +423,15 @@ class _Flows:
         vars(flows).update({name: getattr(self, name).copy() for name in own})
         return flows
 
-    def alter(self, steps: Mapping[Put, Step], down: frozenset[str]) -> NDArray[np.uint8]:
-        """Give some places other steps, and take away the puts of queue managers that are down.
+    def alter(self, flow_hops: Mapping[Put, FlowHop], down: frozenset[str]) -> NDArray[np.uint8]:
+        """Give some places other hops, and take away the puts of queue managers that are down.
 
         Return each node's bits of `Estimate`.
         """
-        self._follow(steps)
+        self._follow(flow_hops)
         self.silenced = [put for put in self.puts if put.qmgr in down]
         self._add(self.silenced, -1)
-        if self._is_small and (steps or self.silenced):
+        if self._is_small and (flow_hops or self.silenced):
             self._balance()
         return self.circuit.spread(self._estimates)
 
@@ -454,11 +454,11 @@ class _Flows:
         nodes = np.array([self.nodes.numbers[_OwnPuts(put)] for put in puts], np.int64)
         self.circuit.add(nodes, sign * np.array([self.puts[put] for put in puts]))
 
-    def _follow(self, steps: Mapping[Put, Step]) -> None:
-        for put, step in steps.items():
-            self.places[put] = _place_of(step, is_reached_by_channel=put not in self.puts)
-        self._connect(steps)
-        self._note((put for put in steps if self.places[put].is_bound), Estimate.BINDING)
+    def _follow(self, flow_hops: Mapping[Put, FlowHop]) -> None:
+        for put, flow_hop in flow_hops.items():
+            self.places[put] = _place_of(flow_hop, is_reached_by_channel=put not in self.puts)
+        self._connect(flow_hops)
+        self._note((put for put in flow_hops if self.places[put].is_bound), Estimate.BINDING)
 
     def _connect(self, puts: Iterable[Put]) -> None:
         edges = {}
@@ -947,13 +947,13 @@ def _later_places(flows: _Flows, puts: Iterable[Put]) -> list[Put]:
     return places
 
 
-def _reached_steps(paths: Paths, puts: Iterable[Put]) -> dict[Put, Step]:
-    """Return the steps of some puts, and of all puts that they lead to."""
+def _reached_flow_hops(paths: Paths, puts: Iterable[Put]) -> dict[Put, FlowHop]:
+    """Return the hops of some puts, and of all puts that they lead to."""
     pending = list(puts)
     paths.explore(pending)
-    steps = {}
+    flow_hops = {}
     for put in pending:  # The list grows as further puts are found.
-        if put not in steps and put in paths.steps:
-            steps[put] = paths.steps[put]
-            pending += steps[put].next_puts
-    return steps
+        if put not in flow_hops and put in paths.flow_hops:
+            flow_hops[put] = paths.flow_hops[put]
+            pending += flow_hops[put].next_puts
+    return flow_hops

@@ -24,17 +24,17 @@ from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Obstacle, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import topic_string
-from clwl_spark.paths.steps import Step
+from clwl_spark.paths.steps import FlowHop
 from clwl_spark.paths.subscriptions import Subscription
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import columns as c
 
 
-class _StepPair(NamedTuple):
+class _HopPair(NamedTuple):
     """The same hop of a put, before and after the change."""
 
-    before: Step
-    after: Step
+    before: FlowHop
+    after: FlowHop
 
     @property
     def links(self) -> list[Link]:
@@ -136,7 +136,7 @@ class Blame:
         return bool(edit.new.clusters - own_clusters)
 
     def _edits_behind_ending(
-        self, change: FlowChange, ending: Ending, pairs: Mapping[Put, _StepPair]
+        self, change: FlowChange, ending: Ending, pairs: Mapping[Put, _HopPair]
     ) -> list[Edit]:
         """Return the edits that cause some of a put's messages to end as `ending`.
 
@@ -148,7 +148,9 @@ class Blame:
         backwards = reversed(change.after.path_to(ending))
         path = (pairs[hop.place] for hop in backwards if hop.place in pairs)
         differing = (
-            pair for pair in path if _step_outcomes(pair.before) != _step_outcomes(pair.after)
+            pair
+            for pair in path
+            if _flow_hop_outcomes(pair.before) != _flow_hop_outcomes(pair.after)
         )
         blamed = list(self._edits_at_fault(ending))
         edits_by_hop = map(self._edits_read_at_hop, differing)
@@ -156,7 +158,7 @@ class Blame:
         # A weight moves messages to an ending, but does not cause it.
         return [edit for edit in blamed if edit.interpreted != ["CLWLWGHT"] or not edit.is_altered]
 
-    def _edits_behind_shift(self, pairs: Iterable[_StepPair]) -> list[Edit]:
+    def _edits_behind_shift(self, pairs: Iterable[_HopPair]) -> list[Edit]:
         """Return the edits at each hop whose routes or shares differ after the change."""
         blamed = []
         for pair in pairs:
@@ -227,34 +229,34 @@ class Blame:
                 if edit.is_altered and {"DEADQ", "USEDLQ"} & {*edit.keywords}
             )
 
-    def _edits_read_at_hop(self, steps: _StepPair) -> list[Edit]:
+    def _edits_read_at_hop(self, flow_hops: _HopPair) -> list[Edit]:
         """Return the changed queues, channels and topics that one hop of a put depends on."""
-        put = steps.before.hop.place
+        put = flow_hops.before.hop.place
         if put not in self._at_hop:
             self._at_hop[put] = [
-                *self._queue_edits(steps),
-                *self._route_edits(steps),
-                *self._topic_edits(steps),
+                *self._queue_edits(flow_hops),
+                *self._route_edits(flow_hops),
+                *self._topic_edits(flow_hops),
             ]
         return self._at_hop[put]
 
-    def _queue_edits(self, steps: _StepPair) -> Iterator[Edit]:
+    def _queue_edits(self, flow_hops: _HopPair) -> Iterator[Edit]:
         """Yield the changed queues that one hop of a put resolves through or chooses among."""
-        put = steps.before.hop.place
-        xmitqs = {link.xmitq for link in steps.links}
+        put = flow_hops.before.hop.place
+        xmitqs = {link.xmitq for link in flow_hops.links}
         names = _with_targets([put.object_qmgr, put.object_name, *xmitqs], put.qmgr, self._networks)
         yield from self._edits_of([put.qmgr], names, "queue")
-        if _depends_on_queue_status(steps):
+        if _depends_on_queue_status(flow_hops):
             yield from self._edits_of([put.qmgr], names, "qstatus")
         # An edit of an instance on another host counts only if it can affect the choice.
-        hosts = {host for host, _ in steps.routes}
+        hosts = {host for host, _ in flow_hops.routes}
         yield from _steering_edits(self._edits_of(hosts, names, "queue"))
 
-    def _route_edits(self, steps: _StepPair) -> Iterator[Edit]:
+    def _route_edits(self, flow_hops: _HopPair) -> Iterator[Edit]:
         """Yield the changed channels, statuses and queue managers that steer one hop of a put."""
-        qmgr = steps.before.hop.place.qmgr
-        routes = steps.routes
-        crossed = {(link.dest, link.channel) for link in steps.links}
+        qmgr = flow_hops.before.hop.place.qmgr
+        routes = flow_hops.routes
+        crossed = {(link.dest, link.channel) for link in flow_hops.links}
         for dest, channel in routes | crossed:
             yield from _steering_edits(self._edits_of([qmgr, dest], [channel], "channel"))
             yield from filter(
@@ -265,23 +267,23 @@ class Blame:
                 yield from self._edits_of([dest], [""], "suspension")
         yield from _steering_edits(self._edits_of([qmgr], [""], "qmgr"))
 
-    def _topic_edits(self, steps: _StepPair) -> Iterator[Edit]:
+    def _topic_edits(self, flow_hops: _HopPair) -> Iterator[Edit]:
         """Yield the changed subscriptions and topics that affect one hop of a publication."""
-        for subscription in _subscriptions(steps.before) ^ _subscriptions(steps.after):
+        for subscription in _subscriptions(flow_hops.before) ^ _subscriptions(flow_hops.after):
             yield from self._edits_of([subscription.qmgr], [subscription.sub_name], "sub")
-        strings = {topic_string(steps.before.hop.plan), topic_string(steps.after.hop.plan)}
+        strings = {topic_string(flow_hops.before.hop.plan), topic_string(flow_hops.after.hop.plan)}
         for string in strings:
             if string is not None:
                 yield from (edit for edit in self._edits if _is_topic_above(edit, string))
 
 
-def _common_hops(change: FlowChange) -> dict[Put, _StepPair]:
+def _common_hops(change: FlowChange) -> dict[Put, _HopPair]:
     """Return the hops that a flow has both before and after the change, by their put."""
-    earlier = {step.hop.place: step for step in change.before.steps}
+    earlier = {flow_hop.hop.place: flow_hop for flow_hop in change.before.flow_hops}
     return {
-        step.hop.place: _StepPair(earlier[step.hop.place], step)
-        for step in change.after.steps
-        if step.hop.place in earlier
+        flow_hop.hop.place: _HopPair(earlier[flow_hop.hop.place], flow_hop)
+        for flow_hop in change.after.flow_hops
+        if flow_hop.hop.place in earlier
     }
 
 
@@ -351,20 +353,20 @@ def _steers_by_status(edit: Edit) -> bool:
     return any(side.get("STATUS") not in ("RUNNING", "INACTIVE") for side in edit.sides)
 
 
-def _depends_on_queue_status(steps: _StepPair) -> bool:
+def _depends_on_queue_status(flow_hops: _HopPair) -> bool:
     """Return whether a hop ends because of a queue's depth, or of whether it is open for input."""
-    transfers = (*steps.before.transfers, *steps.after.transfers)
+    transfers = (*flow_hops.before.transfers, *flow_hops.after.transfers)
     causes = {transfer.ending.cause for transfer in transfers if transfer.ending}
     return bool(causes & {"QUEUE_FULL", "NO_READER", "STRAY_QUEUE"})
 
 
-def _subscriptions(step: Step) -> set[Subscription]:
-    return {transfer.subscription for transfer in step.transfers if transfer.subscription}
+def _subscriptions(flow_hop: FlowHop) -> set[Subscription]:
+    return {transfer.subscription for transfer in flow_hop.transfers if transfer.subscription}
 
 
 def _subscriptions_leading_to(puts: set[Put], flow: Flow) -> Iterator[Subscription]:
-    for step in flow.steps:
-        for transfer in step.transfers:
+    for flow_hop in flow.flow_hops:
+        for transfer in flow_hop.transfers:
             if transfer.subscription and transfer.to in puts:
                 yield transfer.subscription
 
@@ -386,24 +388,24 @@ def _steering_edits(edits: Iterable[Edit]) -> list[Edit]:
     ]
 
 
-def _step_outcomes(step: Step) -> set[object]:
+def _flow_hop_outcomes(flow_hop: FlowHop) -> set[object]:
     """Return the set of next puts, deliveries, failures and waits at one hop, for comparison."""
     return {
-        *((transfer.to, transfer.ending, transfer.wait) for transfer in step.transfers),
-        *step.doubts,
+        *((transfer.to, transfer.ending, transfer.wait) for transfer in flow_hop.transfers),
+        *flow_hop.doubts,
     }
 
 
-def route_alternatives(step: Step) -> set[object]:
+def route_alternatives(flow_hop: FlowHop) -> set[object]:
     """Return the routes that one hop of a put takes, and those that it could fall back on."""
     candidates = {
-        (row[c.DEST_QMGR], row[c.CHANNEL], row[c.ELIMINATED_BY]) for row in step.hop.candidates
+        (row[c.DEST_QMGR], row[c.CHANNEL], row[c.ELIMINATED_BY]) for row in flow_hop.hop.candidates
     }
-    return {*candidates, *(crossing.link for crossing in step.crossings)}
+    return {*candidates, *(crossing.link for crossing in flow_hop.crossings)}
 
 
-def route_choices(step: Step) -> set[object]:
+def route_choices(flow_hop: FlowHop) -> set[object]:
     """Return a hop's used and fallback routes and its shares, to detect a change in routing."""
-    return route_alternatives(step) | {
-        (transfer.to, transfer.share, transfer.subscription) for transfer in step.transfers
+    return route_alternatives(flow_hop) | {
+        (transfer.to, transfer.share, transfer.subscription) for transfer in flow_hop.transfers
     }

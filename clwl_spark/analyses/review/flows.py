@@ -500,7 +500,9 @@ def _is_balanced(flow: Flow, ending: Ending) -> bool:
 def _possible_routes(flow: Flow) -> set[object]:
     """Return the routes that a put takes or could fall back on at any hop, with their senders."""
     return {
-        (step.hop.place.qmgr, route) for step in flow.steps for route in route_alternatives(step)
+        (flow_hop.hop.place.qmgr, route)
+        for flow_hop in flow.flow_hops
+        for route in route_alternatives(flow_hop)
     }
 
 
@@ -570,7 +572,7 @@ def _group_finding(effect: Effect, group: Sequence[_Difference]) -> Finding:
 def _example_rank(effect: Effect, difference: _Difference) -> tuple[object, ...]:
     """Prefer traffic, then an application's put, then the sender furthest from the change."""
     change = difference.change
-    hops = max(len(change.before.steps), len(change.after.steps))
+    hops = max(len(change.before.flow_hops), len(change.after.flow_hops))
     return -change.messages * difference.share, sender_rank(effect, change.put), -hops, change.put
 
 

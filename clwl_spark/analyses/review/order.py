@@ -851,7 +851,7 @@ class MidwayCheck:
                 ending = temporary_failure(change)
                 if ending:
                     path = describe_path(change.after, ending)
-                    failure = _Failure(ending.phrase, path, len(change.before.steps))
+                    failure = _Failure(ending.phrase, path, len(change.before.flow_hops))
                     self._failures[puts[change.put]][change.put] = failure
 
     def _remedy(self) -> _Remedy:

@@ -182,8 +182,8 @@ def _link_shares(flow: Flow) -> set[tuple[Link, float]]:
     """Return each link that a flow crosses, with its share, rounded so that it can be compared."""
     return {
         (transfer.crossing.link, round(transfer.share, 9))
-        for step in flow.steps
-        for transfer in step.transfers
+        for flow_hop in flow.flow_hops
+        for transfer in flow_hop.transfers
         if transfer.crossing
     }
 

@@ -282,11 +282,13 @@ def _flow_rows(usage: FlowUsage) -> Iterator[Row]:
 
 def _flow_route_rows(usage: FlowUsage) -> Iterator[Row]:
     """Yield the rows of the table `flow_routes`: one per candidate route to a cluster queue."""
-    for number, (step, _) in enumerate(usage.steps):
-        hop = step.hop
+    for number, (flow_hop, _) in enumerate(usage.flow_hops):
+        hop = flow_hop.hop
         if hop.plan[c.KIND] != PlanKind.QUEUE:
             continue
-        waiting_channels = {transfer.wait.channel for transfer in step.transfers if transfer.wait}
+        waiting_channels = {
+            transfer.wait.channel for transfer in flow_hop.transfers if transfer.wait
+        }
         for candidate in hop.candidates:
             yield {
                 "hop": number,

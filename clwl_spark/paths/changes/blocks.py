@@ -16,7 +16,7 @@ from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow, build_flow
 from clwl_spark.paths.model import MAX_HOPS, Ending
-from clwl_spark.paths.steps import Step
+from clwl_spark.paths.steps import FlowHop
 
 
 def with_blocked_channels(
@@ -44,7 +44,7 @@ def behind_blocks(
     """Return the flows, each waiting at the `blocked` channels that it does not block itself."""
     if not blocked:
         return list(flows)
-    paths.explore(flow.put for flow in flows if flow.steps)
+    paths.explore(flow.put for flow in flows if flow.flow_hops)
     held = []
     for flow in flows:
         own = blocked_links([flow])
@@ -53,8 +53,12 @@ def behind_blocks(
         if not waits:
             held.append(flow)
             continue
-        steps = {step.hop.place: _with_waits(step, waits) for step in flow.steps}
-        waiting = build_flow(flow.put, ChainMap(steps, paths.steps), paths.network, MAX_HOPS)
+        flow_hops = {
+            flow_hop.hop.place: _with_waits(flow_hop, waits) for flow_hop in flow.flow_hops
+        }
+        waiting = build_flow(
+            flow.put, ChainMap(flow_hops, paths.flow_hops), paths.network, MAX_HOPS
+        )
         held.append(replace(waiting, streamed=flow.streamed))
     return held
 
@@ -74,11 +78,11 @@ def blocked_links(flows: Iterable[Flow]) -> dict[Link, Ending]:
     return waits
 
 
-def _with_waits(step: Step, waits: Mapping[Link, Ending]) -> Step:
+def _with_waits(flow_hop: FlowHop, waits: Mapping[Link, Ending]) -> FlowHop:
     transfers = []
-    for transfer in step.transfers:
+    for transfer in flow_hop.transfers:
         crossing = transfer.crossing
         if crossing and not (crossing.wait or crossing.failure):
             crossing = crossing._replace(wait=waits.get(crossing.link))
         transfers.append(transfer._replace(crossing=crossing))
-    return replace(step, transfers=transfers)
+    return replace(flow_hop, transfers=transfers)

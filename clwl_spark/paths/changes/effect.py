@@ -180,7 +180,7 @@ class Effect:
         """Return the hops of flows before the change. Most remain, so one pass can plan them."""
         if self._has_exit:
             return []  # An exit must see only the puts that are really made.
-        puts = {step.hop.place for flow in earlier for step in flow.steps}
+        puts = {flow_hop.hop.place for flow in earlier for flow_hop in flow.flow_hops}
         return [put.request(self.changed.snapshot_id) for put in puts]
 
     @property

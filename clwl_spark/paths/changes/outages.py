@@ -5,9 +5,9 @@
 - A queue manager that is down: every channel to it is RETRYING, and nothing is put on it.
 - A cluster that is down: all its channels are STOPPED.
 
-An outage only makes channel statuses worse. So a case shares every step that it does not affect
-with the normal paths, and one pass of the rules per hop patches the other steps for all cases. A
-case also affects the steps of every member that it leaves without a full repository.
+An outage only makes channel statuses worse. So a case shares every hop that it does not affect
+with the normal paths, and one pass of the rules per hop adjusts the other hops for all cases. A
+case also affects the hops of every member that it leaves without a full repository.
 """
 
 from collections import defaultdict
@@ -27,7 +27,7 @@ from clwl_spark.paths.model import MAX_HOPS, Put, StatusOverride
 from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.paths.put_plans import PutPlan, Statuses, replan_with_statuses
 from clwl_spark.paths.repositories import is_isolated, isolated_by_outage
-from clwl_spark.paths.steps import Step
+from clwl_spark.paths.steps import FlowHop
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 
@@ -226,14 +226,14 @@ class _CasePaths:
                     statuses[receiver] = override.status
         return statuses
 
-    def interrupts(self, step: Step) -> bool:
+    def interrupts(self, flow_hop: FlowHop) -> bool:
         """Return whether the outages stop a channel or queue manager that a hop uses.
 
         Losing contact with the full repositories also counts.
         """
-        if step.hop.place.qmgr in self.isolated:
+        if flow_hop.hop.place.qmgr in self.isolated:
             return True
-        links = (crossing.link for crossing in step.crossings)
+        links = (crossing.link for crossing in flow_hop.crossings)
         return any(
             link.qmgr in self.down
             or link.dest in self.down
@@ -241,12 +241,12 @@ class _CasePaths:
             for link in links
         )
 
-    def is_absorbed(self, step: Step) -> bool:
+    def is_absorbed(self, flow_hop: FlowHop) -> bool:
         """Return whether the outages only move a put's messages to routes that it already uses."""
-        hop = step.hop
+        hop = flow_hop.hop
         qmgr = hop.place.qmgr
         if not hop.candidates or qmgr in self.isolated:
-            return not self.interrupts(step)
+            return not self.interrupts(flow_hop)
         worsened = self.worsened_statuses(qmgr, hop.candidates)
         if not worsened:
             return True
@@ -261,17 +261,19 @@ class _CasePaths:
             return False
         return any((route[c.DEST_QMGR], route[c.CHANNEL]) not in worsened for route in hop.routes)
 
-    def explore(self, puts: Collection[Put], usual_steps: Mapping[Put, Step]) -> set[Put]:
-        """Cache the steps of some planned puts, and return the puts that follow and have none."""
-        steps = self.paths.steps
+    def explore(self, puts: Collection[Put], usual_flow_hops: Mapping[Put, FlowHop]) -> set[Put]:
+        """Cache the hops of some planned puts, and return the puts that follow and have none."""
+        flow_hops = self.paths.flow_hops
         for put in puts:
-            usual = usual_steps[put]
+            usual = usual_flow_hops[put]
             if not self.worsened_statuses(put.qmgr, usual.hop.candidates) and not self.interrupts(
                 usual
             ):
-                steps[put] = usual
-        next_puts = (put for step in self.paths.steps_at(puts).values() for put in step.next_puts)
-        return {put for put in next_puts if put not in steps}
+                flow_hops[put] = usual
+        next_puts = (
+            put for flow_hop in self.paths.flow_hops_at(puts).values() for put in flow_hop.next_puts
+        )
+        return {put for put in next_puts if put not in flow_hops}
 
     def _plan_requests(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Compute the routes that puts can take during these outages."""
@@ -309,76 +311,78 @@ def paths_during(base: Paths, puts: Mapping[OutageCase, Iterable[Put]]) -> dict[
     # All cases advance one hop at a time, so that each hop takes one planning pass.
     pending = {cases[outages]: set(first_puts) for outages, first_puts in puts.items()}
     for _ in range(MAX_HOPS):
-        usual_steps = base.steps_at(set().union(*pending.values()))
+        usual_flow_hops = base.flow_hops_at(set().union(*pending.values()))
         requests = [(case, put.request(snapshot_id)) for case in pending for put in pending[case]]
         _plan_for_cases(base, requests)
-        following = {case: case.explore(pending[case], usual_steps) for case in pending}
+        following = {case: case.explore(pending[case], usual_flow_hops) for case in pending}
         pending = {case: next_puts for case, next_puts in following.items() if next_puts}
         if not pending:
             break
     return {outages: case.paths for outages, case in cases.items()}
 
 
-def steps_during(
-    base: Paths, steps: Mapping[Put, Step], cases: Sequence[OutageCase]
-) -> Iterator[tuple[OutageCase, dict[Put, Step]]]:
-    """Yield each case in order, with those of some `steps` that it alters, and any new later ones.
+def flow_hops_during(
+    base: Paths, flow_hops: Mapping[Put, FlowHop], cases: Sequence[OutageCase]
+) -> Iterator[tuple[OutageCase, dict[Put, FlowHop]]]:
+    """Yield each case in order, with the `flow_hops` that it alters, and any new later ones.
 
-    The steps on a queue manager that is down are left as they are, because no message gets there.
+    The hops on a queue manager that is down are left as they are, because no message gets there.
     """
     puts_by_name: dict[str, set[Put]] = defaultdict(set)
-    for put, step in steps.items():
-        for name in _names_at(step):
+    for put, flow_hop in flow_hops.items():
+        for name in _names_at(flow_hop):
             puts_by_name[name].add(put)
 
-    altered: dict[OutageCase, dict[Put, Step]] = {}
+    altered: dict[OutageCase, dict[Put, FlowHop]] = {}
     to_plan: dict[OutageCase, list[Put]] = {}
     for number, case in enumerate(cases, 1):
         during = _CasePaths(base, case)
         altered[case] = {}
         to_plan[case] = []
         for put in set().union(*(puts_by_name[name] for name in during.affected_names)):
-            step = steps[put]
+            flow_hop = flow_hops[put]
             if put.qmgr in during.down:
                 continue
-            if base.rule_set.exit_function or not during.is_absorbed(step):
+            if base.rule_set.exit_function or not during.is_absorbed(flow_hop):
                 to_plan[case].append(put)
-            elif worsened := during.worsened_statuses(put.qmgr, step.hop.candidates):
-                altered[case][put] = _without_routes(step, worsened)
+            elif worsened := during.worsened_statuses(put.qmgr, flow_hop.hop.candidates):
+                altered[case][put] = _without_routes(flow_hop, worsened)
 
         pairs = sum(len(altered[case]) + len(to_plan[case]) for case in altered)
         if pairs < _PAIRS_AT_ONCE and number < len(cases):
             continue
         planned = paths_during(base, {case: puts for case, puts in to_plan.items() if puts})
         for done, changes in altered.items():
-            found = planned[done].steps if done in planned else {}
+            found = planned[done].flow_hops if done in planned else {}
             yield (
                 done,
-                {put: new for put, new in found.items() if new is not steps.get(put)} | changes,
+                {put: new for put, new in found.items() if new is not flow_hops.get(put)} | changes,
             )
         altered = {}
         to_plan = {}
 
 
-def _without_routes(step: Step, lost: Collection[tuple[str, str]]) -> Step:
-    """Divide the messages of some (queue manager, channel) among a step's other routes.
+def _without_routes(flow_hop: FlowHop, lost: Collection[tuple[str, str]]) -> FlowHop:
+    """Divide the messages of some (queue manager, channel) among a hop's other routes.
 
-    This needs no planning, and is right if the step absorbs the loss.
+    This needs no planning, and is right if the hop absorbs the loss.
     """
     kept = [
         branch
-        for branch in step.hop.branches
+        for branch in flow_hop.hop.branches
         if not branch.route or (branch.route[c.DEST_QMGR], branch.route[c.CHANNEL]) not in lost
     ]
     total = sum(branch.share for branch in kept)
     branches = {id(branch): branch._replace(share=branch.share / total) for branch in kept}
     transfers = []
-    for transfer in step.transfers:
+    for transfer in flow_hop.transfers:
         if transfer.branch is None:
             transfers.append(transfer)
         elif branch := branches.get(id(transfer.branch)):
             transfers.append(transfer._replace(share=transfer.share / total, branch=branch))
-    return Step(replace(step.hop, branches=list(branches.values())), transfers, step.doubts)
+    return FlowHop(
+        replace(flow_hop.hop, branches=list(branches.values())), transfers, flow_hop.doubts
+    )
 
 
 def flow_changes_during(
@@ -407,7 +411,7 @@ def flow_changes_during(
         for put in users:
             if put.qmgr in during.down:
                 continue
-            is_safe = put in simple_puts and all(map(during.is_absorbed, flows[put].steps))
+            is_safe = put in simple_puts and all(map(during.is_absorbed, flows[put].flow_hops))
             if not is_safe:
                 at_risk.append(put)
         return sorted(at_risk)
@@ -470,25 +474,25 @@ def _in_batches(
 
 def _leads_forward(flow: Flow) -> bool:
     """Return whether each hop of a put leads only to later hops, which rules out a loop."""
-    positions = {step.hop.place: position for position, step in enumerate(flow.steps)}
+    positions = {flow_hop.hop.place: position for position, flow_hop in enumerate(flow.flow_hops)}
     return all(
         positions.get(next_put, 0) > position
-        for position, step in enumerate(flow.steps)
-        for next_put in step.next_puts
+        for position, flow_hop in enumerate(flow.flow_hops)
+        for next_put in flow_hop.next_puts
     )
 
 
 def _component_names(flows: Iterable[Flow]) -> Iterator[str]:
     """Yield the names of the channels and queue managers that traced puts use or choose among."""
     for flow in flows:
-        for step in flow.steps:
-            yield from _names_at(step)
+        for flow_hop in flow.flow_hops:
+            yield from _names_at(flow_hop)
 
 
-def _names_at(step: Step) -> Iterator[str]:
-    for candidate in step.hop.candidates:
+def _names_at(flow_hop: FlowHop) -> Iterator[str]:
+    for candidate in flow_hop.hop.candidates:
         yield candidate[c.CHANNEL]
-    for crossing in step.crossings:
+    for crossing in flow_hop.crossings:
         yield from (crossing.link.qmgr, crossing.link.channel, crossing.link.dest)
 
 

@@ -3,10 +3,7 @@
 The comparison needs weeks of counts. So only jobs make it, and other readers use its stored result.
 
 In this module an integer `day` or `hour` is counted from 1970 in the lake's time zone, as in
-`volumes`. The *feed* is the regular supply of new puts, and a *sender* is a queue manager on which
-puts are made.
-
-A *shortfall* is a period in which a sender has far fewer puts than usual.
+`volumes`.
 """
 
 from collections import defaultdict

@@ -1,7 +1,6 @@
 """Read the account of a period.
 
-A *finder* is a function that looks for one kind of doubt. An *inquiry* holds the period, and caches
-what the finders read about it.
+A *finder* is a function that looks for one kind of doubt.
 """
 
 from collections.abc import Callable, Iterable, Mapping

@@ -2,9 +2,9 @@
 
 The job stores this in the lake, so that the metrics and the report agree with its verdict.
 
-A value of --accept is either a key or a name. A *key* identifies one cause of failure. A *name* is
-a pattern that matches puts, and accepts only the causes that those puts had in the first job that
-was given the name. These are its *first causes*.
+A value of --accept is either a key or a name. A name is a pattern that matches puts, and accepts
+only the causes that those puts had in the first job that was given the name. These are its *first
+causes*.
 """
 
 import re

@@ -433,10 +433,10 @@ def _new_causes(crossing: Crossing, known: set[tuple[Link, str]]) -> set[str]:
 
 def _crossings_with_shares(flow: Flow) -> Iterator[tuple[Crossing, float]]:
     """Yield each transfer over a channel, with the share of a put's messages that make it."""
-    # `visits` is how often a message reaches a step on average, and `transfer.share` is the part of
+    # `visits` is how often a message reaches a hop on average, and `transfer.share` is the part of
     # those messages that leaves by one route.
-    for step, visits in zip(flow.steps, flow.visits, strict=True):
-        for transfer in step.transfers:
+    for flow_hop, visits in zip(flow.flow_hops, flow.visits, strict=True):
+        for transfer in flow_hop.transfers:
             if transfer.crossing:
                 yield transfer.crossing, visits * transfer.share
 

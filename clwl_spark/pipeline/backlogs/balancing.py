@@ -1,7 +1,4 @@
-"""Choose routes for messages that leave a backlog, with routing's kernel.
-
-A *rotation* is one round robin: the routes among which a queue manager balances a put.
-"""
+"""Choose routes for messages that leave a backlog, with routing's kernel."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final

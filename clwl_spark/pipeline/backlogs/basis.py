@@ -1,8 +1,7 @@
 """What a verdict on routed messages rests on, and the backlogs that it does not cover.
 
-A *capture* is an ingested snapshot. Its *timeline* is the snapshots, called *steps*, that events
-derive from it. Its *base* is the snapshot from which it copies whatever its own files lack. A
-message is *held* if it waited, or if MQ's records correct its path. Times are in microseconds.
+A capture's *base* is the snapshot from which it copies whatever its own files lack. Times are in
+microseconds.
 """
 
 from bisect import bisect_right
@@ -174,12 +173,12 @@ def _start_of_capture_at(time: int, captures: Sequence[SnapshotHead]) -> int:
 def _last_event(lake: Lake, catalog: SnapshotCatalog, snapshot_id: str) -> int | None:
     """Return when an event last changed the capture `snapshot_id`; None if none has.
 
-    Each such change starts a step, which is a snapshot derived from the capture.
+    Each such change starts a patch of its timeline.
     """
-    # A step's `root` is the capture whose timeline it belongs to.
-    names = (name for name, step in lake.steps().items() if step.root == snapshot_id)
-    steps = catalog.refs_for(names)
-    return steps[-1].valid_from if steps else None
+    # A patch's `root` is the capture whose timeline it belongs to.
+    names = (name for name, patch in lake.patches().items() if patch.root == snapshot_id)
+    patches = catalog.refs_for(names)
+    return patches[-1].valid_from if patches else None
 
 
 def _status_captured_at(lake: Lake, captures: Sequence[SnapshotHead]) -> int | None:

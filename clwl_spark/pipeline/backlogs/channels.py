@@ -140,7 +140,7 @@ class ShownBacklog(NamedTuple):
 
 
 def is_capture(snapshot: SnapshotHead) -> bool:
-    """Return whether a snapshot was ingested, and is not a step that events made from another."""
+    """Return whether a snapshot was ingested, and is not a patch that events made from another."""
     return snapshot.changed_tables is None
 
 
@@ -169,7 +169,7 @@ class ChannelHistory:
     """Answers questions about links over time.
 
     A snapshot is given by its position among the valid ones. A *capture* is an ingested snapshot,
-    and a *head* is one that changes more than channel status. The others are *steps* of a head.
+    and a *head* is one that changes more than channel status. The others are *patches* of a head.
     """
 
     def __init__(self, source: TableSource, rule_set: RuleSet) -> None:
@@ -193,11 +193,11 @@ class ChannelHistory:
             position for position, (start, end) in enumerate(pairwise(self.times)) if start == end
         }
 
-        # These cache the results of `_relevant_snapshots`, `state`, `outage` and `_steps_after`.
+        # These cache the results of `_relevant_snapshots`, `state`, `outage` and `_patches_after`.
         self._relevant: dict[tuple[int, tuple[Subject, ...]], list[int]] = {}
         self._states: dict[tuple[Link, str], ChannelState] = {}
         self._outages: dict[tuple[Link, int, bool], Outage] = {}
-        self._steps: dict[int, dict[Subject, list[int]]] = {}
+        self._patches: dict[int, dict[Subject, list[int]]] = {}
 
     def in_force(self, time: int) -> int:
         """Return the snapshot that applies at a time, or the first one if none has started."""
@@ -216,7 +216,7 @@ class ChannelHistory:
 
     def network(self, position: int, *subjects: Subject) -> Network:
         """Return a snapshot's definitions, with at least the channel statuses of `subjects`."""
-        # Opening a snapshot is expensive, so one stands in for all steps of a head that agree on
+        # Opening a snapshot is expensive, so one stands in for all patches of a head that agree on
         # these statuses.
         stand_in = self.paths_of.stand_in(self.names[position], subjects)
         return self.paths_of(stand_in).network
@@ -255,11 +255,11 @@ class ChannelHistory:
     def later(self, link: Link, position: int, *also: Subject) -> Iterator[int]:
         """Yield the positions after `position` at which something can change for a link.
 
-        These are all heads, and the steps that concern its channel, its queue manager or one of the
-        subjects in `also`.
+        These are all heads, and the patches that concern its channel, its queue manager or one of
+        the subjects in `also`.
         """
         subjects = (_subject(link), (c.QMGR, link.qmgr), *also)
-        # The search starts with the head of `position` itself, which can have later steps.
+        # The search starts with the head of `position` itself, which can have later patches.
         current_head = bisect_right(self._heads, position) - 1
         for head in self._heads[current_head:]:
             relevant = self._relevant_snapshots(head, subjects)
@@ -267,25 +267,25 @@ class ChannelHistory:
             yield from islice(relevant, first_later, None)
 
     def _relevant_snapshots(self, head: int, subjects: tuple[Subject, ...]) -> list[int]:
-        """Return a head, and those of its steps that change one of some subjects, in order."""
+        """Return a head, and those of its patches that change one of some subjects, in order."""
         if (head, subjects) not in self._relevant:
             positions = {head}
             for subject in subjects:
-                positions.update(self._steps_after(head).get(subject, ()))
+                positions.update(self._patches_after(head).get(subject, ()))
             # A superseded snapshot is never in force, because the next starts at the same time.
             self._relevant[head, subjects] = sorted(positions - self._superseded)
         return self._relevant[head, subjects]
 
-    def _steps_after(self, head: int) -> Mapping[Subject, Sequence[int]]:
-        """Return the positions of a head's steps, by each subject that they change."""
-        if head not in self._steps:
-            steps = defaultdict(list)
+    def _patches_after(self, head: int) -> Mapping[Subject, Sequence[int]]:
+        """Return the positions of a head's patches, by each subject that they change."""
+        if head not in self._patches:
+            patches = defaultdict(list)
             for name, changes in self.paths_of.changes(self.names[head]).items():
                 subjects = {subject for change in changes for subject in change.subjects}
                 for subject in subjects:
-                    steps[subject].append(self.positions[name])
-            self._steps[head] = steps
-        return self._steps[head]
+                    patches[subject].append(self.positions[name])
+            self._patches[head] = patches
+        return self._patches[head]
 
     def can_send(self, link: Link, position: int, *, was_down: bool) -> bool:
         """Return whether a link sends its backlog under a snapshot.
@@ -307,7 +307,7 @@ class ChannelHistory:
     def is_reported(self, link: Link, position: int) -> bool:
         """Return whether a snapshot says something new about a link's status.
 
-        A status that is only inherited proves nothing about the snapshot's own time. A step says
+        A status that is only inherited proves nothing about the snapshot's own time. A patch says
         something new if an event changes the status. A capture does unless its status rows are
         those of its *base*, the snapshot from which it copies whatever its own files lack.
         """
@@ -320,9 +320,9 @@ class ChannelHistory:
         return base is None or state.rows != self.state(link, base).rows
 
     def _is_inferred(self, position: int) -> bool:
-        """Return whether a step stands for a run of a channel that no event reported (S5).
+        """Return whether a patch stands for a run of a channel that no event reported (S5).
 
-        Such a step lasts only for the microsecond before the channel stops again.
+        Such a patch lasts only for the microsecond before the channel stops again.
         """
         is_last = position + 1 == len(self.times)
         return not is_last and self.times[position + 1] - self.times[position] == 1
@@ -542,7 +542,7 @@ class ChannelHistory:
 
 
 def _subject(link: Link) -> Subject:
-    """Return what a timeline's step must change to affect a link's status."""
+    """Return what a timeline's patch must change to affect a link's status."""
     # Only a cluster channel's link names its channel. Any other link can be affected by the status
     # of every channel outside clusters, which is the subject SENDER_STATUS.
     return (c.CHANNEL, link.channel) if link.channel else SENDER_STATUS

@@ -1,8 +1,6 @@
 """Select the messages that a backlog can touch, and follow them in slices of time.
 
-A *path* is the hops that many messages have in common, as stored in the table `paths`. A hop of a
-message is matched with its row there by a hash. A message is *held* if it takes another path than
-its stored one, as it does after a wait.
+A hop of a message is matched with its row of `paths` by a hash.
 """
 
 from collections import defaultdict

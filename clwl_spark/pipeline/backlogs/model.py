@@ -5,8 +5,6 @@
 - A *link* is a transmission queue with the channel that empties it.
 - A *step* is one put with one of its routes. Steps refer to each other by their index.
 - A *position* is the index of a snapshot among the valid ones, in order of time.
-- A *capture* is a snapshot that was ingested, and not derived from events.
-- An *ending* is a row of `hop_endings`. It says where a message ends up, and why.
 """
 
 from collections.abc import Hashable, Mapping, Sequence

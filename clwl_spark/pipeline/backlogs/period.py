@@ -4,12 +4,10 @@ The *period* is the put times from `since` on. An earlier message is simulated a
 wait ends or changes. Otherwise it is just counted, so a channel that stays down does not make each
 run slower.
 
-A *link* is a transmission queue with its channel. An *ending* is a row of `hop_endings`, which says
-where a message ends up, and why. Times are in microseconds.
+Times are in microseconds.
 
 A *wait* is a stored row of `held_paths` for messages on a transmission queue. Its WAIT_END says how
-they left it, and is null while they stay. A *capture* is an ingested snapshot, and a *position* is
-a snapshot's index in order of time.
+they left it, and is null while they stay.
 """
 
 from bisect import bisect_left

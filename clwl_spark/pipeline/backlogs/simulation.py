@@ -2,10 +2,7 @@
 
 It uses these terms:
 
-- A *link* is a transmission queue with its channel.
-- A *step* is one put with one of its routes.
-- A *position* is a snapshot's index in order of time, and a *capture* is an ingested snapshot.
-- An *ending* is a row of `hop_endings`. It says where a message ends up, and why.
+- `model` defines links, steps and positions.
 - A *wait* is the number of a `_WaitKind`: where and why a message is on a transmission queue.
 - A *cause* is an index in `Simulation.causes`: the ending that explains a wait or an overflow.
 - A *release* is the start of a snapshot under which waiting messages are sent or reallocated.

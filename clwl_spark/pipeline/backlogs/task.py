@@ -6,10 +6,8 @@
 
 They pass *blocks*: rows with the number of a slice, and some of its tables in Arrow's IPC format.
 
-A *step* is one put with one of its routes, and the plan's `starts` has the first steps of each
-path. A message's *traits* are the options and length that its path depends on. Its *history* is
-what happens to it in the simulation. A message is *held* if its path differs from its stored hops,
-as it does after a wait.
+The plan's `starts` has the first steps of each path. A message's *traits* are the options and
+length that its path depends on. Its *history* is what happens to it in the simulation.
 """
 
 import json

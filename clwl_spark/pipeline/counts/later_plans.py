@@ -54,7 +54,7 @@ def _via_of_plan(plan_id: int, request: Request, heads: Mapping[str, str]) -> st
     A plan ID is a hash of the whole request, so each possible `via` is tried until the hash
     matches. `heads` maps each snapshot to the first snapshot of its timeline.
     """
-    # The plan can be that of any step of the timeline.
+    # The plan can be that of any patch of the timeline.
     head = heads.get(request.snapshot_id, request.snapshot_id)
     timeline = (snapshot_id for snapshot_id, its_head in heads.items() if its_head == head)
     for snapshot_id in chain((request.snapshot_id, head), timeline):

@@ -1,8 +1,4 @@
-"""The parts of a timeline that its evidence leaves open. They are doubts if messages meet them.
-
-A *timeline* is the snapshots that events derive from an ingested one. A *gap* is a time in which it
-may not show the real state of a channel, queue manager or other object.
-"""
+"""The parts of a timeline that its evidence leaves open. They are doubts if messages meet them."""
 
 from collections.abc import Sequence
 from datetime import datetime

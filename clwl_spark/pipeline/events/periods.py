@@ -1,8 +1,7 @@
 """The period of each ingested snapshot, and a digest of the evidence that falls into it.
 
-A snapshot's *period* lasts until the next ingested one, which is the *next capture*. Its *timeline*
-is the snapshots that the period's events derive from it. The *digest* is a hash that shows whether
-that timeline has to be built again. Times are in microseconds.
+The *digest* is a hash that shows whether a period's timeline has to be built again. Times are in
+microseconds.
 """
 
 from collections import defaultdict

@@ -1,25 +1,28 @@
 """Drop a snapshot, and mark the results that it gave as out of date.
 
-A *timeline* is a series of snapshots, its *steps*, that are stored as changes to a whole snapshot.
-A step is *automatic* if clwl derived it from loaded events, and not at the user's request.
+A patch is *automatic* if clwl derived it from loaded events, and not at the user's request.
 """
 
 from datetime import datetime
 from typing import Final
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.events.timelines import remove_steps
+from clwl_spark.pipeline.events.timelines import remove_patches
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.staleness import (
     dropped_reason,
     record_change,
     stale_causes,
 )
-from clwl_spark.pipeline.snapshots.listing import automatic_steps, derived_snapshots, run_snapshots
+from clwl_spark.pipeline.snapshots.listing import (
+    automatic_patches,
+    derived_snapshots,
+    run_snapshots,
+)
 from clwl_spark.pipeline.snapshots.write import (
     DROPPED,
     first_used,
-    require_no_later_steps,
+    require_no_later_patches,
     withdraw,
 )
 from clwl_spark.snapshots.catalog import require_snapshots, snapshot_catalog
@@ -58,15 +61,15 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
         LakeStateError: a timeline follows it, or an unfinished run is using it.
     """
     require_snapshots(lake, snapshot_id)
-    # Steps that clwl has derived from it are dropped with it. Any others prevent the drop.
-    steps = [step for step, base in automatic_steps(lake).items() if base == snapshot_id]
-    if not steps:
-        require_no_later_steps(lake, snapshot_id)
+    # Patches that clwl has derived from it are dropped with it. Any others prevent the drop.
+    patches = [patch for patch, base in automatic_patches(lake).items() if base == snapshot_id]
+    if not patches:
+        require_no_later_patches(lake, snapshot_id)
 
     # The lake's lock keeps a routing run from starting to use the snapshot meanwhile.
     with exclusively(lake, PATIENCE):
         _reject_if_in_use(lake, snapshot_id)
-        remove_steps(lake, steps)
+        remove_patches(lake, patches)
         stale_since = _stale_since(lake, snapshot_id)
         if stale_since is not None:
             record_change(lake, ChangeKind.STALE, stale_since, dropped_reason(snapshot_id))
@@ -100,7 +103,7 @@ def _was_routed_under(lake: Lake, snapshot_id: str) -> bool:
     # A snapshot that routing has used has plans or hops under its name.
     if first_used(lake, frozenset({snapshot_id})):
         return True
-    if snapshot_id not in lake.steps():
+    if snapshot_id not in lake.patches():
         return False
     # Messages under a snapshot of a timeline may have the plan of an earlier one.
     return not lake.read_or_empty(OUTCOMES.name, c.SNAPSHOT_ID, [snapshot_id]).isEmpty()

@@ -15,7 +15,7 @@ from clwl_spark.pipeline.snapshots.capture_log import read_log
 from clwl_spark.pipeline.snapshots.capture_time import files_time
 from clwl_spark.pipeline.snapshots.clocks import parse_zone
 from clwl_spark.pipeline.snapshots.fact_times import FactTimes
-from clwl_spark.pipeline.snapshots.listing import automatic_steps
+from clwl_spark.pipeline.snapshots.listing import automatic_patches
 from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.input_files import Sources
@@ -75,8 +75,8 @@ def find_misdated(lake: Lake, sources: Sources, zone: tzinfo) -> list[Misdated]:
 def _is_built_on(lake: Lake, names: Sequence[str], heads: Sequence[SnapshotHead]) -> bool:
     """Return whether the user has derived one of the snapshots `heads` from one of `names`."""
     # The snapshots that clwl has derived from events are dropped with their base.
-    steps = automatic_steps(lake)
-    return any(head.base in names and head.snapshot_id not in steps for head in heads)
+    patches = automatic_patches(lake)
+    return any(head.base in names and head.snapshot_id not in patches for head in heads)
 
 
 def _heads_read_in_other_zone(

@@ -4,7 +4,7 @@ Routing may have used a snapshot, so a repair never changes it. The repair is a 
 the same start, which replaces it (S1). If the name is taken, it becomes NAME.r2, NAME.r3 and so on.
 
 Such snapshots are *attempts* at the same capture. A snapshot's *log* is its rows of `capture_log`,
-one for each queue manager. A *gap* is a queue manager whose dump was missing or unusable.
+one for each queue manager.
 """
 
 import re
@@ -59,9 +59,9 @@ class Revisions:
 
     @cached_property
     def _heads(self) -> Sequence[SnapshotHead]:
-        """The captures in order. Steps of a timeline are left out, because later loads add some."""
+        """The captures in order. Patches are left out, because later loads add some."""
         heads = snapshot_catalog(self.lake, or_empty=True).ordered
-        # A copy only serves the puts before the first capture. `changed_tables` is set for a step.
+        # A copy only serves the puts before the first capture. `changed_tables` is set for a patch.
         stored = (head for head in heads if not (head.being_written or head.is_copy))
         return [head for head in stored if head.changed_tables is None]
 

@@ -5,8 +5,7 @@ records which captures it consists of, so the lake keeps the history even if the
 not. If `queues` is captured on Monday and Tuesday and `channel_status` only on Monday, then
 Tuesday's snapshot *carries* Monday's status.
 
-A *fingerprint* is a hash of a capture's rows as the user wrote them, and a *digest* one of the
-cleaned rows. A snapshot is *respelled* if only its fingerprints change.
+A snapshot is *respelled* if only its fingerprints change.
 """
 
 import json

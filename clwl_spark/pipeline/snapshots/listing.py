@@ -3,9 +3,6 @@
 A row of `runs` lists the newest snapshots, and all that differ from the previous run's list. It
 omits the older ones, and stores their number and a hash of their names. The hash lets a run check
 its own list against the previous row without reading any earlier row.
-
-A *step* is a snapshot that is stored as changes to the one before it. A *timeline* is a series of
-steps, and its *root* is the whole snapshot that it starts from.
 """
 
 from collections import Counter
@@ -142,22 +139,22 @@ def has_base_changed(
 def _count_rows(lake: Lake) -> dict[tuple[str, str], int]:
     """Count the rows of each (snapshot, table), including snapshots stored only as changes."""
     counts = _count_stored_rows(lake)
-    steps = lake.steps()
-    if not steps:
+    patches = lake.patches()
+    if not patches:
         return counts
 
-    # A step of a timeline has the rows of the step before it, plus those added, minus those
+    # A patch of a timeline has the rows of the patch before it, plus those added, minus those
     # removed.
     gained: Counter[tuple[str, str]] = Counter()
     for change in lake.in_memory(SNAPSHOT_CHANGES.name).to_pylist():
         gained[change[c.SNAPSHOT_ID], change[c.TABLE]] += _ROWS_GAINED.get(change[CHANGE], 0)
 
-    last_step_of_root: dict[str, str] = {}
-    for step_id, step in steps.items():
-        previous_id = last_step_of_root.get(step.root, step.root)
+    last_patch_of_root: dict[str, str] = {}
+    for patch_id, patch in patches.items():
+        previous_id = last_patch_of_root.get(patch.root, patch.root)
         for table in CONTENT:
-            counts[step_id, table] = counts[previous_id, table] + gained[step_id, table]
-        last_step_of_root[step.root] = step_id
+            counts[patch_id, table] = counts[previous_id, table] + gained[patch_id, table]
+        last_patch_of_root[patch.root] = patch_id
     return counts
 
 
@@ -199,9 +196,9 @@ def checked_snapshots(lake: TableSource) -> set[str]:
 
     # The copy that serves the puts before the first capture has that capture's content.
     checked |= {snapshot_id + EARLIER for snapshot_id in checked} & loaded_at.keys()
-    # The steps that were derived from events count as checked if their root is. Events record what
-    # MQ did, so there is nothing to quarantine.
-    return checked | {step for step, root in automatic_steps(lake).items() if root in checked}
+    # The patches that were derived from events count as checked if their root is. Events record
+    # what MQ did, so there is nothing to quarantine.
+    return checked | {patch for patch, root in automatic_patches(lake).items() if root in checked}
 
 
 def _read_validations(lake: TableSource) -> list[Row]:
@@ -213,17 +210,17 @@ def _read_validations(lake: TableSource) -> list[Row]:
     return list(validations.to_pylist())
 
 
-def automatic_steps(lake: TableSource) -> dict[str, str]:
-    """Map each step of an automatic timeline to its root, the whole snapshot that it starts from.
+def automatic_patches(lake: TableSource) -> dict[str, str]:
+    """Map each patch of an automatic timeline to its root, the whole snapshot that it starts from.
 
-    A step is a snapshot that is stored as changes. A timeline is automatic if it was derived from
+    A timeline is automatic if it was derived from
     loaded events.
     """
-    steps = lake.steps() if isinstance(lake, Lake) else {}
+    patches = lake.patches() if isinstance(lake, Lake) else {}
     marks = lake.in_memory(EVENT_MARKS.name)
     # `event_marks` has a row for each root.
     roots = set(marks[c.SNAPSHOT_ID].to_pylist())
-    return {step_id: step.root for step_id, step in steps.items() if step.root in roots}
+    return {patch_id: patch.root for patch_id, patch in patches.items() if patch.root in roots}
 
 
 def unchecked_among(catalog: SnapshotCatalog, checked: Collection[str]) -> list[str]:

@@ -6,9 +6,8 @@ again. The head comes last, so that a half-written snapshot is never VALID.
 
 `commit_snapshots` writes whole snapshots, and `write_timeline` those that are stored as changes.
 
-A *step* is a snapshot that is stored as changes to the one before it. A *timeline* is a series of
-steps, and its *root* is the whole snapshot that it starts from. An `Inspection` has new content by
-table, and in `changed` the snapshots whose stored rows differ from it.
+An `Inspection` has new content by table, and in `changed` the snapshots whose stored rows differ
+from it.
 
 Source: CONTRACT, "Topology"; "What MQ's texts become", 9.
 """
@@ -25,7 +24,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, LakeStateError, TopologyError
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.pipeline.snapshots.listing import automatic_steps
+from clwl_spark.pipeline.snapshots.listing import automatic_patches
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import stored_values
@@ -305,11 +304,11 @@ def _replacements(
     A snapshot replaces those with the same `valid_from`. `new_starts` has that time for the new and
     moved snapshots.
     """
-    steps = lake.steps()
+    patches = lake.patches()
     for earlier_id in stored_heads.keys() - new_starts.keys():
         earlier_starts = [stored_heads[earlier_id][c.VALID_FROM]]
-        if earlier_id in steps:  # A step is replaced together with the root of its timeline.
-            root = stored_heads.get(steps[earlier_id].root, {})
+        if earlier_id in patches:  # A patch is replaced together with the root of its timeline.
+            root = stored_heads.get(patches[earlier_id].root, {})
             earlier_starts.append(root.get(c.VALID_FROM))
         for snapshot_id, start in new_starts.items():
             if start is not None and start in earlier_starts:
@@ -431,7 +430,7 @@ class RowChange:
 
 
 @dataclass(frozen=True, slots=True)
-class TimelineStep:
+class TimelinePatch:
     """A snapshot of a timeline. It has at least one change, and at most one for each row."""
 
     snapshot_id: str
@@ -439,43 +438,43 @@ class TimelineStep:
     changes: Sequence[RowChange]
 
 
-def write_timeline(lake: Lake, base: str, steps: Sequence[TimelineStep]) -> None:
+def write_timeline(lake: Lake, base: str, patches: Sequence[TimelinePatch]) -> None:
     """Store a series of topology snapshots, each as its changes to the previous one.
 
     They continue the timeline of `base`. Rows that a killed attempt has left are replaced.
     """
-    if not steps:
+    if not patches:
         return
     lake.create([SNAPSHOTS, SNAPSHOT_CHANGES])
-    snapshot_ids = [step.snapshot_id for step in steps]
+    snapshot_ids = [patch.snapshot_id for patch in patches]
     _delete_rows_naming(lake, SNAPSHOT_CHANGES.name, [c.SNAPSHOT_ID], snapshot_ids)
 
-    changes = [row for step in steps for row in change_rows(step)]
+    changes = [row for patch in patches for row in change_rows(patch)]
     lake.append(SNAPSHOT_CHANGES.name, lake.arrow_rows(SNAPSHOT_CHANGES.name, changes))
 
-    heads = _heads_of_steps(steps, base=_read_head(lake, _last_of_timeline(lake, base)))
+    heads = _heads_of_patches(patches, base=_read_head(lake, _last_of_timeline(lake, base)))
     lake.append(SNAPSHOTS.name, _as_head_table(lake, heads))
 
 
-def change_rows(step: TimelineStep) -> Iterable[tuple[Any, ...]]:
+def change_rows(patch: TimelinePatch) -> Iterable[tuple[Any, ...]]:
     """Yield a `snapshot_changes` row for each row that a snapshot adds, changes or removes."""
-    for change in step.changes:
+    for change in patch.changes:
         non_null = {column: value for column, value in change.row.items() if value is not None}
         values = None if change.change == REMOVED else json.dumps(non_null, ensure_ascii=False)
-        yield step.snapshot_id, change.table, change.key, change.change, values, change.source
+        yield patch.snapshot_id, change.table, change.key, change.change, values, change.source
 
 
-def _heads_of_steps(steps: Sequence[TimelineStep], base: Row) -> list[Row]:
-    """Build a head for each step. The first is based on `base`, and each other on the previous."""
+def _heads_of_patches(patches: Sequence[TimelinePatch], base: Row) -> list[Row]:
+    """Build a head for each patch. The first is based on `base`, and each other on the previous."""
     now = datetime.now(UTC)
     heads: list[Row] = []
-    for step in steps:
-        changed_tables = sorted({change.table for change in step.changes})
+    for patch in patches:
+        changed_tables = sorted({change.table for change in patch.changes})
         head = {
-            c.SNAPSHOT_ID: step.snapshot_id,
-            c.VALID_FROM: step.valid_from,
+            c.SNAPSHOT_ID: patch.snapshot_id,
+            c.VALID_FROM: patch.valid_from,
             c.STATUS: SnapshotStatus.VALID.value,
-            c.SOURCE: _source_files(step),
+            c.SOURCE: _source_files(patch),
             c.LOADED_AT: now,
             c.BASE: base[c.SNAPSHOT_ID],
             c.BASE_LOADED_AT: base[c.LOADED_AT],
@@ -486,34 +485,34 @@ def _heads_of_steps(steps: Sequence[TimelineStep], base: Row) -> list[Row]:
     return heads
 
 
-def _source_files(step: TimelineStep) -> str:
+def _source_files(patch: TimelinePatch) -> str:
     """Return the names of the files that reported a snapshot's changes, joined by `; `."""
     files = []
-    for change in step.changes:
+    for change in patch.changes:
         file, _, _line = change.source.rpartition(":")
         files.append(file or change.source)
     return "; ".join(dict.fromkeys(files))
 
 
 def _last_of_timeline(lake: Lake, base: str) -> str:
-    """Return the last step of a snapshot's timeline, or the snapshot itself if it has none."""
-    # A step's `place` is its position after the root.
-    steps = [step for step in lake.steps().values() if step.root == base]
-    last_step = max(steps, key=lambda step: step.place, default=None)
-    return base if last_step is None else last_step.snapshot_id
+    """Return the last patch of a snapshot's timeline, or the snapshot itself if it has none."""
+    # A patch's `place` is its position after the root.
+    patches = [patch for patch in lake.patches().values() if patch.root == base]
+    last_patch = max(patches, key=lambda patch: patch.place, default=None)
+    return base if last_patch is None else last_patch.snapshot_id
 
 
 def _read_head(lake: Lake, snapshot_id: str) -> Row:
     return lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])[0]
 
 
-def require_unused_names(lake: Lake, steps: Iterable[TimelineStep]) -> None:
+def require_unused_names(lake: Lake, patches: Iterable[TimelinePatch]) -> None:
     """Raise if the lake already has a snapshot with the name of one that is to be appended."""
     existing = {head.snapshot_id for head in snapshot_catalog(lake).ordered}
-    for step in steps:
-        if step.snapshot_id in existing:
+    for patch in patches:
+        if patch.snapshot_id in existing:
             raise LakeStateError(
-                f"the events need to create a snapshot named '{step.snapshot_id}', but that "
+                f"the events need to create a snapshot named '{patch.snapshot_id}', but that "
                 f"already exists in {lake.root}; nothing was written. Drop it first with "
                 "`clwl snapshots --drop`."
             )
@@ -522,14 +521,14 @@ def require_unused_names(lake: Lake, steps: Iterable[TimelineStep]) -> None:
 def require_no_timeline(lake: Lake, snapshot_ids: Iterable[str]) -> None:
     """Raise if a snapshot is in, or is the base of, a timeline that is not derived again."""
     names = sorted(snapshot_ids)
-    steps = lake.steps() if names else {}
-    if not steps:
+    patches = lake.patches() if names else {}
+    if not patches:
         return
     # The root of an automatic timeline may change, because that timeline is derived again.
-    automatic_roots = set(automatic_steps(lake).values())
-    roots = {step.root for step in steps.values()} - automatic_roots
+    automatic_roots = set(automatic_patches(lake).values())
+    roots = {patch.root for patch in patches.values()} - automatic_roots
     for name in names:
-        if name in steps or name in roots:
+        if name in patches or name in roots:
             raise LakeStateError(
                 f"snapshot '{name}' in {lake.root} is part of a timeline of events, so "
                 "changing it would also change the later snapshots; "
@@ -537,19 +536,19 @@ def require_no_timeline(lake: Lake, snapshot_ids: Iterable[str]) -> None:
             )
 
 
-def require_no_later_steps(lake: Lake, snapshot_id: str) -> None:
+def require_no_later_patches(lake: Lake, snapshot_id: str) -> None:
     """Raise if a snapshot cannot be dropped, because later ones are stored as changes to it."""
-    steps = lake.steps()
-    # A snapshot that is not a step may be the root of a timeline, which has place 0 in it.
+    patches = lake.patches()
+    # A snapshot that is not a patch may be the root of a timeline, which has place 0 in it.
     root = snapshot_id
     place = 0
-    if snapshot_id in steps:
-        root = steps[snapshot_id].root
-        place = steps[snapshot_id].place
+    if snapshot_id in patches:
+        root = patches[snapshot_id].root
+        place = patches[snapshot_id].place
 
-    later = [step for step in steps.values() if step.root == root and step.place > place]
+    later = [patch for patch in patches.values() if patch.root == root and patch.place > place]
     if later:
-        last = max(later, key=lambda step: step.place)
+        last = max(later, key=lambda patch: patch.place)
         raise LakeStateError(
             f"cannot drop snapshot '{snapshot_id}' in {lake.root}, because {len(later)} later "
             "snapshot(s) were built on it from events. Drop those first, starting "

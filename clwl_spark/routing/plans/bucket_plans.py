@@ -29,13 +29,13 @@ from clwl_spark.planning.facts import (
     DEFINITIONS,
     DISABLED,
     ORIGIN_COLUMNS,
+    PLAN_CHANGE_COLUMNS,
     PLAN_COLUMNS,
     PLANS,
     RESETS,
     ROUTE_COLUMNS,
     ROUTES,
     SENDERS,
-    STEP_COLUMNS,
     STEPS,
 )
 from clwl_spark.planning.names import NAME
@@ -48,7 +48,7 @@ from clwl_spark.tables import columns as c
 
 
 @dataclass(frozen=True, slots=True)
-class PlanSteps:
+class PlanChanges:
     """The times at which other plans replace a bucket's plans, because a channel's status changed.
 
     Attributes:
@@ -82,22 +82,22 @@ def _step_codes(
     return plan.astype(np.int64) * (len(step_times) + 1) + times_passed
 
 
-def read_plan_steps(
+def read_plan_changes(
     documents: Sequence[Mapping[str, Sequence[int]] | None], index: Mapping[int, int]
-) -> PlanSteps:
+) -> PlanChanges:
     """Combine the STEPS of senders' facts. `index` maps a plan's ID to its index."""
 
     def column(name: str) -> list[int]:
         return [value for steps in documents if steps is not None for value in steps[name]]
 
-    head_ids, starts, later_ids = map(column, STEP_COLUMNS)
+    head_ids, starts, later_ids = map(column, PLAN_CHANGE_COLUMNS)
     head_plan = np.array([index[plan_id] for plan_id in head_ids], dtype=np.int32)
     later_plan = np.array([index[plan_id] for plan_id in later_ids], dtype=np.int32)
     since = np.array(starts, dtype=np.int64)
     times = np.unique(since)
     codes = _step_codes(head_plan, since, times)
     order = np.argsort(codes)
-    return PlanSteps(times, codes[order], later_plan[order])
+    return PlanChanges(times, codes[order], later_plan[order])
 
 
 @dataclass(frozen=True)
@@ -218,7 +218,7 @@ class BucketPlans:
     disabled: list[dict[str, frozenset[str]]]
     resets: list[frozenset[str]]
     by_factor: list[bool]
-    steps: PlanSteps
+    steps: PlanChanges
 
     @cached_property
     def copies(self) -> NDArray[np.int32]:
@@ -391,7 +391,7 @@ def read_facts(
         disabled=[_disabled_by_snapshot(own) for own in attributes],
         resets=[frozenset(document.get(RESETS) or ()) for document in facts],
         by_factor=[bool(document.get(BY_FACTOR)) for document in facts],
-        steps=read_plan_steps([document.get(STEPS) for document in facts], index),
+        steps=read_plan_changes([document.get(STEPS) for document in facts], index),
     )
 
 

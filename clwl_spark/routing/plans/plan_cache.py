@@ -17,10 +17,10 @@ from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.planning.facts import (
     CANDIDATE_COLUMNS,
     DOCUMENTS,
+    PLAN_CHANGE_COLUMNS,
     PLAN_COLUMNS,
     PLANNED_IN,
     SENDER_TABLES,
-    STEP_COLUMNS,
     build_facts,
     sender_groups,
 )
@@ -29,7 +29,7 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.plans.plan_maker import PlanMaker, SnapshotVersions
 from clwl_spark.routing.plans.plan_timelines import (
-    PlanStep,
+    PlanChange,
     PlanTimelines,
     candidate_channels,
 )
@@ -54,7 +54,7 @@ from clwl_spark.tables import columns as c
 
 _CHOSEN: Final = (c.QMGR, c.DEST_QMGR, c.CHANNEL)
 _STEP_ROWS: Final = pa.schema(
-    [(c.QMGR, pa.string()), *((name, pa.int64()) for name in STEP_COLUMNS)]
+    [(c.QMGR, pa.string()), *((name, pa.int64()) for name in PLAN_CHANGE_COLUMNS)]
 )
 _PLAN_COLUMNS: Final = list(dict.fromkeys((c.QMGR, *PLAN_COLUMNS, *REQUEST)))
 
@@ -129,7 +129,9 @@ def gather_facts(source: TableSource, scope: PlanScope) -> PlanFacts:
     return PlanFacts(pa.concat_tables(documents), frozenset(plans[c.PLAN_ID].to_pylist()))
 
 
-def _read_plans_and_steps(source: TableSource, scope: PlanScope) -> tuple[pa.Table, list[PlanStep]]:
+def _read_plans_and_steps(
+    source: TableSource, scope: PlanScope
+) -> tuple[pa.Table, list[PlanChange]]:
     """Read a scope's plans, with those that replace them along a timeline and the steps to them."""
 
     def read_plans(key: str, values: Collection[Any]) -> pa.Table:
@@ -153,7 +155,7 @@ def _read_plans_and_steps(source: TableSource, scope: PlanScope) -> tuple[pa.Tab
     return _select_plans(plans, scope, steps, incomplete_ids), steps
 
 
-def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[PlanStep]:
+def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[PlanChange]:
     """List the times at which a change of channel status replaces one of these plans."""
     if scope.timelines is None or not scope.timelines.by_head:
         return []
@@ -167,8 +169,8 @@ def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[
 
 
 def _split_off_incomplete(
-    steps: Sequence[PlanStep], stored_ids: Iterable[int]
-) -> tuple[list[PlanStep], frozenset[int]]:
+    steps: Sequence[PlanChange], stored_ids: Iterable[int]
+) -> tuple[list[PlanChange], frozenset[int]]:
     """Return the steps of the plans whose replacements are all stored, and the others' IDs.
 
     A replacement is missing if snapshots were added after planning. Its plan then counts as missing
@@ -181,7 +183,7 @@ def _split_off_incomplete(
 
 
 def _select_plans(
-    plans: pa.Table, scope: PlanScope, steps: Sequence[PlanStep], incomplete_ids: frozenset[int]
+    plans: pa.Table, scope: PlanScope, steps: Sequence[PlanChange], incomplete_ids: frozenset[int]
 ) -> pa.Table:
     """Keep the scope's complete plans and their replacements, each under its timeline's head."""
     if incomplete_ids:

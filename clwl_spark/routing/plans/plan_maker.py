@@ -30,7 +30,7 @@ from clwl_spark.planning.plans import (
     patch_candidates,
 )
 from clwl_spark.routing.plans.plan_timelines import (
-    PlanStep,
+    PlanChange,
     PlanTimelines,
     Recovery,
     candidate_channels,
@@ -285,7 +285,7 @@ class PlanMaker:
         object_types = {request.object_type for request in bases.values()}
         planner = Planner(topology, self._rule_set, materialize)
         drafts = planner.draft(self._request_frame(bases), object_types)
-        plans = planner.finish(drafts_for_steps(drafts, new_steps, materialize))
+        plans = planner.finish(drafts_for_plan_changes(drafts, new_steps, materialize))
         self._write(plans, new.values(), materialize)
 
     def _make_base_plans(self, new: Mapping[int, Request]) -> None:
@@ -478,8 +478,8 @@ def index_requests(requests: Iterable[Request]) -> dict[int, Request]:
     return index_by_plan_id((spark_hash(request), request) for request in requests)
 
 
-def drafts_for_steps(
-    bases: DraftPlans, steps: Sequence[PlanStep], materialize: Materialize
+def drafts_for_plan_changes(
+    bases: DraftPlans, steps: Sequence[PlanChange], materialize: Materialize
 ) -> DraftPlans:
     """Copy the draft of each step's plan, giving its candidates the step's channel statuses."""
     spark = bases.plans.sparkSession

@@ -40,7 +40,7 @@ _STATUS_COLUMNS: Final = (c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.CHLTYPE, c.REMOTE_
 _WORST_TIER: Final = max(STATUS_TIERS.values())
 
 
-class PlanStep(NamedTuple):
+class PlanChange(NamedTuple):
     """The time from which another plan replaces a plan of a timeline's head.
 
     Attributes:
@@ -88,7 +88,7 @@ class PlanTimeline:
 
     def steps(
         self, plan_id: int, request: Request, channels: Iterable[RemoteChannel]
-    ) -> Iterator[PlanStep]:
+    ) -> Iterator[PlanChange]:
         """Yield a step for each time at which the statuses of a plan's `channels` change."""
         histories = self.statuses.get(request.qmgr, {})
         current: dict[RemoteChannel, str] = {}
@@ -108,7 +108,7 @@ class PlanTimeline:
             first_index = first_index_of.setdefault(statuses, index)
             if first_index != index_in_force:
                 later_request = request._replace(snapshot_id=self.refs[first_index].snapshot_id)
-                yield PlanStep(plan_id, self.refs[index].valid_from, later_request, statuses)
+                yield PlanChange(plan_id, self.refs[index].valid_from, later_request, statuses)
                 index_in_force = first_index
 
     def recoveries(self) -> Iterator[Recovery]:
@@ -193,9 +193,9 @@ class PlanTimelines:
 
     def steps(
         self, requests: Mapping[int, Request], channels: Mapping[int, Collection[RemoteChannel]]
-    ) -> list[PlanStep]:
+    ) -> list[PlanChange]:
         """List the steps of the plans that belong to a head. Both arguments are by plan ID."""
-        steps: list[PlanStep] = []
+        steps: list[PlanChange] = []
         for plan_id, request in requests.items():
             timeline = self.by_head.get(request.snapshot_id)
             if timeline is not None:

@@ -36,7 +36,7 @@ Subject = tuple[str, str]
 
 
 class StatusChange(NamedTuple):
-    """A row of channel status that a step of a timeline adds, changes or removes."""
+    """A row of channel status that a patch of a timeline adds, changes or removes."""
 
     table: str
     row: Row
@@ -72,7 +72,7 @@ def timeline_heads(refs: Iterable[SnapshotRef]) -> dict[str, str]:
 class SnapshotPaths:
     """Returns a snapshot's `Paths` by name, and keeps the most recently used ones open.
 
-    A *step* is a snapshot that continues a timeline's head, and changes only channel status.
+    A *patch* is a snapshot that continues a timeline's head, and changes only channel status.
     """
 
     def __init__(self, source: TableSource, rule_set: RuleSet, max_open: int = 4) -> None:
@@ -83,7 +83,7 @@ class SnapshotPaths:
         """The least recently used snapshot comes first."""
         self._changes: dict[str, dict[str, list[StatusChange]]] = {}
         self._differences: dict[str, dict[Subject, frozenset[Any]]] = {}
-        """For each step, the statuses in which it differs from its head."""
+        """For each patch, the statuses in which it differs from its head."""
         self._stand_ins: dict[Hashable, str] = {}
 
     def __call__(self, name: str) -> Paths:
@@ -97,8 +97,8 @@ class SnapshotPaths:
         return paths
 
     def _close_oldest(self, *, is_head: bool) -> None:
-        """Close the least recently used head, or step, if too many of that kind are open."""
-        # A step holds little more than its statuses, so many more of them stay open.
+        """Close the least recently used head, or patch, if too many of that kind are open."""
+        # A patch holds little more than its statuses, so many more of them stay open.
         limit = self._max_open if is_head else self._max_open**2
         same_kind = [name for name in self._opened if self._is_head(name) == is_head]
         if len(same_kind) > limit:
@@ -120,15 +120,17 @@ class SnapshotPaths:
         return self._changes[head]
 
     def _read_changes(self, head: str) -> dict[str, list[StatusChange]]:
-        steps = [name for name, own_head in self.heads.items() if own_head == head and name != head]
-        by_step: dict[str, list[StatusChange]] = {step: [] for step in steps}
-        stored = self._source.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, steps)
+        patches = [
+            name for name, own_head in self.heads.items() if own_head == head and name != head
+        ]
+        by_patch: dict[str, list[StatusChange]] = {patch: [] for patch in patches}
+        stored = self._source.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, patches)
         for change in stored.to_pylist():
             table = change[c.TABLE]
             row = parse_changed_row(TABLES[table], change[ROW_KEY], change[ROW_VALUES])
             is_removed = change[ROW_VALUES] is None
-            by_step[change[c.SNAPSHOT_ID]].append(StatusChange(table, row, is_removed))
-        return by_step
+            by_patch[change[c.SNAPSHOT_ID]].append(StatusChange(table, row, is_removed))
+        return by_patch
 
     def stand_in(self, name: str, subjects: tuple[Subject, ...]) -> str:
         """Return one snapshot for all those of a timeline that agree on some channel statuses."""
@@ -140,15 +142,15 @@ class SnapshotPaths:
         differences = tuple(self._differences[name].get(subject) for subject in subjects)
         if not any(differences):
             return head
-        # The first step that is asked for stands in for all that differ from the head as it does.
+        # The first patch that is asked for stands in for all that differ from the head as it does.
         return self._stand_ins.setdefault((head, subjects, differences), name)
 
     def _compare_with(self, head: str) -> None:
-        """Note the statuses in which each step differs from its head."""
+        """Note the statuses in which each patch differs from its head."""
         head_states = self._states_in_head(head)
         differing: dict[Subject, dict[Hashable, Hashable]] = defaultdict(dict)
         frozen: dict[Subject, frozenset[Any]] = {}
-        for step, changes in self.changes(head).items():
+        for patch, changes in self.changes(head).items():
             touched: set[Subject] = set()
             for change in changes:
                 state = None if change.is_removed else _channel_state(change.row)
@@ -159,16 +161,16 @@ class SnapshotPaths:
                     else:
                         differing[subject][change.key] = state
 
-            # Steps share the frozen sets of the subjects that they do not touch.
+            # Patches share the frozen sets of the subjects that they do not touch.
             for subject in touched:
                 frozen[subject] = frozenset(differing[subject].items())
-            self._differences[step] = {subject: rows for subject, rows in frozen.items() if rows}
+            self._differences[patch] = {subject: rows for subject, rows in frozen.items() if rows}
 
     def _states_in_head(self, head: str) -> dict[tuple[str, ...], Hashable]:
-        """Return a head's channel states by `StatusChange.key`, where its steps may change them."""
+        """Return a head's channel states by `StatusChange.key`, where patches may change them."""
         snapshot = self(head).network.snapshot
-        steps = self.changes(head)
-        qmgrs = {change.row[c.QMGR] for changes in steps.values() for change in changes}
+        patches = self.changes(head)
+        qmgrs = {change.row[c.QMGR] for changes in patches.values() for change in changes}
         return {
             StatusChange(table, row, is_removed=False).key: _channel_state(row)
             for table in STATUS_TABLES
@@ -176,7 +178,7 @@ class SnapshotPaths:
         }
 
     def _open(self, name: str) -> Paths:
-        """Open a snapshot. A step reuses its head's plans, unless an exit could tell them apart."""
+        """Open a snapshot. A patch reuses its head's plans, unless an exit can tell them apart."""
         paths = Paths(self._network(name), self._rule_set)
         if self._is_head(name) or self._rule_set.exit_function:
             return paths
@@ -184,7 +186,7 @@ class SnapshotPaths:
         return replace(paths, shortcut=partial(self._plans_of_head, name), head=head_paths)
 
     def _plans_of_head(self, name: str, requests: Collection[Request]) -> dict[Request, PutPlan]:
-        """Return the plans that a step's channel statuses leave as they are in its head."""
+        """Return the plans that a patch's channel statuses leave as they are in its head."""
         head = self.heads[name]
 
         def is_unchanged(request: Request, plan: PutPlan) -> bool:
@@ -201,14 +203,14 @@ class SnapshotPaths:
         }
 
     def _network(self, name: str) -> Network:
-        """Open a snapshot's network. A step's is that of its head, with other status tables."""
+        """Open a snapshot's network. A patch's is that of its head, with other status tables."""
         if self._is_head(name):
             return open_network(self._source, name)
         head_network = self(self.heads[name]).network
         changes = self._changes_up_to(name)
         snapshot = replace(Snapshot.of(self._source, name), head=head_network.snapshot)
         for table in STATUS_TABLES:
-            # Where the head's rows are in memory, patching them saves reading the step's.
+            # Where the head's rows are in memory, patching them saves reading the patch's.
             head_rows = head_network.snapshot.held(table)
             if head_rows is not None:
                 own_changes = [change for change in changes if change.table == table]
@@ -217,11 +219,11 @@ class SnapshotPaths:
         return replace(head_network, snapshot=snapshot)
 
     def _changes_up_to(self, name: str) -> list[StatusChange]:
-        """Return the latest change of each status row between a step's head and the step."""
+        """Return the latest change of each status row between a patch's head and the patch."""
         latest: dict[Hashable, StatusChange] = {}
-        for step, changes in self.changes(self.heads[name]).items():
+        for patch, changes in self.changes(self.heads[name]).items():
             latest |= {change.key: change for change in changes}
-            if step == name:
+            if patch == name:
                 break
         return list(latest.values())
 

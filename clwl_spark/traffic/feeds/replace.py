@@ -7,12 +7,9 @@ deliveries except by comparing with the stored rows, so a killed delivery is sim
 Puts are deleted in one commit and appended in another. After a commit that did both, routing on
 Spark would have to search the whole lake for the new ones.
 
-An "instant" is one queue manager and one put time.
-
-A "feed" is a named source of puts, and a "delivery" is input that the user states to have all its
-puts for a period. A "sender" is the queue manager of a put. A `Difference` has the instants at
-which the delivery and the lake differ; its `times` are empty if there are none. The difference is
-None if the feed has no load in the period yet.
+A `Difference` has the instants (queue manager and put time) at which the delivery and the lake
+differ; its `times` are empty if there are none. The difference is None if the feed has no load in
+the period yet.
 
 Source: CONTRACT, "Feeds".
 """

@@ -1,7 +1,6 @@
 """Unload a feed's period, whichever deliveries have added its puts.
 
-A "delivery" is one load of a feed, and has all its puts for a period. Its row in `loads` has that
-period as SINCE and UNTIL.
+A delivery's row in `loads` has its period as SINCE and UNTIL.
 """
 
 from collections.abc import Sequence

@@ -307,9 +307,8 @@ def _positions(batches: Iterable[pa.RecordBatch]) -> list[int]:
 
 def _as_batches(position: int, file: LoadFile) -> Iterator[pa.RecordBatch]:
     """Yield a file's puts, and then one row with the rest of its `LoadFile`, pickled."""
-    # `is_numbered` means that the file supplies no put_seq. It is derived from `keys`, which are
-    # not sent.
-    report = replace(file, rows={}, keys=None, has_put_seq=not file.is_numbered)
+    # `needs_put_seq` is derived from `keys`, which are not sent.
+    report = replace(file, rows={}, keys=None, has_put_seq=not file.needs_put_seq)
     puts = file.rows.get(MESSAGES.name)
     if puts:
         puts_with_id = 0

@@ -2,10 +2,9 @@
 
 `pipeline.views.kept_columns` describes how the values are stored.
 
-A "kept" column is a field of the user's input that is stored with each put. Types are named as in
-Spark, with two additions. NO_VALUES, the empty text, is the type of a field without any value.
-LONG_BIGINT is a bigint with a LONG_NUMBER, which has 16 or more digits, so that a double would
-round it. Types of one "kind", such as int and bigint, differ only in width.
+Types are named as in Spark, with two additions. NO_VALUES, the empty text, is the type of a field
+without any value. LONG_BIGINT is a bigint with a LONG_NUMBER, which has 16 or more digits, so that
+a double would round it. Types of one "kind", such as int and bigint, differ only in width.
 """
 
 import re

@@ -10,9 +10,8 @@ an earlier day is loaded afterwards, `restate` prefixes those too.
 A late file is numbered after the lake's last put, so that no routed message changes its key.
 `restate` then exchanges the numbers, and the result is that of loading the files in time order.
 
-A "sender" is the queue manager of a put. A "given" put_seq is one that the user supplied, and a
-"plain" one has no prefix. A prefixed put_seq is the put's minute since 1970, times 10**8, plus the
-given number.
+A "given" put_seq is one that the user supplied, and a "plain" one has no prefix. A prefixed put_seq
+is the put's minute since 1970, times 10**8, plus the given number.
 
 So a plain number is below _PER_MINUTE (10**8), and a prefixed one is at least PREFIXED (10**15). A
 sender's "plain period" runs from its first to its last stored put without a prefix. `last` always

@@ -484,7 +484,7 @@ def _load_rows_of_file(file: LoadFile, loaded_at: datetime) -> Iterator[Row]:
         loading.UNTIL: file.between.until,
         loading.FIRST_RECORD: file.times and file.times.first,
         loading.LAST_RECORD: file.times and file.times.last,
-        loading.NUMBERED: file.is_numbered,
+        loading.NUMBERED: file.needs_put_seq,
         loading.REWRITTEN: file.is_rewritten or None,
         # For a file that has grown, this is the latest load of its earlier content.
         loading.CONTINUES: next(reversed(file.part.earlier_loads), None),

@@ -11,7 +11,7 @@ from typing import Self
 
 import pyarrow as pa
 
-from clwl_spark.pipeline.snapshots.write import RowChange, TimelineStep, change_rows
+from clwl_spark.pipeline.snapshots.write import RowChange, TimelinePatch, change_rows
 from clwl_spark.routing.plans.snapshot_paths import StatusChange, with_changes
 from clwl_spark.snapshots.catalog import SnapshotHead
 from clwl_spark.snapshots.comparison import CONTENT, stored_values
@@ -73,31 +73,31 @@ class Stage:
 def read_stages(lake: TableSource, heads: Sequence[SnapshotHead]) -> list[Stage]:
     """Read consecutive snapshots into memory.
 
-    A snapshot that is stored as changes to the one before it (a step of a timeline) shares that
+    A snapshot that is stored as changes to the one before it (a patch of a timeline) shares that
     one's unchanged tables.
     """
-    changes = _read_step_changes(lake, heads)
+    changes = _read_patch_changes(lake, heads)
     stages: list[Stage] = []
     for head in heads:
         name = head.snapshot_id
-        # A step can build on the previous stage only if that is its base. Otherwise read it whole.
+        # A patch can build on the previous stage only if that is its base. Otherwise read it whole.
         follows_base = bool(stages) and stages[-1].name == head.base
         if name in changes and follows_base:
-            tables = _tables_after_step(lake, stages[-1], name, changes[name])
+            tables = _tables_after_patch(lake, stages[-1], name, changes[name])
         else:
             tables = {table: lake.in_memory(table, c.SNAPSHOT_ID, [name]) for table in CONTENT}
         stages.append(Stage(head, tables))
     return stages
 
 
-def _read_step_changes(
+def _read_patch_changes(
     lake: TableSource, heads: Sequence[SnapshotHead]
 ) -> dict[str, dict[str, list[StatusChange]]]:
-    """Read the changed rows of the snapshots that are steps, by snapshot and table."""
-    # Only a step has `changed_tables`. A change without values is a removed row.
-    steps = [head.snapshot_id for head in heads if head.changed_tables is not None]
+    """Read the changed rows of the snapshots that are patches, by snapshot and table."""
+    # Only a patch has `changed_tables`. A change without values is a removed row.
+    patches = [head.snapshot_id for head in heads if head.changed_tables is not None]
     changes: dict[str, dict[str, list[StatusChange]]] = defaultdict(lambda: defaultdict(list))
-    for stored in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, steps).to_pylist():
+    for stored in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, patches).to_pylist():
         table = stored[c.TABLE]
         row = parse_changed_row(TABLES[table], stored[ROW_KEY], stored[ROW_VALUES])
         change = StatusChange(table, row, is_removed=stored[ROW_VALUES] is None)
@@ -105,10 +105,10 @@ def _read_step_changes(
     return changes
 
 
-def _tables_after_step(
+def _tables_after_patch(
     lake: TableSource, base: Stage, name: str, changes: Mapping[str, list[StatusChange]]
 ) -> dict[str, pa.Table]:
-    """Apply a step's status changes to its base, and read its other changed tables whole."""
+    """Apply a patch's status changes to its base, and read its other changed tables whole."""
     tables = dict(base.tables)
     for table, table_changes in changes.items():
         if table in STATUS_TABLES:
@@ -136,8 +136,8 @@ class Series(MemoryTables):
         for previous, stage in zip([None, *stages], stages, strict=False):
             head = stage.head
             if previous and not stage.is_capture:
-                head, step = _as_step(previous, stage)
-                changes.extend(change_rows(step))
+                head, patch = _as_patch(previous, stage)
+                changes.extend(change_rows(patch))
             heads.append(head._asdict())
 
         series = cls(lake.spark, {}, stages=stages)
@@ -181,14 +181,14 @@ class Series(MemoryTables):
         return select_rows(rows, column, values, names).combine_chunks()
 
 
-def _as_step(previous: Stage, stage: Stage) -> tuple[SnapshotHead, TimelineStep]:
-    """Return a stage's head and status changes, as a step that builds on the previous stage."""
+def _as_patch(previous: Stage, stage: Stage) -> tuple[SnapshotHead, TimelinePatch]:
+    """Return a stage's head and status changes, as a patch that builds on the previous stage."""
     rows = list(_differences(previous, stage))
     # Without any difference, it shares its plans like a change of status.
     tables = sorted({row.table for row in rows}) or [CHANNEL_STATUS.name]
     head = stage.head._replace(base=previous.name, changed_tables=",".join(tables))
     statuses = [row for row in rows if row.table in STATUS_TABLES]
-    return head, TimelineStep(stage.name, from_epoch_micros(stage.start), statuses)
+    return head, TimelinePatch(stage.name, from_epoch_micros(stage.start), statuses)
 
 
 def _differences(previous: Stage, stage: Stage) -> Iterator[RowChange]:

@@ -1,9 +1,8 @@
 """Find out which predictions MQ's records confirm or correct. Source: SEMANTICS P94.
 
-A *record* is MQ's own report of a put. `recorded_results` has a row for each message that the
-records concern. Its EVIDENCE says whether they confirm or correct the prediction, MISMATCH why it
-was wrong, and SHOWS_END whether a record shows how the message ends. `counts` selects the routed
-messages of a period.
+`recorded_results` has a row for each message that the records concern. Its EVIDENCE says whether
+they confirm or correct the prediction, MISMATCH why it was wrong, and SHOWS_END whether a record
+shows how the message ends. `counts` selects the routed messages of a period.
 """
 
 from collections import Counter

@@ -4,12 +4,10 @@
 rows that the Delta log or the footer gave. Each distinct request is validated once: rows get its
 number from their columns' dictionaries, and the numbers last from batch to batch.
 
-A *split* is a range of rows in a Parquet file. A *request* is the part of a put that decides its
-routes: the snapshot, the sender and the name that it opened. A *word* is a distinct value in a
-column's dictionary.
+A *word* is a distinct value in a column's dictionary.
 
-A *plan* has the possible routes of a request, and its ID is a hash of the request. `dictionaries`
-always names the string columns that are read dictionary-encoded.
+A plan's ID is a hash of its request. `dictionaries` always names the string columns that are read
+dictionary-encoded.
 
 Source: SEMANTICS S1, P1.
 """

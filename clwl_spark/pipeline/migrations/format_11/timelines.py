@@ -54,7 +54,7 @@ def outdate_ignored_events(upgrade: Upgrade) -> None:
         return
     if not was_routed_before_1_4(lake):
         return
-    with_timeline = {step.root for step in lake.steps().values()}
+    with_timeline = {patch.root for patch in lake.patches().values()}
     ignored = [
         name
         for name, period in snapshot_periods(lake).items()

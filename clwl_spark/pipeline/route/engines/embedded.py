@@ -4,14 +4,12 @@ It shares the intake, blocks, buckets, kernel and writers with the Spark engine.
 
 A batch is routed in three steps, whose tasks are in `tasks`. *Pack* reads the *splits*, which are
 ranges of the message files, and sorts their messages into *blocks* by *bucket*, a group of sending
-queue managers. *Route* chooses the destinations of each bucket. *Write* turns the answers into
-Parquet files. A queue manager's *facts* are its plans and other routing data, as JSON. A *walk*
-follows each message over all of its hops. Its buckets are slices of time, and it is routed in the
-three `routing.walk.stages`.
+queue managers. *Write* turns the answers into Parquet files. A queue manager's *facts* are its
+plans and other routing data, as JSON. A *walk* follows each message over all of its hops. Its
+buckets are slices of time, and it is routed in the three `routing.walk.stages`.
 
-A *request* is a distinct put, and its *plan* has its possible routes. Names that all route alike
-form a *class*, and share a plan. A variable `walk` is None if only first hops are routed. The
-walk's *legs* are the hops that messages can take. A *suspect* is a message that may be a duplicate.
+A variable `walk` is None if only first hops are routed. The walk's *legs* are the hops that
+messages can take. A *suspect* is a message that may be a duplicate.
 """
 
 import shutil

@@ -4,12 +4,11 @@ Between the steps, blocks wait in files in the run's temporary folder, and proce
 their positions. The blocks, the choice and the writer are shared with the Spark engine.
 
 A *split* is a range of rows in a message file, and a *bucket* a group of sending queue managers. A
-*block* has the messages of one bucket from one split, or their results. A *request* is a distinct
-put. A *walk* follows messages over all hops, and its *starts* are the distinct first puts.
+*block* has the messages of one bucket from one split, or their results. A *walk* follows messages
+over all hops, and its *starts* are the distinct first puts.
 
-A *plan* has the possible routes of a request, and names that all route alike form a *class* with
-one plan. A block's *keys* are the columns that routing reads, and its *payload* has those that are
-passed along. An *answer* is a distinct result, which many messages share.
+A block's *keys* are the columns that routing reads, and its *payload* has those that are passed
+along. An *answer* is a distinct result, which many messages share.
 
 In a walk, a bucket is a slice of time, and `route` only sorts it. `choose_steps` and `join` then
 run the other two of `routing.walk.stages`.

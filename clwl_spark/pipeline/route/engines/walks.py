@@ -5,8 +5,7 @@ batch, and its *legs* are the hops that messages can take from there.
 
 A *plan* has the possible routes of one put, and a queue manager's *facts* are its plans and other
 routing data, as JSON. A `WalkPlan` is built from the plans of all hops. These are made and cached
-in memory, as `InMemoryPlans`. A *reset* is a snapshot's change that restarts a queue manager's
-round robin.
+in memory, as `InMemoryPlans`.
 """
 
 from collections.abc import Sequence
