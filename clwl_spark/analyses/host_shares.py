@@ -178,6 +178,7 @@ def read_host_shares(
     width: int | None = None,
     sender: str | None = None,
     with_approach: bool = False,
+    all_shares: DataFrame | None = None,
 ) -> HostShares:
     """Return the shares in a lake's period, from the stored counts.
 
@@ -188,6 +189,7 @@ def read_host_shares(
         sender: counts only the messages that were first put on this queue manager.
         with_approach: adds the other hops of their messages, and the messages that were put to
             the same name but stopped before they reached a gateway.
+        all_shares: the lake's `period_shares`, if the caller has computed them already.
     """
     if not names:
         return HostShares()
@@ -196,12 +198,14 @@ def read_host_shares(
     current = ("current_paths", "current_counts", "channel_turns")
     with open_views_over(lake, current, stored_paths(lake, snapshots_before(lake))) as whole:
         frames = {name: _view(whole, name) for name in current}
-        paths = frames["current_paths"]
-        if sender:
-            paths = paths.where(F.col(c.QMGR) == sender)
+        all_paths = frames["current_paths"]
+        paths = all_paths.where(F.col(c.QMGR) == sender) if sender else all_paths
         frames |= _narrowed(lake, paths, names, with_approach=with_approach)
         with open_views_over(lake, ["host_shares"], frames) as views:
-            rows = _collect_shares(views, lake.span)
+            shares = _computed_rows(all_shares, all_paths, frames["current_paths"])
+            if shares is None:
+                shares = _view(views, "host_shares")
+            rows = _collect_shares(shares, lake.span)
             intervals = (
                 _intervals(_view(views, "choice_intervals"), width, lake_zone(lake))
                 if width
@@ -215,8 +219,28 @@ def read_host_shares(
     )
 
 
-def _collect_shares(views: NamedFrames, period: TimeSpan) -> list[HostShare]:
-    return [_cut(_share(row), period) for row in to_arrow(_view(views, "host_shares")).to_pylist()]
+def _computed_rows(
+    all_shares: DataFrame | None, all_paths: DataFrame, selected: DataFrame
+) -> DataFrame | None:
+    """Return the rows of `all_shares` for some paths; None if they also count other paths.
+
+    Planning the view takes a second, however few the paths are. Its rows never mix the names that
+    applications put to, so they can be reused if each name has all of its paths selected, or none.
+    """
+    if all_shares is None:
+        return None
+    marked = selected.select(PATH_ID).distinct().withColumn("is_selected", F.lit(True))
+    targets = all_paths.groupBy(PATH_ID).agg(F.min_by(c.OBJECT_NAME, "step").alias(c.OBJECT_NAME))
+    by_name = targets.join(marked, PATH_ID, "left").groupBy(c.OBJECT_NAME)
+    counts = by_name.agg(F.count("is_selected").alias("selected"), F.count("*").alias("paths"))
+    found = counts.where(F.col("selected") > 0).collect()
+    if not found or any(row.selected < row.paths or row.object_name is None for row in found):
+        return None
+    return all_shares.where(F.col(c.OBJECT_NAME).isin([row.object_name for row in found]))
+
+
+def _collect_shares(shares: DataFrame, period: TimeSpan) -> list[HostShare]:
+    return [_cut(_share(row), period) for row in to_arrow(shares).to_pylist()]
 
 
 def _view(views: NamedFrames, name: str) -> DataFrame:

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
+from pyspark.sql import DataFrame
+
 from clwl_spark.analyses.host_shares import read_host_shares
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.pipeline.counts.covered_period import covered_period
@@ -57,11 +59,14 @@ def _chart_json(history: QueueHistory) -> Row:
     }
 
 
-def read_charts(lake: Lake, names: Sequence[str]) -> HostCharts:
+def read_charts(
+    lake: Lake, names: Sequence[str], all_shares: DataFrame | None = None
+) -> HostCharts:
     """Return the charts of the most eventful of some queues, over a lake's period.
 
     `names` are the queues to compare. A queue is eventful if some of its messages moved to another
     host, waited or failed. If none is, only the first queue with messages gets a chart.
+    `all_shares` is as in `read_host_shares`.
     """
     # Without names or routed puts, there is nothing to draw.
     period = covered_period(lake) if names and lake.exists(OUTCOMES.name) else None
@@ -74,7 +79,7 @@ def read_charts(lake: Lake, names: Sequence[str]) -> HostCharts:
     width += -width % BUCKET  # The stored counts are no finer.
     # `with_approach` adds the hops that lead to a queue, because messages that are held up before a
     # gateway explain a gap in its arrivals. A queue without messages has the history None.
-    shares = read_host_shares(lake, names, width=width, with_approach=True)
+    shares = read_host_shares(lake, names, width=width, with_approach=True, all_shares=all_shares)
     length = timedelta(microseconds=width)
     histories = (summarize_queue(name, shares, length, lake_zone(lake)) for name in names)
     # A history's `size` is its number of messages that moved, waited or failed.

@@ -8,7 +8,6 @@ from typing import Final
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.pipeline.views.choices import period_shares
 from clwl_spark.render.report.aggregate import OutcomeSums
 from clwl_spark.render.report.data import Deviation, ObjectShares, ReportedShare
 from clwl_spark.render.report.routes import TOP_FINDINGS
@@ -34,13 +33,13 @@ _CHOICE: Final = (
 )
 
 
-def sum_host_shares(aggregate: OutcomeSums) -> DataFrame:
+def sum_host_shares(all_shares: DataFrame, aggregate: OutcomeSums) -> DataFrame:
     """Return each host's messages next to the number that the weights imply.
 
     Grain: one row per pair and host that got or should get messages: (`_PAIR`, host, object_type,
     messages, expected, reason, total). `expected` is null if a plan of the pair is not stored.
     """
-    rows = period_shares(aggregate.counts.lake).dropna(subset="host")
+    rows = all_shares.dropna(subset="host")
     if aggregate.traced_gateways:
         rows = rows.where((F.col("hop") == 1) | ~F.col(c.QMGR).isin(*aggregate.traced_gateways))
     stretch = Window.partitionBy(*_CHOICE, "starts_at", c.SNAPSHOT_ID)

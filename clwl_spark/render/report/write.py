@@ -106,12 +106,13 @@ def write_report(
     history = read_history(context, data.endings, data.paths)
     first_hops = Traffic(head.outcomes, head.failed, data.puts, data.failures)
     traffic = WholePaths.of(first_hops, history)
+    charts = read_charts(context.lake, main_queues(data.endings.flows), data.all_shares)
     # The page runs the explorer's scripts. These are the answers to their requests, by path.
     documents: dict[str, Row] = {
         "lake": {"has_messages": True, "reasons": {**REASON_TEXTS}, "tiers": {**STATUS_TIERS}},
         "report": route_document(data, findings, warning),
         "traffic": traffic.to_json(),
-        "traffic/hosts": read_charts(context.lake, main_queues(data.endings.flows)).to_json(),
+        "traffic/hosts": charts.to_json(),
         **_maps(context, history),
     }
     if history.present:
