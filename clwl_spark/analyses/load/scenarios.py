@@ -835,22 +835,26 @@ class _Turns:
             order = self._orders.read[number]
             if not len(order.hours):
                 continue
-            for trials in (_FIRST_TRIALS, ALL_TRIALS):
-                if (number, trials) not in self._replays:
-                    self._replays[number, trials] = self._replayed(number, trials)
-                counts = self._replays[number, trials]
-                shifts = np.zeros((trials, len(order.hours)))
-                variance = np.zeros_like(shifts)
-                for put in filter(counts.__contains__, at_stake):
-                    gains = (stakes[put].gains * is_free[put])[:, order.hours]
-                    shifts += (counts[put] * gains).sum(axis=1)
-                    of_one = (stakes[put].shares[:, order.hours] * gains**2).sum(axis=0)
-                    variance += counts[put].sum(axis=1) * of_one
-                if not (
-                    _is_clear(shifts, variance).any() or _is_clear_in_all(order, shifts, variance)
-                ):
-                    break
+            free = {put: (stakes[put].gains * is_free[put], stakes[put].shares) for put in at_stake}
+            shifts, variance = self._try(number, free, _FIRST_TRIALS)
+            if _is_clear(shifts, variance).any() or _is_clear_in_all(order, shifts, variance):
+                shifts, variance = self._try(number, free, ALL_TRIALS)
             yield number, order, shifts, variance
+
+    def _try(
+        self, number: int, gains_and_shares: Mapping[Put, tuple[ByHour, ByHour]], trials: int
+    ) -> tuple[NDArray[np.float64], NDArray[np.float64]]:
+        if (number, trials) not in self._replays:
+            self._replays[number, trials] = self._replayed(number, trials)
+        hours = self._orders.read[number].hours
+        shifts = np.zeros((trials, len(hours)))
+        variance = np.zeros_like(shifts)
+        for put, (gains, shares) in gains_and_shares.items():
+            counts = self._replays[number, trials].get(put)
+            if counts is not None:
+                shifts += (counts * gains[:, hours]).sum(axis=1)
+                variance += counts.sum(axis=1) * (shares * gains**2).sum(axis=0)[hours]
+        return shifts, variance
 
     def _replayed(self, number: int, trials: int) -> dict[Put, NDArray[np.int64]]:
         """Return the messages at a group's stops, by trial, route and stretch."""
@@ -924,7 +928,7 @@ class _Turns:
 
 def _is_clear(shifts: NDArray[np.float64], variance: NDArray[np.float64]) -> NDArray[np.bool_]:
     """Return by stretch whether some trial's shift is more than chance would give."""
-    return (np.abs(shifts) > _DEVIATIONS * np.sqrt(variance) + 1).any(axis=0)  # type: ignore[no-any-return]
+    return np.asarray((np.abs(shifts) > _DEVIATIONS * np.sqrt(variance) + 1).any(axis=0))
 
 
 def _is_clear_in_all(
