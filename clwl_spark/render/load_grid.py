@@ -64,15 +64,19 @@ class GridChart:
         return {"drawing": draw_grid(self.grid, self.zone), "notes": self.grid.notes}
 
 
-def report_grid(context: Context, *, is_asked_for: bool) -> GridChart:
+def report_grid(context: Context, paths: Paths | None = None, *, is_asked_for: bool) -> GridChart:
     """Return the grid of a report, in which each queue manager fails in turn.
 
     It takes a sweep, so a job's report has it only if a declared limit assumes a failure.
+    `paths` is an open engine, which is reused if it has the period's snapshot and the same rules.
     """
     limits = declared_limits(context.source)
     if not is_asked_for and not any(limit.statement.conditions for limit in limits):
         return GridChart(None, context.zone)
-    paths = Paths(open_network(context.lake, context.snapshot()), context.rule_set())
+    snapshot_id = context.snapshot()
+    rule_set = context.rule_set()
+    if not (paths and paths.network.snapshot_id == snapshot_id and paths.rule_set == rule_set):
+        paths = Paths(open_network(context.lake, snapshot_id), rule_set)
     traffic = hourly_puts(context.lake, paths, (), context.settings.null_open_id)
     grid = compute_grid(paths, traffic, [OutageKind.QMGR], limits) if traffic else None
     return GridChart(grid, context.zone)
