@@ -33,13 +33,16 @@ def follow_usage(
 ) -> FlowUsage:
     """Return the hop-by-hop paths of recorded puts, and sample puts to each queue and topic."""
     history = history or History()
+    samples = list(sample_puts(paths.network))
+    # Planning has mostly fixed costs, so do it once.
+    paths.plans_of([put.request(paths.network.snapshot_id) for put in (*traffic, *samples)])
     traffic = paths.merged_by_persistence(traffic)
     history = replace(
         history,
         other_times=paths.merged_by_persistence(history.other_times),
         routed=paths.merged_by_persistence(history.routed),
     )
-    puts = [*traffic, *sample_puts(paths.network)]
+    puts = [*traffic, *samples]
     if asked:
         puts.append(asked)
     return FlowUsage(paths, paths.flows(puts), traffic, asked, history, standbys)

@@ -4,6 +4,7 @@ The command line plans its session for one command. The Python API and the explo
 `open_context` once, and then run each command within `command_scope`.
 """
 
+import gc
 import os
 import sys
 from collections.abc import Iterator, Mapping
@@ -54,6 +55,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
+_OBJECTS_BETWEEN_COLLECTIONS: Final = 50_000
 ANY_USE: Final = TableAccess(ROUTED, routes=True, needs=SNAPSHOTS.name)
 """The table access of a caller that may run any command on an existing lake."""
 NEW_LAKE: Final = replace(ANY_USE, needs=None)
@@ -185,7 +187,7 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
     """
     lake, settings = context.lake, context.settings
     reads = (*tables.reads, *([tables.needs] if tables.needs else ()))
-    with releasing(), without_call_sites():
+    with releasing(), without_call_sites(), _collecting_rarely():
         if settings.catalog:
             require_schema(lake.spark, settings.catalog, makes=tables.needs is None)
         if tables.needs is None or tables.writes:
@@ -201,6 +203,25 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
                 is_writer = tables.writes or tables.routes
                 (upgrade_lake if is_writer else require_current_format)(context)
             yield
+
+
+@contextmanager
+def _collecting_rarely() -> Iterator[None]:
+    """Collect garbage as rarely as the command line does, and then restore the caller's setting.
+
+    A command builds many objects that stay alive. At Python's default threshold they cause full
+    collections, each of which scans all imported libraries for a quarter of a second.
+    """
+    threshold = gc.get_threshold()[0]
+    # 0 turns the collector off. If another command has raised it, that one also restores it.
+    if not 0 < threshold < _OBJECTS_BETWEEN_COLLECTIONS:
+        yield
+        return
+    gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
+    try:
+        yield
+    finally:
+        gc.set_threshold(threshold)
 
 
 def check_lake_location(settings: Settings, needs: str | None = None) -> None:

@@ -259,8 +259,13 @@ def routed_endings(context: Context) -> RoutedEndings:
     )
 
 
-def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -> History:
-    """Check a period's causes against the latest valid snapshot, whose engine is `paths`."""
+def read_history(
+    context: Context, routed: RoutedEndings, paths: Paths | None, *, owns_paths: bool = False
+) -> History:
+    """Check a period's causes against the latest valid snapshot, whose engine is `paths`.
+
+    `owns_paths` means that the engine is not cached beyond this command.
+    """
     # The messages are already counted, so only the doubts and the accepted failures are read.
     inquiry = Inquiry(context, known_dispositions=routed.counts)
     account = read_account(inquiry, counts=False)
@@ -268,12 +273,19 @@ def read_history(context: Context, routed: RoutedEndings, paths: Paths | None) -
     account = replace(account, accepted=inquiry.accepted, guessed_harm=guessed_harm)
     coverage = [period for period in inquiry.coverage if period.span.overlaps(inquiry.span)]
     accepted = _accepted_flows(inquiry)
-    present = _read_present(context, routed, paths, accepted) if paths else None
+    present = None
+    if paths:
+        present = _read_present(context, routed, paths, accepted, owns_paths=owns_paths)
     return History(routed, present, _list_marked(routed, present, accepted), account, coverage)
 
 
 def _read_present(
-    context: Context, routed: RoutedEndings, paths: Paths, accepted: _AcceptedFlows
+    context: Context,
+    routed: RoutedEndings,
+    paths: Paths,
+    accepted: _AcceptedFlows,
+    *,
+    owns_paths: bool,
 ) -> Present:
     """Gather the evidence on the present: the latest valid snapshot, its diagnosis and later puts.
 
@@ -287,9 +299,10 @@ def _read_present(
     after_period = _latest_traffic(context, latest.valid_from, is_empty=not routed.flows)
     diagnosed_period = after_period or context
     later = routed_endings(after_period) if after_period else RoutedEndings()
-    # A server caches `paths`, so there the diagnosis gets its own engine. The cached one would grow
-    # with every put that the diagnosis follows.
-    reusable_paths = None if context.is_long_lived else paths
+    # A cached engine would grow with every put that the diagnosis follows. The diagnosis itself is
+    # cached under the context's rules, so it must not be made with others.
+    can_share = owns_paths and paths.rule_set == context.rule_set()
+    reusable_paths = paths if can_share or not context.is_long_lived else None
     diagnosis = diagnose_snapshot(diagnosed_period, latest.snapshot_id, paths=reusable_paths)
     findings = [_marked(finding, finding.root_causes, accepted) for finding in diagnosis.findings]
     diagnosis = replace(diagnosis, findings=findings)

@@ -103,7 +103,7 @@ def write_report(
     data = read_report(context.lake, route_options(context.settings), moves)
     head = data.head
     findings = route_findings(data)
-    history = read_history(context, data.endings, data.paths)
+    history = read_history(context, data.endings, data.paths, owns_paths=True)
     first_hops = Traffic(head.outcomes, head.failed, data.puts, data.failures)
     traffic = WholePaths.of(first_hops, history)
     charts = read_charts(context.lake, main_queues(data.endings.flows), data.all_shares)
