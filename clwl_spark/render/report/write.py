@@ -116,7 +116,7 @@ def write_report(
         **_maps(context, history),
     }
     if history.present:
-        documents["traffic/grid"] = report_grid(context, is_asked_for=sweeps).to_json()
+        documents["traffic/grid"] = report_grid(context, data.paths, is_asked_for=sweeps).to_json()
     lead = _paragraphs_without_scripts(data, history, traffic, warning)
     title = f"Routing report: {Path(head.lake).name}"
     file = folder / "report.html"
