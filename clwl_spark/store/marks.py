@@ -32,7 +32,7 @@ from clwl_spark.store.creation import LOG
 from clwl_spark.store.delta_log import Actions, Commit
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.local_reads import commit_actions
+from clwl_spark.store.local_reads import commit_actions, is_absent
 from clwl_spark.store.looks import seen_text
 from clwl_spark.store.protocol import add_actions, open_table, query_version, unreadable_features
 from clwl_spark.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
@@ -156,6 +156,8 @@ def _logged_changes(folder: str, table: str, old: Version) -> TimeRanges:
     `old` is the version that the mark recorded. The result is ALWAYS if the changes cannot be
     found.
     """
+    if old == Version() and is_absent(folder):  # A rare table still has not been written.
+        return NEVER
     delta = open_table(folder)
     if delta is None or not _continues_from(folder, delta, old):
         return ALWAYS
@@ -278,6 +280,8 @@ def outermost_times(lake: Lake, table: str) -> list[TimeRanges]:
 
 def _changes_by_spark(lake: Lake, table: str, old: Version) -> TimeRanges:
     """Return the put times that have changed since a version, in a table that needs Spark."""
+    if old == Version() and not lake.exists(table):
+        return NEVER
     now = _current_version(lake, table)
     # The table is gone, was replaced, or has lost commits.
     if not now.table_id or now.table_id != old.table_id or now.number < old.number:

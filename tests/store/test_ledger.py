@@ -317,7 +317,7 @@ def test_a_catalogs_views_have_the_same_rows(spark, tmp_path):
         cw.lake(catalog=schema, spark=spark) as opened,
     ):
         lake = opened.tables
-        lake.create([RUNS])
+        lake.create([RUNS, TABLES["snapshots"]])
         for table in (RUNS, LOADS):
             lake.append(table.name, awkward_rows(table))
         anew(lake).delete(RUNS.name, "run_id", "")

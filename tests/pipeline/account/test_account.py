@@ -132,7 +132,9 @@ def test_every_reader_has_the_same_verdict_and_doubts(lake, capsys, monkeypatch,
     assert kinds(lake.table("stored_doubts").collect()) == expected
 
     routed = command("route", "--hops=8")
-    assert (routed["verdict"], kinds(routed["doubts"])) == (verdict, expected - {"NOT_ROUTED"})
+    # The new puts are routed with the stale ones, which then meet the disabled queue.
+    assert routed["verdict"] == ("harm" if "STALE" in expected else verdict)
+    assert kinds(routed["doubts"]) == expected - {"NOT_ROUTED", "STALE"}
 
 
 @pytest.mark.core

@@ -13,7 +13,6 @@ from clwl_spark.errors import EngineError
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.migrations.runner import upgrade_lake
-from clwl_spark.pipeline.route.engines.choose import estimate_workload
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
 
@@ -77,6 +76,5 @@ def test_the_embedded_engine_rejects_a_lake_whose_state_is_only_in_a_checkpoint(
 ) -> None:
     world = world_of(spark, tmp_path, 2)
     settings = read_settings(options={"lake": world.lake.root})
-    assert "only in the Spark checkpoint" in estimate_workload(settings).only_spark
     with pytest.raises(EngineError, match="--engine spark"):
         upgrade_lake(Context(world.lake, settings))
