@@ -18,8 +18,8 @@ from lakes import CLWL, WORK, fresh_copy
 from processes import timed_process
 
 import clwl_spark as cw
-from clwl_spark.pipeline.ingest.archive_index import ArchiveIndex
-from clwl_spark.pipeline.ingest.ingest import IngestSettings
+from clwl_spark.lakehouse.ingest.archive_index import ArchiveIndex
+from clwl_spark.lakehouse.ingest.ingest import IngestSettings
 
 SAMPLE: Final = Path(__file__).parents[1] / "data/samples/tutorial/monday"
 SAMPLE_DAY: Final = date(2026, 9, 21)

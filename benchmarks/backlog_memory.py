@@ -18,9 +18,9 @@ from unittest import mock
 import pyarrow as pa
 
 import clwl_spark as cw
-from clwl_spark.pipeline.backlogs import messages
-from clwl_spark.pipeline.backlogs.model import ReleasePlan
-from clwl_spark.pipeline.backlogs.task import BLOCK, SLICE, simulate_slices
+from clwl_spark.lakehouse.backlogs import messages
+from clwl_spark.lakehouse.backlogs.model import ReleasePlan
+from clwl_spark.lakehouse.backlogs.task import BLOCK, SLICE, simulate_slices
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
 

@@ -25,9 +25,9 @@ from lakes import CLWL, WORK, fresh_copy
 from processes import timed_process
 
 import clwl_spark as cw
-from clwl_spark.pipeline.ledger.runs import newest_run, run_after
-from clwl_spark.store.lake import Lake
-from clwl_spark.store.marks import Mark, current_versions, read_mark, write_mark
+from clwl_spark.lakehouse.runs.runs import newest_run, run_after
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.marks import Mark, current_versions, read_mark, write_mark
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     COUNT_MARKS,

@@ -34,8 +34,8 @@ from transformation import plain_session
 from whole_day import ESTATES, write_day
 
 import clwl_spark as cw
-from clwl_spark.job import daily
-from clwl_spark.pipeline.context import Context
+from clwl_spark.lakehouse import daily
+from clwl_spark.lakehouse.context import Context
 from clwl_spark.tables import HOPS
 
 # ruff: noqa: SLF001  (Spark's count of jobs and the job's steps have no public hook)
@@ -190,7 +190,7 @@ def uninstall_embedded_engine() -> None:
 
 def hide_table_files() -> None:
     """Let only Spark read the tables for the rest of this process, as a governed catalog does."""
-    patch("clwl_spark.store.mirror.is_plain_session", lambda _: False).start()
+    patch("clwl_spark.lakehouse.store.mirror.is_plain_session", lambda _: False).start()
 
 
 def figures_of_day(meter: Meter, setup: list[str]) -> dict[str, object]:

@@ -29,15 +29,15 @@ from deltalake import DeltaTable, write_deltalake
 from processes import TREE, watched
 
 from clwl_spark import tables
-from clwl_spark.job.route import follow_lake
-from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.snapshots.listing import omissible, omitted_hash
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.job.route import follow_lake
+from clwl_spark.lakehouse.store.creation import create_in_folder
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.ledger import Ledger
+from clwl_spark.lakehouse.stored_snapshots.listing import omissible, omitted_hash
 from clwl_spark.settings import read_settings
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.machine import prepare_long_run
-from clwl_spark.store.creation import create_in_folder
-from clwl_spark.store.lake import Lake
-from clwl_spark.store.ledger import Ledger
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 DAYS = 30

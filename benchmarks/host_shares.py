@@ -15,10 +15,10 @@ from lakes import CLWL
 from processes import timed_process
 
 import clwl_spark as cw
-from clwl_spark.analyses.host_shares import read_host_shares
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import PATH_COUNTS
 from clwl_spark.tables.timestamps import HOUR
+from clwl_spark.tools.shared.host_shares import read_host_shares
 
 _BUSIEST = "SELECT object_name, sum(messages) FROM traffic GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 1"
 

@@ -6,8 +6,8 @@ from typing import Final
 
 from processes import timed_process
 
-from clwl_spark.pipeline.route.run import WRITTEN
-from clwl_spark.store.creation import create_in_folder
+from clwl_spark.lakehouse.route.run import WRITTEN
+from clwl_spark.lakehouse.store.creation import create_in_folder
 
 WORK: Final = Path("build/bench")
 CLWL: Final = ("-m", "clwl_spark")

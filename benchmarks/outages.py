@@ -16,8 +16,8 @@ import pyarrow as pa
 from pyarrow import parquet
 
 import clwl_spark as cw
-from clwl_spark.pipeline.backlogs.release import release_backlogs
-from clwl_spark.pipeline.route.run import route
+from clwl_spark.lakehouse.backlogs.release import release_backlogs
+from clwl_spark.lakehouse.route.run import route
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.tables.timestamps import HOUR, to_epoch_micros
 

@@ -17,11 +17,11 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 import clwl_spark as cw
+from clwl_spark.lakehouse.load.compare.overlap import skip_repeats
+from clwl_spark.lakehouse.load.loaded.contents import NewPart
+from clwl_spark.lakehouse.load.model import LoadFile
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables.timestamps import DAY
-from clwl_spark.traffic.compare.overlap import skip_repeats
-from clwl_spark.traffic.loaded.ledger import NewPart
-from clwl_spark.traffic.model import LoadFile
 
 START = 20_454 * DAY
 SCHEMA = MESSAGES.arrow(MESSAGES.names)

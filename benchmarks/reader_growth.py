@@ -19,9 +19,9 @@ from mq.read.mqsc_texts import dump
 from support.estates.readings import read_text
 from support.mq_output.long_inputs import LONG_INPUTS
 
+from clwl_spark.lakehouse.events.changes import Definitions
 from clwl_spark.mq.traffic.read import has_mq_records
 from clwl_spark.mq.traffic.records import Headings
-from clwl_spark.pipeline.events.changes import Definitions
 
 
 def read(build: Callable[[int], str], size: int) -> None:

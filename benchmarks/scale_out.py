@@ -24,10 +24,10 @@ import psutil
 from pyspark.sql import SparkSession
 from stages import Log, read_log, recorded
 
-from clwl_spark.pipeline.route.run import RouteOptions, route
+from clwl_spark.lakehouse.route.run import RouteOptions, route
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.local import spark_session
-from clwl_spark.store.lake import Lake
 
 WARM_UP_MESSAGES: Final = 1_000_000
 _SAMPLE_SECONDS: Final = 0.02

@@ -10,9 +10,9 @@ The package has three parts. Read them in this order:
 1. The core, behind `cw.topology`, `cw.route` and `cw.check`. It needs no storage and loads no
    tool. Start with `api/transformation.py`, and then `routing/router.py`.
 2. The lake, which stores snapshots, messages and results, with its daily job. Start with
-   `job/daily.py`.
-3. The tools that answer questions about either: analyses, commands and the explorer. Start with
-   `commands/trace.py`.
+   `lakehouse/daily.py`.
+3. The tools that answer questions about either: a folder for each. Start with
+   `tools/trace/command.py`.
 
 Exports are imported on first use, so importing the package does not load Spark or pandas.
 """

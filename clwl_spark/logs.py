@@ -12,7 +12,7 @@ from typing import Final
 import structlog
 from structlog.typing import EventDict, Processor
 
-from clwl_spark.filesystem.locations import without_secrets
+from clwl_spark.spark.filesystem.locations import without_secrets
 
 _SPARKS_LOGGERS: Final = ("DataFrameQueryContextLogger", "SQLQueryContextLogger")
 """They log errors that are also raised, which would report them twice."""

@@ -30,8 +30,14 @@ def test_no_module_imports_itself_by_way_of_others():
 
 
 # The front ends start the session, so they know its engine. `TableSource` only forwards.
-MAY_ASK = ("store", "spark", "pipeline.route.engines.choose", "snapshots.table_source")
-FRONT_ENDS = ("api", "cli", "commands", "web")
+MAY_ASK = (
+    "lakehouse.store",
+    "engines",
+    "spark",
+    "lakehouse.route.engines.choose",
+    "snapshots.table_source",
+)
+FRONT_ENDS = ("api", "cli", "tools.explorer")
 
 
 def test_only_the_store_and_the_choice_of_engine_ask_which_back_end_runs():
@@ -41,5 +47,5 @@ def test_only_the_store_and_the_choice_of_engine_ask_which_back_end_runs():
         for name, path in MODULES.items()
         if re.search(r"\b(is_embedded|uses_delta_rs|DeltaRsBackend)\b", path.read_text("utf-8"))
     }
-    assert "clwl_spark.store.delta_tables" in asking
+    assert "clwl_spark.lakehouse.store.delta_tables" in asking
     assert {x for x in asking if not f"{x}.".startswith(allowed)} == set()

@@ -5,13 +5,13 @@ from datetime import tzinfo
 
 import pandas as pd
 
-from clwl_spark.analyses.load_grid import LoadGrid
 from clwl_spark.errors import UsageError
-from clwl_spark.render.host_chart.drawing import draw_history
-from clwl_spark.render.host_chart.summary import QueueHistory
-from clwl_spark.render.load_grid import GridChart, draw_grid
-from clwl_spark.render.report.charts import read_charts
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.tools.report.charts import read_charts
+from clwl_spark.tools.report.host_chart.drawing import draw_history
+from clwl_spark.tools.report.host_chart.summary import QueueHistory
+from clwl_spark.tools.what_if.grid_chart import GridChart, draw_grid
+from clwl_spark.tools.what_if.load_grid import LoadGrid
 
 
 @dataclass(frozen=True, slots=True, repr=False)

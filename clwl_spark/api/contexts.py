@@ -15,26 +15,26 @@ from pyspark.sql import DataFrame, SparkSession
 from clwl_spark.api.arguments import override_settings, settings_for
 from clwl_spark.api.document import LakeAnswer
 from clwl_spark.api.sessions import session_closer
-from clwl_spark.commands.base.session import (
+from clwl_spark.cli.base.session import (
     ANY_USE,
     NEW_LAKE,
     in_session_copy,
     open_context,
     plan_without_lake,
 )
+from clwl_spark.engines import running_session
 from clwl_spark.errors import UsageError
-from clwl_spark.logs import start_library_logs
-from clwl_spark.pipeline.account.skipped_snapshots import (
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.ingest.in_memory import open_files
+from clwl_spark.lakehouse.summary.skipped_snapshots import (
     skipped_json,
     skipped_text,
     watching_skipped,
 )
-from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.ingest.in_memory import open_files
+from clwl_spark.logs import start_library_logs
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.from_files import Files
 from clwl_spark.spark.conf import session_unchanged
-from clwl_spark.spark.engines import running_session
 from clwl_spark.spark.session_copies import in_session
 
 _Class = TypeVar("_Class", bound=type)

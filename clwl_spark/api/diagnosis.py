@@ -2,11 +2,11 @@
 
 from typing import Unpack
 
-from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.api.arguments import EvidenceOptions, Paths, as_paths, checked, settings_for
 from clwl_spark.api.document import Result
-from clwl_spark.commands.diagnose import DiagnoseOptions, run_without_lake, show
 from clwl_spark.logs import start_library_logs
+from clwl_spark.tools.diagnose.command import DiagnoseOptions, run_without_lake, show
+from clwl_spark.tools.diagnose.result import Diagnosis
 
 
 @checked

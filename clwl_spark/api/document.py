@@ -14,17 +14,17 @@ from clwl_spark.rows import HasJson
 if TYPE_CHECKING:
     import pandas as pd
 
-    from clwl_spark.pipeline.account import skipped_snapshots as skipped
-    from clwl_spark.pipeline.counts import covered_period
-    from clwl_spark.render import notebook, terminal
+    from clwl_spark.cli.screen import notebook, terminal
+    from clwl_spark.lakehouse.counts import covered_period
+    from clwl_spark.lakehouse.summary import skipped_snapshots as skipped
 else:
     # The diagnosis of a log needs neither pandas nor PySpark, and a job that only tests a result
     # needs no screen.
     pd = LazyModule("pandas")
-    notebook = LazyModule("clwl_spark.render.notebook")
-    terminal = LazyModule("clwl_spark.render.terminal")
-    skipped = LazyModule("clwl_spark.pipeline.account.skipped_snapshots")
-    covered_period = LazyModule("clwl_spark.pipeline.counts.covered_period")
+    notebook = LazyModule("clwl_spark.cli.screen.notebook")
+    terminal = LazyModule("clwl_spark.cli.screen.terminal")
+    skipped = LazyModule("clwl_spark.lakehouse.summary.skipped_snapshots")
+    covered_period = LazyModule("clwl_spark.lakehouse.counts.covered_period")
 
 
 class LakeAnswer:

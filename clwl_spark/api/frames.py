@@ -4,18 +4,18 @@ from typing import Final
 
 import pandas as pd
 
-from clwl_spark.analyses.lake_shares import SharesResult
-from clwl_spark.analyses.separation import Separation
-from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, SHARE
-from clwl_spark.analyses.sweep import SweepResult
 from clwl_spark.api.conversions import rows_to_pandas
 from clwl_spark.api.results import ROUTE
-from clwl_spark.commands.snapshots import SnapshotList
-from clwl_spark.commands.where import WhereResult
-from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.render.questions.asking import QueryAnswer
+from clwl_spark.cli.commands.snapshots import SnapshotList
+from clwl_spark.lakehouse.questions.asking import QueryAnswer
+from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import columns as c
+from clwl_spark.tools.separation.separation import Separation
+from clwl_spark.tools.shared.expected_shares import MESSAGE_COUNT, SHARE
+from clwl_spark.tools.shares.lake_shares import SharesResult
+from clwl_spark.tools.what_if.sweep import SweepResult
+from clwl_spark.tools.where.command import WhereResult
 
 _SNAPSHOT: Final = (
     "snapshot_id", "valid_from", "status", "being_written", "source", "base", "loaded_at",

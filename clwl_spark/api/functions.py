@@ -6,9 +6,6 @@ from numbers import Integral
 from pathlib import Path
 from typing import Any, Unpack
 
-from clwl_spark.analyses.review.result import Review
-from clwl_spark.analyses.shared_queue.simulation import SharingResult
-from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.api.arguments import (
     CollectOptions,
     Paths,
@@ -24,22 +21,28 @@ from clwl_spark.api.arguments import (
     settings_for,
 )
 from clwl_spark.api.document import CheckResult, Result
-from clwl_spark.commands import ask, collect, lint, repository
-from clwl_spark.commands import ddl as ddl_command
-from clwl_spark.commands import doctor as doctor_command
-from clwl_spark.commands import review as review_command
-from clwl_spark.commands import share_queue as sharing
-from clwl_spark.commands.base.session import without_lake
+from clwl_spark.cli.base.session import without_lake
+from clwl_spark.cli.commands import collect
+from clwl_spark.cli.commands import ddl as ddl_command
+from clwl_spark.cli.commands import doctor as doctor_command
+from clwl_spark.cli.screen.gates import rule_list
+from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.errors import SetupError, UsageError
+from clwl_spark.lakehouse.questions.asking import QuestionList, ViewList
 from clwl_spark.logs import start_library_logs
-from clwl_spark.render.gates import rule_list
-from clwl_spark.render.questions.asking import QuestionList, ViewList
-from clwl_spark.render.repository import render_refresh_costs, render_simulation
-from clwl_spark.render.review import review_lines
-from clwl_spark.render.terminal import Listing
+from clwl_spark.routing.paths.put_volume import PutVolume
 from clwl_spark.snapshots.collect.client import display_script
 from clwl_spark.spark.doctor import doctor_report
 from clwl_spark.time_options import TimeOption
+from clwl_spark.tools.ask import command as ask
+from clwl_spark.tools.lint import command as lint
+from clwl_spark.tools.repository import command as repository
+from clwl_spark.tools.repository.screen import render_refresh_costs, render_simulation
+from clwl_spark.tools.review import command as review_command
+from clwl_spark.tools.review.result import Review
+from clwl_spark.tools.review.screen import review_lines
+from clwl_spark.tools.share_queue import command as sharing
+from clwl_spark.tools.share_queue.simulation import SharingResult
 
 
 @checked

@@ -6,11 +6,11 @@ from typing import Final
 
 from pyspark.sql import SparkSession
 
+from clwl_spark.engines import Engine, running_session, session_engine, session_without_lake
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import start_library_logs
 from clwl_spark.settings import SERVERLESS, Settings
 from clwl_spark.spark.conf import limit_to_serverless
-from clwl_spark.spark.engines import Engine, running_session, session_engine, session_without_lake
 from clwl_spark.spark.stored_rows import store_rows_under
 from clwl_spark.spark.supported import require_session
 

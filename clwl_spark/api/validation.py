@@ -9,9 +9,9 @@ from rich.console import RenderableType
 
 from clwl_spark.api.conversions import rows_to_pandas
 from clwl_spark.api.document import CheckResult
-from clwl_spark.checks.gates.evaluate import require_evaluated
-from clwl_spark.checks.gates.results import GateVerdict, ValidationReport, sort_by_urgency
-from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.lakehouse.validate.evaluate import require_evaluated
+from clwl_spark.lakehouse.validate.results import GateVerdict, ValidationReport, sort_by_urgency
+from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 
 _FINDING: Final = ("gate", "severity", "verdict", "failing", "title", "remedy", "error", "rows")
 
@@ -34,7 +34,7 @@ class ValidationResult(CheckResult[ValidationReport]):
         return super().raise_if_failed()
 
     def _parts(self) -> Sequence[RenderableType]:
-        from clwl_spark.render.gates import explain_failed_gates  # noqa: PLC0415
+        from clwl_spark.cli.screen.gates import explain_failed_gates  # noqa: PLC0415
 
         return explain_failed_gates(self.value)
 

@@ -1,4 +1,4 @@
-"""Checks that turn a snapshot's flows into findings, and the quality gates.
+"""Checks that turn a snapshot's flows into findings.
 
 A check yields a `Finding` for each fault that it sees. Merging the symptoms of one cause, and
 ranking them, is left to the caller. Read the modules in this order:
@@ -12,5 +12,5 @@ ranking them, is left to the caller. Read the modules in this order:
    has the note on binding that goes with a share.
 4. `references` checks definitions by themselves, without flows.
 
-`gates` is separate. It decides whether a snapshot or a run's results may be published.
+`splits` is separate. It tests whether the shares that hosts got are too skewed to be chance.
 """

@@ -10,15 +10,16 @@ from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.mq.evidence.catalog import UNKNOWN, fill_template, message_meaning
 from clwl_spark.mq.evidence.passages import Evidence
-from clwl_spark.paths.caches import STALE_CACHE
-from clwl_spark.paths.channels import is_stalled
-from clwl_spark.paths.connections.listing import list_connections
-from clwl_spark.paths.connections.pairs import Connection, connection_statuses
-from clwl_spark.paths.connections.start import can_start
-from clwl_spark.paths.connections.triggers import trigger_fault
-from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence, evidence_in
-from clwl_spark.paths.model import ChannelAnswer, Obstacle
-from clwl_spark.paths.network import Network
+from clwl_spark.mq.text.lists import join_names
+from clwl_spark.routing.paths.caches import STALE_CACHE
+from clwl_spark.routing.paths.channels import is_stalled
+from clwl_spark.routing.paths.connections.listing import list_connections
+from clwl_spark.routing.paths.connections.pairs import Connection, connection_statuses
+from clwl_spark.routing.paths.connections.start import can_start
+from clwl_spark.routing.paths.connections.triggers import trigger_fault
+from clwl_spark.routing.paths.findings import Depth, Finding, Impact, as_sentence, evidence_in
+from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
+from clwl_spark.routing.paths.network import Network
 from clwl_spark.rows import Row
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -30,7 +31,6 @@ from clwl_spark.tables import (
     QUEUE_STATUS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import join_names
 
 if TYPE_CHECKING:  # `clwl explain` imports this module, and needs no parser.
     from clwl_spark.mq.read.texts import FileReading

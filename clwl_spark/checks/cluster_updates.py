@@ -4,14 +4,14 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 
 from clwl_spark.checks.usage import FlowUsage, Shares
-from clwl_spark.paths.caches import StaleRecord, stale_records
-from clwl_spark.paths.connections.authority import cluster_command_obstacles
-from clwl_spark.paths.connections.chlauth import Entrance
-from clwl_spark.paths.connections.pairs import Connection, connection_statuses
-from clwl_spark.paths.findings import Depth, Finding, Impact, as_sentence, evidence_in
-from clwl_spark.paths.model import Hop
-from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import EXPECTED_SHARE
+from clwl_spark.routing.paths.caches import StaleRecord, stale_records
+from clwl_spark.routing.paths.connections.authority import cluster_command_obstacles
+from clwl_spark.routing.paths.connections.chlauth import Entrance
+from clwl_spark.routing.paths.connections.pairs import Connection, connection_statuses
+from clwl_spark.routing.paths.findings import Depth, Finding, Impact, as_sentence, evidence_in
+from clwl_spark.routing.paths.model import Hop
+from clwl_spark.routing.paths.network import Network
+from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.default_view import WORKLOAD
 from clwl_spark.snapshots.snapshot import Snapshot

@@ -10,7 +10,7 @@ from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import Disposition, FailedStep, QueueType
-from clwl_spark.paths.findings import (
+from clwl_spark.routing.paths.findings import (
     AffectedFlow,
     Depth,
     Finding,
@@ -19,12 +19,12 @@ from clwl_spark.paths.findings import (
     evidence_in,
     summed_flows,
 )
-from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import Ending, Put
-from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import PlannedPut, describe_queue
-from clwl_spark.paths.queues import channel_fallback
-from clwl_spark.paths.root_causes import at_root, similar_name
+from clwl_spark.routing.paths.flows import Flow
+from clwl_spark.routing.paths.model import Ending, Put
+from clwl_spark.routing.paths.network import Network
+from clwl_spark.routing.paths.put_plans import PlannedPut, describe_queue
+from clwl_spark.routing.paths.queues import channel_fallback
+from clwl_spark.routing.paths.root_causes import at_root, similar_name
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import MESSAGE_CHANNELS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, SUBSCRIPTIONS

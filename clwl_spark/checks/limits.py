@@ -8,12 +8,12 @@ from typing import Final, NamedTuple
 from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.syntax import LONGEST_MESSAGE
 from clwl_spark.mq.vocabulary import Disposition, StreamQuality
-from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import Finding, Impact, affected_flows, as_sentence
-from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import ANY_QUEUE, Ending, Fault, Put
-from clwl_spark.paths.network import Network, cached_per_network
-from clwl_spark.paths.queues import XQH_LENGTH, queue_or_model
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.findings import Finding, Impact, affected_flows, as_sentence
+from clwl_spark.routing.paths.flows import Flow
+from clwl_spark.routing.paths.model import ANY_QUEUE, Ending, Fault, Put
+from clwl_spark.routing.paths.network import Network, cached_per_network
+from clwl_spark.routing.paths.queues import XQH_LENGTH, queue_or_model
 from clwl_spark.tables import QUEUE_MANAGERS, QUEUES
 from clwl_spark.tables import columns as c
 

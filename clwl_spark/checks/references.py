@@ -10,11 +10,11 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import REFERENCES
 from clwl_spark.mq.syntax import unquote_value
 from clwl_spark.mq.vocabulary import SHARED, Usage
-from clwl_spark.paths.changes.scope import is_implicit_queue
-from clwl_spark.paths.findings import Depth, Finding, Impact, evidence_in
-from clwl_spark.paths.model import Fault
-from clwl_spark.paths.network import Network
-from clwl_spark.paths.references import exists
+from clwl_spark.routing.paths.changes.scope import is_implicit_queue
+from clwl_spark.routing.paths.findings import Depth, Finding, Impact, evidence_in
+from clwl_spark.routing.paths.model import Fault
+from clwl_spark.routing.paths.network import Network
+from clwl_spark.routing.paths.references import exists
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import is_in
 from clwl_spark.tables import DEFINITIONS, MESSAGE_CHANNELS, QUEUE_STATUS, QUEUES

@@ -9,15 +9,15 @@ from typing import Final, NamedTuple
 
 from clwl_spark.checks.channels import DOWN_STATUSES
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ObjectType, QueueType
-from clwl_spark.paths.caches import stale_records
-from clwl_spark.paths.channels import is_stalled
-from clwl_spark.paths.connections.chlauth import Entrance, chlauth_key, has_qmgrmap_rules
-from clwl_spark.paths.connections.pairs import Connection, connection_statuses
-from clwl_spark.paths.entry_points import openable_names
-from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network
-from clwl_spark.paths.queues import delivery_ending, xmitq_rejection
-from clwl_spark.paths.repositories import repository_problem, repository_receivers
+from clwl_spark.routing.paths.caches import stale_records
+from clwl_spark.routing.paths.channels import is_stalled
+from clwl_spark.routing.paths.connections.chlauth import Entrance, chlauth_key, has_qmgrmap_rules
+from clwl_spark.routing.paths.connections.pairs import Connection, connection_statuses
+from clwl_spark.routing.paths.entry_points import openable_names
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.paths.network import Network
+from clwl_spark.routing.paths.queues import delivery_ending, xmitq_rejection
+from clwl_spark.routing.paths.repositories import repository_problem, repository_receivers
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 

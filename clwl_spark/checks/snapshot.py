@@ -17,11 +17,11 @@ from clwl_spark.checks.sample_puts import sample_puts
 from clwl_spark.checks.standbys import NO_STANDBYS, Standbys
 from clwl_spark.checks.starvation import starvation_findings
 from clwl_spark.checks.usage import FlowUsage, History, Shares, impact_if_used
-from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import Finding
-from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, cached_per_network
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.routing.paths.flows import Flow
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.paths.network import Network, cached_per_network
 
 
 def follow_usage(

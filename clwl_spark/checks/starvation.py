@@ -9,18 +9,18 @@ from clwl_spark.checks.dead_ends import definition_text, status_text
 from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RESUMED
+from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, PlanKind, QueueType, Via
-from clwl_spark.paths.caches import stale_columns
-from clwl_spark.paths.findings import Depth, Finding, Impact, evidence_in
-from clwl_spark.paths.model import Hop
-from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import alter_queue, describe_queue
-from clwl_spark.paths.queues import shadowed_instances
+from clwl_spark.routing.paths.caches import stale_columns
+from clwl_spark.routing.paths.findings import Depth, Finding, Impact, evidence_in
+from clwl_spark.routing.paths.model import Hop
+from clwl_spark.routing.paths.network import Network
+from clwl_spark.routing.paths.put_plans import alter_queue, describe_queue
+from clwl_spark.routing.paths.queues import shadowed_instances
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import join_names
 
 
 class _Preference(NamedTuple):

@@ -6,18 +6,18 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from clwl_spark.checks.standbys import NO_STANDBYS, Standbys
-from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.findings import (
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.findings import (
     AffectedFlow,
     Applications,
     Impact,
     put_names,
     summed_flows,
 )
-from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import Ending, Put
-from clwl_spark.paths.network import Network
-from clwl_spark.paths.steps import FlowHop
+from clwl_spark.routing.paths.flow_hops import FlowHop
+from clwl_spark.routing.paths.flows import Flow
+from clwl_spark.routing.paths.model import Ending, Put
+from clwl_spark.routing.paths.network import Network
 
 Shares = list[tuple[Put, float]]
 """Puts, each with a share of its messages."""

@@ -11,11 +11,11 @@ from typing import Annotated, Any, Final, get_type_hints
 import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
-from clwl_spark.commands.base.exit_codes import WRONG_USAGE
-from clwl_spark.commands.base.options import Flag, declared_flags
-from clwl_spark.commands.base.runner import collector_paused
-from clwl_spark.commands.command_list import COMMANDS, command_module
-from clwl_spark.filesystem.locations import local_path
+from clwl_spark.cli.base.exit_codes import WRONG_USAGE
+from clwl_spark.cli.base.options import Flag, declared_flags
+from clwl_spark.cli.base.runner import collector_paused
+from clwl_spark.cli.command_list import COMMANDS, command_module
+from clwl_spark.spark.filesystem.locations import local_path
 from clwl_spark.version import __version__
 
 _PLACEHOLDERS: Final[Mapping[str, str]] = {

@@ -1,9 +1,10 @@
 """The transformation: messages and routing state in; outcomes, hops and new state out.
 
 It needs no lake. Start with `router`, which routes a user's DataFrame, and then read `transform`,
-which runs the stages on Spark. `pipeline` calls the same stages for a lake.
+which runs the stages on Spark. `lakehouse` calls the same stages for a lake.
 
-Each folder is a stage that a message passes through:
+`planning` turns a put into a plan, and `paths` joins the plans of several queue managers. Neither
+sees single messages. Each other folder is a stage that a message passes through:
 
 1. `intake` validates the message, and either rejects it or gives it a plan ID.
 2. `plans` creates the missing plans, and collects each sender's plans as its *facts*.

@@ -12,9 +12,9 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import Reach, Via
-from clwl_spark.planning.facts import PLANNED_IN
-from clwl_spark.planning.name_classes import NameClasses
-from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.routing.planning.facts import PLANNED_IN
+from clwl_spark.routing.planning.name_classes import NameClasses
+from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.plans.classes import (
     MEMBER_SCHEMA,
     collect_puts,

@@ -26,7 +26,6 @@ from pyspark.sql.streaming.state import GroupState
 from pyspark.sql.types import StructType
 
 from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.choice.bindings import BindingRules
 from clwl_spark.routing.choice.bucket import Bucket
@@ -34,6 +33,7 @@ from clwl_spark.routing.choice.duplicates import RoutedKeys
 from clwl_spark.routing.choice.recent_puts import RECENT_PUTS, RecentPuts
 from clwl_spark.routing.links.transitions import Transitions
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.plans.classes import facts_for_other_sender
 from clwl_spark.routing.results.output import ANSWERS, DATA, KIND_HELD, KIND_STATE, RoutedBlock
 from clwl_spark.routing.state import (

@@ -15,7 +15,6 @@ from typing import Final, NamedTuple, Self
 
 import xxhash
 
-from clwl_spark.filesystem.locations import source_name
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.deployments import QMGR_NAME
 from clwl_spark.mq.read.dumps import (
@@ -27,6 +26,7 @@ from clwl_spark.mq.read.dumps import (
 )
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
+from clwl_spark.spark.filesystem.locations import source_name
 
 _NO_QMGR: Final = ""
 

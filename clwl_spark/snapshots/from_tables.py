@@ -13,13 +13,13 @@ import pyarrow.compute as pc
 import pyarrow.parquet
 
 from clwl_spark.errors import IngestError, did_you_mean
-from clwl_spark.filesystem.locations import source_name
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.records import FileState
+from clwl_spark.mq.text.archives import read_members
+from clwl_spark.mq.text.encoding import decode_file
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
-from clwl_spark.text.archives import read_members
-from clwl_spark.text.encoding import decode_file
+from clwl_spark.spark.filesystem.locations import source_name
 
 _PARQUET: Final = ".parquet"
 _SUFFIXES: Final = frozenset({".csv", ".tsv", _PARQUET})
@@ -211,7 +211,7 @@ def _read_parquet(file: Path) -> pa.Table:
 def _read_csv(file: Path, encoding: str | None, mapped: set[str]) -> pa.Table:
     """Read a CSV file, which may be compressed, as text. An empty cell is null, unless quoted."""
     # A topology from MQ's own output never loads the CSV reader.
-    from clwl_spark.text import csv_rows  # noqa: PLC0415
+    from clwl_spark.mq.text import csv_rows  # noqa: PLC0415
 
     with file.open("rb") as stream:
         contents = [each.stream.read() for each in read_members(stream, str(file)) if each.stream]

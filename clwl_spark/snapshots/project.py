@@ -9,10 +9,10 @@ from pathlib import Path, PurePath
 from typing import Any, Final
 
 from clwl_spark.errors import InputError, did_you_mean
-from clwl_spark.filesystem.locations import is_store, source_name
 from clwl_spark.mq.read.deployments import is_qmgr_name
-from clwl_spark.text.encoding import decode
-from clwl_spark.text.parsers import YamlError, load_yaml
+from clwl_spark.mq.text.encoding import decode
+from clwl_spark.mq.text.parsers import YamlError, load_yaml
+from clwl_spark.spark.filesystem.locations import is_store, source_name
 
 PROJECT_FILE: Final = ".clwl-project.yml"
 

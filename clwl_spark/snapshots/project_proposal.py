@@ -12,7 +12,6 @@ from typing import Final
 import yaml
 
 from clwl_spark.errors import IngestError
-from clwl_spark.filesystem.locations import is_store, source_name
 from clwl_spark.mq.read.deployments import is_qmgr_name
 from clwl_spark.mq.read.owners import (
     Owners,
@@ -25,6 +24,7 @@ from clwl_spark.mq.read.owners import (
 )
 from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.snapshots.project import PROJECT_FILE, Project, absolute_path
+from clwl_spark.spark.filesystem.locations import is_store, source_name
 
 _MAX_NAME_LENGTH: Final = 48
 

@@ -16,7 +16,6 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import IngestError
-from clwl_spark.filesystem.locations import source_name
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import FileState, PassedOver, Reject
 from clwl_spark.mq.read.texts import FileReading
@@ -40,6 +39,7 @@ from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, RowKey, row_key, r
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, UpdatedRows, apply_qmgr_files
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
+from clwl_spark.spark.filesystem.locations import source_name
 from clwl_spark.tables import (
     ADMINISTRATION,
     CAPTURES,

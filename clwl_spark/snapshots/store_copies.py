@@ -7,17 +7,17 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from clwl_spark.errors import IngestError
-from clwl_spark.filesystem.locations import (
+from clwl_spark.mq.text import limits
+from clwl_spark.snapshots.input_files import NoFilesError
+from clwl_spark.snapshots.project import PROJECT_FILE, load_project, values_file_names
+from clwl_spark.spark.filesystem.locations import (
     COPIES_PREFIX,
     Location,
     copy_path,
     join_path,
     normalize_store_uri,
 )
-from clwl_spark.filesystem.store_inputs import StoreFile, find_file, find_files, in_threads
-from clwl_spark.snapshots.input_files import NoFilesError
-from clwl_spark.snapshots.project import PROJECT_FILE, load_project, values_file_names
-from clwl_spark.text import limits
+from clwl_spark.spark.filesystem.store_inputs import StoreFile, find_file, find_files, in_threads
 
 
 @dataclass(slots=True)

@@ -14,9 +14,9 @@ from pyspark.errors import AnalysisException, PySparkException
 from pyspark.sql import SparkSession
 
 from clwl_spark.errors import EngineError
-from clwl_spark.filesystem import files
 from clwl_spark.spark.conf import serverless_folder
 from clwl_spark.spark.embedded import is_embedded
+from clwl_spark.spark.filesystem import files
 from clwl_spark.spark.internals import default_file_system, hadoop_file
 from clwl_spark.spark.java_errors import Py4JError, Py4JJavaError
 from clwl_spark.tables.portable import error_condition

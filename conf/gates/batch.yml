@@ -1,5 +1,5 @@
 # Gates that only `cw.check` runs. They compare a batch's outcomes or hops with its messages and its
-# topology. The table `differences` is defined in clwl_spark/checks/gates/batch_differences.py.
+# topology. The table `differences` is defined in clwl_spark/lakehouse/validate/batch_differences.py.
 suite: cw.check
 scope: outcomes
 rules:

@@ -1,7 +1,7 @@
 # Gates for `clwl validate --outcomes`, which checks the results of routing.
 # Rules can query outcome_counts, rejected_counts, message_words, ordered_words, plans, candidates,
 # routes, ways, picks, accounts, rejected_days, message_offences and binding_offences. These are
-# defined in clwl_spark/checks/gates/outcomes.py. choice_counts is outcome_counts with the choices
+# defined in clwl_spark/lakehouse/validate/outcomes.py. choice_counts is outcome_counts with the choices
 # of gateways. disposition_counts sums the view
 # dispositions_per_hour by day, sender and root cause. Rules can also query the lake's tables and views.
 suite: outcomes

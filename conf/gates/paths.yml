@@ -1,5 +1,5 @@
 # Checks on whole paths. The tables `flows` and `findings` come from the path engine, and are
-# described in clwl_spark/checks/gates/views.py. `clwl diagnose` reports the same findings.
+# described in clwl_spark/lakehouse/validate/views.py. `clwl diagnose` reports the same findings.
 suite: paths
 rules:
   - id: dead-end

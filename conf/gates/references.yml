@@ -1,6 +1,6 @@
 # Checks references between the tables of a snapshot. Each rule's `sql` returns the failing rows,
 # and an optional `detail` column describes the problem. The tables and views that rules can query
-# are defined in clwl_spark/checks/gates/views.py.
+# are defined in clwl_spark/lakehouse/validate/views.py.
 suite: references
 rules:
   - id: channel-owner

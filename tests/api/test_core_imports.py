@@ -26,8 +26,8 @@ with cw.topology(sys.argv[1]) as topology:
     cw.check(hops, topology).raise_if_failed()
     print(json.dumps([before_gates, loaded()]))
 """
-TOOLS = {"analyses", "cli", "commands", "render", "web"}
-LAKE = {"pipeline", "store", "traffic"}
+TOOLS = {"cli", "tools"}
+LAKE = {"lakehouse"}
 
 
 def packages(modules):
@@ -43,9 +43,20 @@ def test_routing_and_checking_a_dataframe_load_no_tool():
     assert packages(after_check) & TOOLS == set()
 
 
-def test_importing_the_daily_job_loads_no_tool():
-    program = "import json, sys, clwl_spark.job.daily; print(json.dumps(list(sys.modules)))"
-    modules = json.loads(subprocess.check_output([sys.executable, "-c", program], text=True))
-    own_modules = [name for name in modules if name.startswith("clwl_spark.")]
-    assert "job" in packages(own_modules)
-    assert packages(own_modules) & TOOLS == set()
+DAILY = """
+import json, sys
+import clwl_spark as cw
+
+with cw.lake("lake", create=True) as lake:
+    result = lake.daily(sys.argv[1], sys.argv[2])
+    assert result.to_json()["verdict"] == "ok" and repr(result)
+print(json.dumps([name for name in sys.modules if name.startswith("clwl_spark.")]))
+"""
+
+
+@pytest.mark.core
+def test_a_healthy_day_loads_no_tool(tmp_path):
+    command = [sys.executable, "-c", DAILY, TOPOLOGY, TOPOLOGY.with_name("records")]
+    modules = json.loads(subprocess.check_output(command, text=True, cwd=tmp_path))
+    assert "clwl_spark.lakehouse.daily" in modules
+    assert "tools" not in packages(modules)

@@ -18,7 +18,7 @@ from support.platforms.spark_jobs import temporary_schema
 from support.random_cases.seed import CASES, SEED
 
 import clwl_spark as cw
-from clwl_spark.traffic.source_tables import catalog_tables
+from clwl_spark.lakehouse.load.source_tables import catalog_tables
 
 pytestmark = pytest.mark.full
 

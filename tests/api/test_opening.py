@@ -10,7 +10,7 @@ import pytest
 from pyspark.sql import SparkSession
 
 import clwl_spark as cw
-from clwl_spark.commands.base import session
+from clwl_spark.cli.base import session
 from clwl_spark.errors import MissingLakeError, UsageError
 
 pytestmark = pytest.mark.full

@@ -13,9 +13,9 @@ from deltalake import write_deltalake
 
 import clwl_spark as cw
 from clwl_spark.errors import InputError
+from clwl_spark.lakehouse.load.source_tables import catalog_tables
 from clwl_spark.routing.intake.entrance import accept_messages
 from clwl_spark.tables.timestamps import LAST
-from clwl_spark.traffic.source_tables import catalog_tables
 
 pytestmark = pytest.mark.full
 

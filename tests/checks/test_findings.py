@@ -1,6 +1,6 @@
 """How findings are merged into causes."""
 
-from clwl_spark.paths.findings import AffectedFlow, Finding, Impact, merge_and_rank
+from clwl_spark.routing.paths.findings import AffectedFlow, Finding, Impact, merge_and_rank
 
 
 def finding(kind, name, impact, sender, messages):

@@ -10,12 +10,12 @@ from support.output.screens import lines_of
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
-from clwl_spark.pipeline.ledger.run_record import RunSummary
-from clwl_spark.pipeline.route import run as routing
-from clwl_spark.render.route import run_summary_table
+from clwl_spark.cli.screen.route import run_summary_table
+from clwl_spark.lakehouse.route import run as routing
+from clwl_spark.lakehouse.runs.run_record import RunSummary
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark import doctor
 from clwl_spark.spark.doctor import Check
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import DELTA_TABLES, MAIN_TABLES, SNAPSHOTS
 
 pytestmark = pytest.mark.full

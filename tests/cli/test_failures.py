@@ -8,7 +8,8 @@ from py4j.protocol import Py4JJavaError, Py4JNetworkError
 from pyspark.errors import AnalysisException, PySparkException, StreamingQueryException
 
 from clwl_spark.cli import main
-from clwl_spark.commands.base.failures import describe_failure
+from clwl_spark.cli.base.failures import describe_failure
+from clwl_spark.cli.screen.output_files import write_output_file
 from clwl_spark.errors import (
     MAKERS,
     CannotWriteError,
@@ -17,9 +18,8 @@ from clwl_spark.errors import (
     SetupError,
     UsageError,
 )
-from clwl_spark.render.output_files import write_output_file
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.snapshots.catalog import run_semantics
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOTS, TABLES
 
 

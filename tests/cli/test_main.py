@@ -8,11 +8,11 @@ from dataclasses import fields
 import pytest
 
 from clwl_spark import __version__, cli
-from clwl_spark.commands import doctor
-from clwl_spark.commands.command_list import PANELS
-from clwl_spark.commands.generate import GenerateOptions
+from clwl_spark.cli.command_list import PANELS
+from clwl_spark.cli.commands import doctor
+from clwl_spark.cli.commands.generate import GenerateOptions
 from clwl_spark.errors import GateError
-from clwl_spark.traffic.synthetic.spec import GenerateSpec
+from clwl_spark.lakehouse.load.synthetic.spec import GenerateSpec
 
 pytestmark = pytest.mark.full
 

@@ -25,8 +25,8 @@ pytestmark = [pytest.mark.full, pytest.mark.fault(26)]
 PROGRAM = """
 import signal, time
 signal.signal(signal.SIGINT, signal.default_int_handler)
-from clwl_spark.pipeline.route.engines import choose
-from clwl_spark.pipeline.route.engines import workers
+from clwl_spark.lakehouse.route.engines import choose
+from clwl_spark.lakehouse.route.engines import workers
 choose.HERE_ROWS = 0
 from clwl_spark.cli import program
 workers.start_fork_server = lambda start=workers.start_fork_server: (start(), time.sleep(120))

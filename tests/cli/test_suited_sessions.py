@@ -6,13 +6,13 @@ from deltalake import DeltaTable, TableFeatures, write_deltalake
 from pyspark.sql import SparkSession
 
 from clwl_spark.cli import main
-from clwl_spark.commands.base import session
-from clwl_spark.commands.base.options import TableAccess
-from clwl_spark.commands.base.session import _session_settings
+from clwl_spark.cli.base import session
+from clwl_spark.cli.base.options import TableAccess
+from clwl_spark.cli.base.session import _session_settings
+from clwl_spark.engines import Engine, EngineChoice
 from clwl_spark.errors import UsageError
+from clwl_spark.lakehouse.store import sessions
 from clwl_spark.spark.conf import PLANNING_WORK, SMALL_WORK
-from clwl_spark.spark.engines import Engine, EngineChoice
-from clwl_spark.store import sessions
 from clwl_spark.tables import ROUTED, TOPOLOGY_TABLES
 
 pytestmark = pytest.mark.full

@@ -13,9 +13,9 @@ from support.kills.killed_lakes import environment
 from support.lakes.lake_rows import stored_rows
 
 import clwl_spark as cw
-from clwl_spark.pipeline.ledger.state import current_state_rows, states_in
+from clwl_spark.lakehouse.runs.state import current_state_rows, states_in
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.routing.state import parse_state
-from clwl_spark.store.lake import Lake
 
 LAKES = Path(__file__).with_name("releases") / "hops" / "lakes.tar.xz"
 COLUMNS = ["put_seq", "hop", "at_qmgr", "dest_qmgr", "channel", "ends"]

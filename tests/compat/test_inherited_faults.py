@@ -14,13 +14,13 @@ from support.kills.writes import killed_after
 from support.lakes.lake_rows import stored_rows
 
 import clwl_spark as cw
-from clwl_spark.pipeline.account.doubt import DoubtKind
-from clwl_spark.pipeline.account.inquiry import Inquiry
-from clwl_spark.pipeline.account.reading import find_doubts
-from clwl_spark.pipeline.account.tolerance import read_tolerance
-from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
-from clwl_spark.store.creation import create_in_folder
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.store.creation import create_in_folder
+from clwl_spark.lakehouse.stored_snapshots.listing import unchecked_snapshots
+from clwl_spark.lakehouse.summary.doubt import DoubtKind
+from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.lakehouse.summary.reading import find_doubts
+from clwl_spark.lakehouse.summary.tolerance import read_tolerance
 from clwl_spark.tables import IN_LEDGER, STATUS_EVENTS
 from clwl_spark.tables import TABLES as TABLES_OF_A_LAKE
 

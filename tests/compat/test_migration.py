@@ -12,7 +12,7 @@ from compat import release_hops, release_lake
 from compat.test_hop_migration import unpacked as unpacked_hops
 from compat.test_releases import RELEASES, unpacked
 from deltalake import write_deltalake
-from store.test_ledger import assert_same_everywhere
+from lakehouse.store.test_ledger import assert_same_everywhere
 from support.kills.writes import killed_after
 from support.lakes.aged import grow_older
 from support.lakes.counted_progress import stored_progress
@@ -22,12 +22,12 @@ from support.platforms.spark_jobs import temporary_schema
 import clwl_spark as cw
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeBusyError, LakeFormatError, LakeStateError
-from clwl_spark.pipeline.ledger.lock import one_runner
-from clwl_spark.pipeline.migrations import runner
-from clwl_spark.pipeline.migrations.format_11 import hop_rows
-from clwl_spark.pipeline.migrations.replaced import remove_replaced
-from clwl_spark.store.format import FORMAT
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.migrations import runner
+from clwl_spark.lakehouse.migrations.format_11 import hop_rows
+from clwl_spark.lakehouse.migrations.replaced import remove_replaced
+from clwl_spark.lakehouse.runs.lock import one_runner
+from clwl_spark.lakehouse.store.format import FORMAT
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.tables import IN_LEDGER
 
 pytestmark = [pytest.mark.full, pytest.mark.usefixtures("spark")]

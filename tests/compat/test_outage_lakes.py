@@ -8,9 +8,9 @@ from deltalake import DeltaTable
 from support.lakes.counted_progress import progress_of, stored_progress
 
 import clwl_spark as cw
-from clwl_spark.checks.gates.progress import miscounted_messages
-from clwl_spark.pipeline.backlogs.release import release_backlogs
-from clwl_spark.pipeline.counts.reading import read_counts
+from clwl_spark.lakehouse.backlogs.release import release_backlogs
+from clwl_spark.lakehouse.counts.reading import read_counts
+from clwl_spark.lakehouse.validate.progress import miscounted_messages
 
 OUTAGES = RELEASES / "outages"
 WITHOUT_ENDINGS = ("4e7bed54", "5fe384c6")

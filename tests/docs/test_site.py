@@ -10,14 +10,14 @@ import pytest
 import typer
 
 import clwl_spark as cw
-from clwl_spark.checks.gates.results import GateScope
-from clwl_spark.checks.gates.suites import load_gates
+from clwl_spark.cli.command_list import COMMANDS
 from clwl_spark.cli.parser import build_app
-from clwl_spark.commands.command_list import COMMANDS
+from clwl_spark.lakehouse.questions.sql import all_questions
+from clwl_spark.lakehouse.validate.results import GateScope
+from clwl_spark.lakehouse.validate.suites import load_gates
+from clwl_spark.lakehouse.views.definitions import all_views
 from clwl_spark.mq.algorithm.rules import EXIT, ORDER, RULE_DESCRIPTIONS
 from clwl_spark.mq.vocabulary import DAILY_HOPS, REASON_TEXTS, Algorithm, RejectError
-from clwl_spark.pipeline.views.definitions import all_views
-from clwl_spark.render.questions.sql import all_questions
 from clwl_spark.settings import Settings
 from clwl_spark.tables import IN_LEDGER, INTERNAL, LEDGER, TABLES
 

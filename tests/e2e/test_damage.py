@@ -195,7 +195,7 @@ def marked(case):
 @pytest.mark.parametrize("case", list(map(marked, all_cases())), ids=str)
 def test_a_harmful_day_is_not_ok(spark, tmp_path, monkeypatch, case):
     # Users can turn these gates off, so the verdict must not depend on them.
-    monkeypatch.setattr("clwl_spark.job.daily.validate_job_outcomes", lambda *_: None)
+    monkeypatch.setattr("clwl_spark.lakehouse.daily.validate_job_outcomes", lambda *_: None)
     verdict = verdict_of(case, spark, tmp_path)
     if case.damage == "none":
         assert verdict == "harm"

@@ -15,9 +15,9 @@ from support.kills.killed_lakes import Killed
 from support.lakes.templates import share_plans
 from support.random_cases.worlds import World, put_rows
 
-from clwl_spark.pipeline.ledger import runs
-from clwl_spark.pipeline.route.engines import embedded
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.route.engines import embedded
+from clwl_spark.lakehouse.runs import runs
+from clwl_spark.lakehouse.store.lake import Lake
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 

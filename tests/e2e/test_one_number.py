@@ -1,7 +1,7 @@
 """Every surface gives the planted counts of the realistic week, for a day and for all of it.
 
-The report and the explorer are checked in tests/web/test_week.py, gates in test_end_of_path.py, and
-`route` in test_daily_job.py.
+The report and the explorer are checked in tests/tools/explorer/test_week.py, gates in
+test_end_of_path.py, and `route` in test_daily_job.py.
 """
 
 import json
@@ -11,7 +11,7 @@ from datetime import timedelta
 
 import pytest
 from cli.readme_commands import ROOT
-from render.questions.asking import duck
+from lakehouse.questions.asking import duck
 from support.estates.week import Week, expected
 from support.lakes.lake_rows import stored_rows, tables_of
 

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.analyses.incident.incident import advice_to_restore_route
 from clwl_spark.mq import commands
 from clwl_spark.mq.read.mqsc import parse_command
 from clwl_spark.mq.read.scan import scan_events
-from clwl_spark.paths.changes.parser import UnknownChangeError, parse_change
+from clwl_spark.routing.paths.changes.parser import UnknownChangeError, parse_change
+from clwl_spark.tools.incident.incident import advice_to_restore_route
 
 NAMES = st.text("ABab09./_%", min_size=1, max_size=48)
 PIECES = [*"aZ/+-*#;,()' é", "   ", "DEFINE QL(X)", "x" * 30, "ON QM1"]

@@ -4,9 +4,9 @@ import pytest
 from support.estates.readings import read_text
 from support.mq_output.secret_scripts import SCRIPTS, SENDER
 
-from clwl_spark.analyses.mqsc.statements import statements_in
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.texts import parse_file
+from clwl_spark.tools.shared.mqsc.statements import statements_in
 
 
 @pytest.mark.parametrize("script", SCRIPTS)

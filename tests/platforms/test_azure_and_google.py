@@ -10,9 +10,9 @@ from cli.readme_commands import ROOT
 from support.lakes.lake_rows import differing
 from support.platforms.other_stores import azure_store, google_store
 
-from clwl_spark.filesystem import access
-from clwl_spark.filesystem.access import Storage
-from clwl_spark.filesystem.files import read_text, write_new
+from clwl_spark.spark.filesystem import access
+from clwl_spark.spark.filesystem.access import Storage
+from clwl_spark.spark.filesystem.files import read_text, write_new
 
 CLUSTER = ("--qmgrs", "6", "--instances", "3", "--on-open", "0.2", "--unknown", "0.01")
 MESSAGES = 110_000

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import duckdb
 import pytest
-from render.questions.asking import rows_of
+from lakehouse.questions.asking import rows_of
 from support.estates.week import Week
 from support.platforms.platform_home import DBT, platform_program
 from support.platforms.platform_lake import first_hop_shares, in_order

@@ -18,8 +18,8 @@ from support.platforms.platform_jars import S3A, S3A_EXCLUDED, platform_jars
 from support.platforms.standalone import standalone_cluster
 
 from clwl_spark.cli import main
-from clwl_spark.filesystem import access
 from clwl_spark.spark.conf import INTERPRETED
+from clwl_spark.spark.filesystem import access
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
 

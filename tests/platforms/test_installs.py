@@ -46,7 +46,7 @@ for arguments in json.loads(sys.argv[1]):
 
 # Only Spark reaches a lake at a URI, but its small tables must still take no job.
 from pathlib import Path
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.store.lake import Lake
 count_jobs = spark.sparkContext._jsc.sc().dagScheduler().numTotalJobs
 jobs = count_jobs()
 assert Lake(spark, Path("lake").absolute().as_uri()).rows("queues")

@@ -31,7 +31,7 @@ from support.platforms.platform_jars import (
 )
 from support.platforms.store_faults import Handler, proxy_before
 
-from clwl_spark.filesystem import access
+from clwl_spark.spark.filesystem import access
 from clwl_spark.spark.runtime import cache_folder
 from clwl_spark.spark.runtime.java import java_home
 

@@ -9,7 +9,7 @@ from support.lakes.routed import Routed
 from support.random_cases.worlds import World
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.route.run import RouteOptions, route
+from clwl_spark.lakehouse.route.run import RouteOptions, route
 from clwl_spark.routing.options import APPLY, TRANSFORM
 
 pytestmark = pytest.mark.spark
@@ -40,7 +40,7 @@ def test_what_one_operator_remembers_the_other_one_goes_on_with(
 def test_it_is_refused_where_the_checkpoint_alone_knows_what_is_routed(
     routed: Routed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("clwl_spark.pipeline.route.run.mark_before", lambda *_: None)
+    monkeypatch.setattr("clwl_spark.lakehouse.route.run.mark_before", lambda *_: None)
     routed.world.append("messages", routed.world.batch(1), files=1)
     with pytest.raises(LakeStateError, match='stateful_operator = "applyInPandasWithState"'):
         route(routed.lake, RouteOptions(operator=TRANSFORM))

@@ -9,9 +9,9 @@ from deltalake import DeltaTable, write_deltalake
 from support.lakes.damaged_lakes import compact_and_vacuum
 from support.random_cases.worlds import World, comparable, put_rows
 
-from clwl_spark.render.metrics import read_lake_metrics
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.tables import MESSAGES
+from clwl_spark.tools.metrics.metrics import read_lake_metrics
 
 pytestmark = pytest.mark.spark
 

@@ -19,7 +19,7 @@ from support.reference.router import Reference
 from support.reference.rows import matches_topic
 from support.reference.views import matches_channel
 
-from clwl_spark.planning.topic_strings import topic_matches
+from clwl_spark.routing.planning.topic_strings import topic_matches
 
 # L and B share cluster K; Q and the alias QMALIAS are on B, CLUSTERED on both.
 CLUSTER = [

@@ -6,8 +6,7 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
-from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Puts
-from clwl_spark.pipeline.maintenance.replay import (
+from clwl_spark.lakehouse.maintenance.replay import (
     ANSWER,
     NOT_KNOWN,
     ORDER,
@@ -17,8 +16,9 @@ from clwl_spark.pipeline.maintenance.replay import (
     encode_outcomes,
     replay_outcomes,
 )
-from clwl_spark.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, parse_facts
+from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Puts
 from clwl_spark.routing.choice.sender import Sender
+from clwl_spark.routing.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, parse_facts
 from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
 from clwl_spark.routing.results.answers import Answers
 from clwl_spark.routing.state import RoutingState

@@ -9,12 +9,12 @@ from pyspark.sql import functions as F
 from support.random_cases.seed import SEED
 
 import clwl_spark as cw
-from clwl_spark.planning.name_classes import _MAX_TOPIC_CLASSES, TopicClasses
-from clwl_spark.planning.plans import RuleSet
-from clwl_spark.planning.topic_strings import topic_matches
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.survey import survey_batch
 from clwl_spark.routing.intake.user_frame import UserFrame
+from clwl_spark.routing.planning.name_classes import _MAX_TOPIC_CLASSES, TopicClasses
+from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.routing.planning.topic_strings import topic_matches
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 

@@ -6,7 +6,7 @@ from bisect import bisect_right
 import pytest
 from pyspark.sql import functions as F
 
-from clwl_spark.checks.gates.reconcile import _rows_by_message
+from clwl_spark.lakehouse.validate.reconcile import _rows_by_message
 from clwl_spark.mq.algorithm.rules import NEWEST
 from clwl_spark.routing.intake.messages import HAS_VALID_TEXT, select_block_columns, valid_messages
 from clwl_spark.routing.intake.snapshot_lookup import snapshot_at

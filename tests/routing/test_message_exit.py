@@ -9,7 +9,7 @@ from support.random_cases.worlds import put_rows
 
 import clwl_spark as cw
 from clwl_spark.errors import ExitFunctionError
-from clwl_spark.pipeline.route.run import RouteOptions, route
+from clwl_spark.lakehouse.route.run import RouteOptions, route
 
 pytestmark = pytest.mark.full
 

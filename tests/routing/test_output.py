@@ -7,7 +7,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
-from clwl_spark.pipeline.route import output
+from clwl_spark.lakehouse.route import output
 from clwl_spark.routing.results.answers import ANSWER_SCHEMA
 from clwl_spark.routing.results.output import GROUP, ROUTED_COLUMNS, ResultReader
 from clwl_spark.routing.transport.blocks import to_ipc

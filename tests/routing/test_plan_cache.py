@@ -13,9 +13,10 @@ from support.lakes.templates import lake_with
 from support.random_cases.seed import SEED
 from support.random_cases.worlds import World, put_rows
 
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import SCTQ
-from clwl_spark.planning import facts
-from clwl_spark.planning.facts import (
+from clwl_spark.routing.planning import facts
+from clwl_spark.routing.planning.facts import (
     CURRENT,
     FACTS,
     PLAN_COLUMNS,
@@ -28,7 +29,6 @@ from clwl_spark.planning.facts import (
     parse_facts,
 )
 from clwl_spark.routing.plans.plan_cache import PlanScope, gather_facts
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from support.lakes.templates import lake_with
 
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.planning.plans import DraftPlans
+from clwl_spark.routing.planning.plans import DraftPlans
 from clwl_spark.routing.plans.bucket_plans import read_plan_changes, snapshot_schedule
 from clwl_spark.routing.plans.plan_maker import drafts_for_plan_changes
 from clwl_spark.routing.plans.plan_timelines import PlanTimeline, PlanTimelines

@@ -3,20 +3,20 @@
 from collections import Counter
 
 import pytest
-from analyses.trace.reference_journeys import ReferenceJourneys
 from deltalake import DeltaTable
 from support.estates.small_worlds import alias, at, message, qmgr, queue, rcvr, snapshot, tables
 from support.lakes.damaged_lakes import copied
 from support.lakes.waiting_worlds import routed_lake
 from support.reference.router import Reference
+from tools.trace.reference_journeys import ReferenceJourneys
 
-from clwl_spark.analyses.replay import replay_traffic
-from clwl_spark.analyses.where import locate_messages, make_message_query
 from clwl_spark.cli import main
-from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import open_network
-from clwl_spark.render.transmission import render_message_hops
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.network import open_network
+from clwl_spark.tools.shared.replay import replay_traffic
+from clwl_spark.tools.where.screen import render_message_hops
+from clwl_spark.tools.where.where import locate_messages, make_message_query
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 

@@ -21,11 +21,11 @@ from support.estates.scenario_files import (
 )
 from support.random_cases.worlds import frame
 
-from clwl_spark.planning.facts import build_facts_from_frames
-from clwl_spark.planning.plans import Planner, RuleSet, plan_id
 from clwl_spark.routing.choice.bindings import BindingRules
 from clwl_spark.routing.choice.bucket import Bucket
 from clwl_spark.routing.intake.messages import routable_requests, select_block_columns
+from clwl_spark.routing.planning.facts import build_facts_from_frames
+from clwl_spark.routing.planning.plans import Planner, RuleSet, plan_id
 from clwl_spark.routing.results.output import (
     ANSWERS,
     DATA,

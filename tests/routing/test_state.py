@@ -7,8 +7,8 @@ import pyarrow as pa
 import pytest
 
 from clwl_spark.errors import LakeStateError
+from clwl_spark.lakehouse.runs.run_record import Run
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.routing.state import (
     STATE_SCHEMA,
     RoutingState,

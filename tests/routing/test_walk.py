@@ -8,7 +8,6 @@ from itertools import product
 
 import numpy as np
 import pytest
-from analyses.trace.reference_journeys import OF_OUTCOME, ReferenceJourneys
 from support.estates.small_worlds import (
     alias,
     at,
@@ -25,6 +24,7 @@ from support.lakes.checked import mark_checked
 from support.random_cases.clusters import SNAPSHOTS, START, Case
 from support.random_cases.seed import CASES, SEED
 from support.random_cases.worlds import World, frame
+from tools.trace.reference_journeys import OF_OUTCOME, ReferenceJourneys
 
 import clwl_spark as cw
 from clwl_spark.routing.options import TRANSFORM
@@ -142,7 +142,7 @@ def slice_at_random(monkeypatch, rng):
     monkeypatch.setattr(Slices, "of_sample", at_random)
     monkeypatch.setattr("clwl_spark.spark.parallel._MESSAGES_PER_TASK", 1)
     monkeypatch.setattr(
-        "clwl_spark.pipeline.route.engines.embedded._EmbeddedBatch._slice_count", lambda *_: 2
+        "clwl_spark.lakehouse.route.engines.embedded._EmbeddedBatch._slice_count", lambda *_: 2
     )
     monkeypatch.setattr("clwl_spark.routing.transport.window.SAMPLE_EVERY", 4)
     monkeypatch.setattr("clwl_spark.routing.transport.window._FASTEST_WINDOW", rng.randint(20, 90))

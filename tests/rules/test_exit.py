@@ -5,13 +5,13 @@ import sys
 from types import ModuleType
 
 import pytest
-from analyses.trace.way_files import lake_of
 from pyspark.sql import functions as F
 from support.estates.builders import candidates, dest
 from support.estates.scenario_files import START
 from support.estates.small_worlds import qmgr, queue, rcvr, remote, sender, tables
 from support.lakes.checked import mark_checked
 from support.random_cases.worlds import put_rows
+from tools.trace.way_files import lake_of
 
 from clwl_spark.cli import main
 from clwl_spark.errors import ExitFunctionError

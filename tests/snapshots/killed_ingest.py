@@ -9,9 +9,9 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from clwl_spark.pipeline.ingest.ingest import IngestSettings, ingest
+from clwl_spark.lakehouse.ingest.ingest import IngestSettings, ingest
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.embedded import embedded_session
-from clwl_spark.store.lake import Lake
 
 
 def die_after(name: str) -> None:

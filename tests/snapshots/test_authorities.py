@@ -5,12 +5,12 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import HEADER
 
-from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_cached
-from clwl_spark.checks.gates.lint import lint_snapshot
-from clwl_spark.checks.gates.results import GateScope
-from clwl_spark.checks.gates.suites import load_gates
-from clwl_spark.pipeline.ingest.ingest import IngestSettings, ingest
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.ingest.ingest import IngestSettings, ingest
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.validate.lint import lint_snapshot
+from clwl_spark.lakehouse.validate.results import GateScope
+from clwl_spark.lakehouse.validate.suites import load_gates
+from clwl_spark.tools.explain.explain import ExplainRequest, PlanCache, explain, explain_cached
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 

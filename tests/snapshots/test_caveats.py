@@ -6,11 +6,11 @@ import pytest
 from mq.read.mqsc_texts import session
 
 from clwl_spark.errors import IngestError
+from clwl_spark.lakehouse.ingest.ingest import IngestSettings, ingest
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.attributes import ATTRIBUTES, Role, columns_with_role
-from clwl_spark.pipeline.ingest.ingest import IngestSettings, ingest
 from clwl_spark.snapshots import caveats as module
 from clwl_spark.snapshots.caveats import caveats_for, read_caveats
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUE_MANAGERS, QUEUES
 
 pytestmark = pytest.mark.full

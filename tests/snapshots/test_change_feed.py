@@ -9,8 +9,8 @@ from deltalake import DeltaTable
 from support.estates.small_worlds import qmgr, queue, rcvr
 from support.estates.topology_frames import frames, write_snapshot
 
-from clwl_spark.pipeline.snapshots.write import SnapshotRow
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.write import SnapshotRow
 from clwl_spark.tables import TOPOLOGY
 
 pytestmark = pytest.mark.full

@@ -7,7 +7,7 @@ import pytest
 from support.random_cases.seed import SEED
 
 from clwl_spark.mq.attributes import ATTRIBUTES, Role
-from clwl_spark.paths.changes.rows import changed_rows
+from clwl_spark.routing.paths.changes.rows import changed_rows
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, effective_values, stored_values
 from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.snapshots.reading import as_table

@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import clusqmgr, queue, session
 
-from clwl_spark.pipeline.ingest.ingest import STEM, IngestSettings, ingest
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.ingest.ingest import STEM, IngestSettings, ingest
+from clwl_spark.lakehouse.store.lake import Lake
 
 pytestmark = pytest.mark.full
 

@@ -7,10 +7,10 @@ from support.estates.small_worlds import qmgr, queue, rcvr, sender
 from support.estates.topology_frames import frames, write_snapshot
 
 from clwl_spark.errors import InputError, MissingLakeError
-from clwl_spark.pipeline.snapshots.listing import list_snapshots
-from clwl_spark.pipeline.snapshots.write import SnapshotRow
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.listing import list_snapshots
+from clwl_spark.lakehouse.stored_snapshots.write import SnapshotRow
 from clwl_spark.snapshots.diff import compare_snapshots, diff_frame
-from clwl_spark.store.lake import Lake
 
 pytestmark = pytest.mark.full
 

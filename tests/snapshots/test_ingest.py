@@ -6,8 +6,8 @@ import pytest
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import IngestError, LakeStateError
-from clwl_spark.pipeline.ingest.ingest import STEM, IngestSettings, ingest
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.ingest.ingest import STEM, IngestSettings, ingest
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.tables import IN_LEDGER, ROUTE_PLANS, TABLES
 
 pytestmark = pytest.mark.full

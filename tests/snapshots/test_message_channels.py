@@ -6,9 +6,9 @@ import pytest
 from mq.read.mqsc_texts import HEADER
 
 from clwl_spark.cli import main
-from clwl_spark.pipeline.ingest.ingest import IngestSettings, ingest
+from clwl_spark.lakehouse.ingest.ingest import IngestSettings, ingest
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.snapshots.diff import compare_snapshots
-from clwl_spark.store.lake import Lake
 
 pytestmark = pytest.mark.full
 

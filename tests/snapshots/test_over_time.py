@@ -10,11 +10,11 @@ import pytest
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.errors import InputError
-from clwl_spark.pipeline.ingest.ingest import IngestSettings, ingest
-from clwl_spark.pipeline.snapshots.listing import list_snapshots
-from clwl_spark.pipeline.snapshots.write import DROPPED, withdraw
+from clwl_spark.lakehouse.ingest.ingest import IngestSettings, ingest
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.listing import list_snapshots
+from clwl_spark.lakehouse.stored_snapshots.write import DROPPED, withdraw
 from clwl_spark.snapshots.diff import compare_snapshots
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUES, SNAPSHOTS
 
 pytestmark = pytest.mark.full

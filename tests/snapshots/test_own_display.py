@@ -6,7 +6,7 @@ import pytest
 from mq.read.mqsc_texts import clusqmgr, queue, session
 from support.lakes.templates import lake_with
 
-from clwl_spark.pipeline.ingest.ingest import IngestSettings, ingest
+from clwl_spark.lakehouse.ingest.ingest import IngestSettings, ingest
 from clwl_spark.snapshots.export import export_snapshot
 
 pytestmark = pytest.mark.full

@@ -5,11 +5,11 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import HEADER, session, two_columns
 
-from clwl_spark.checks.gates.lint import lint_snapshot
-from clwl_spark.checks.gates.results import GateScope
-from clwl_spark.checks.gates.suites import load_gates
-from clwl_spark.pipeline.ingest.ingest import IngestSettings, ingest
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.ingest.ingest import IngestSettings, ingest
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.validate.lint import lint_snapshot
+from clwl_spark.lakehouse.validate.results import GateScope
+from clwl_spark.lakehouse.validate.suites import load_gates
 
 pytestmark = pytest.mark.full
 

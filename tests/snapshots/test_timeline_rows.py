@@ -10,8 +10,8 @@ from support.lakes.templates import lake_with
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.ingest.drop import drop_snapshot
-from clwl_spark.pipeline.snapshots.write import (
+from clwl_spark.lakehouse.ingest.drop import drop_snapshot
+from clwl_spark.lakehouse.stored_snapshots.write import (
     RowChange,
     SnapshotRow,
     TimelinePatch,

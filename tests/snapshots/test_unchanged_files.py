@@ -2,10 +2,10 @@
 
 import pytest
 
-from clwl_spark.pipeline.ingest.ingest import ingest
+from clwl_spark.lakehouse.ingest.ingest import ingest
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.snapshots import input_files
 from clwl_spark.snapshots.diff import compare_snapshots
-from clwl_spark.store.lake import Lake
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 

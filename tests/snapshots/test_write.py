@@ -13,8 +13,8 @@ from clwl_spark.errors import (
     MissingColumnsError,
     TopologyError,
 )
-from clwl_spark.pipeline.snapshots.write import SnapshotRow
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.write import SnapshotRow
 from clwl_spark.tables import ROUTE_PLANS
 
 pytestmark = pytest.mark.full

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from clwl_spark.pipeline.route.engines.workers import workers
+from clwl_spark.lakehouse.route.engines.workers import workers
 from clwl_spark.spark.machine import machine_cores, machine_memory_mib
 
 GIB = 2**30

@@ -19,15 +19,15 @@ from pyspark.sql.connect.client.retries import Retrying
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import put_rows
 
-from clwl_spark.commands.base.failures import describe_failure, explaining_engine_errors
+from clwl_spark.cli.base.failures import describe_failure, explaining_engine_errors
+from clwl_spark.engines import Engine
 from clwl_spark.errors import EngineError, MissingLakeError, PlanRefusedError
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.sessions import choose_engine
 from clwl_spark.settings import read_settings
 from clwl_spark.spark import embedded
 from clwl_spark.spark.embedded import SAIL, plain_path, why_no_embedded_engine
-from clwl_spark.spark.engines import Engine
 from clwl_spark.spark.helper_process import has_helper
-from clwl_spark.store.lake import Lake
-from clwl_spark.store.sessions import choose_engine
 from clwl_spark.time_options import TimeSpan
 
 pytestmark = pytest.mark.full
@@ -203,7 +203,7 @@ def test_a_plan_that_sail_refuses_is_one_sentence_with_the_remedy(spark):
 def test_folders_with_unusual_names_are_read(spark, folder, monkeypatch, tmp_path):
     place = tmp_path / "we ird [1] {a,b} 100% ü*?#x"
     shutil.copytree(folder, place)
-    monkeypatch.setattr("clwl_spark.store.local_reads.INLINE_ROWS", 0)
+    monkeypatch.setattr("clwl_spark.lakehouse.store.local_reads.INLINE_ROWS", 0)
     rows = Lake(spark, str(place)).read(TABLE).collect()
     assert [row.snapshot_id for row in rows] == ["S1"]
     assert plain_path(spark, "/a/b.c-1=2") == "/a/b.c-1=2"

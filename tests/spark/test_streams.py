@@ -4,18 +4,18 @@ import pytest
 from pyspark.errors import PySparkException, StreamingQueryException
 
 from clwl_spark.errors import LakeStateError, MissingLakeError, raised_within
-from clwl_spark.pipeline.route.engines.spark import PlansMissingError
+from clwl_spark.lakehouse.route.engines.spark import PlansMissingError
 from clwl_spark.spark import streams
 from clwl_spark.spark.streams import run_batches
 
 CONNECT = """\
 [STREAM_FAILED] Query terminated with exception: [PYTHON_EXCEPTION] Found error:
 Traceback (most recent call last):
-  File "clwl_spark/pipeline/route/engines/spark.py", line 9, in write
+  File "clwl_spark/lakehouse/route/engines/spark.py", line 9, in write
 clwl_spark.errors.SplitError: a file is gone
 
 During handling of the above exception, another exception occurred:
-clwl_spark.pipeline.route.engines.spark.PlansMissingError: 3 plans are missing
+clwl_spark.lakehouse.route.engines.spark.PlansMissingError: 3 plans are missing
  SQLSTATE: 38000
 
 JVM stacktrace:

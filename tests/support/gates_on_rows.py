@@ -1,7 +1,10 @@
 """Run quality gates on a snapshot's tables that are in memory, and store nothing."""
 
-from clwl_spark.checks.gates.evaluate import snapshot_gate_input
-from clwl_spark.checks.gates.validate import run_expectations_and_rules, tables_for_expectations
+from clwl_spark.lakehouse.validate.evaluate import snapshot_gate_input
+from clwl_spark.lakehouse.validate.validate import (
+    run_expectations_and_rules,
+    tables_for_expectations,
+)
 
 
 def run_gates_on_rows(rows, gates):

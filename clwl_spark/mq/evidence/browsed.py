@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
+from clwl_spark.mq.text import limits
 from clwl_spark.mq.vocabulary import NAME_CHARACTER
-from clwl_spark.text import limits
 
 _DUMP: Final = r"[0-9A-Fa-f]{8}:[ \xa0]{1,3}[0-9A-Fa-f]{2}"
 _SIGNS: Final = (

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.syntax import quote_name
-from clwl_spark.text.parsers import load_yaml
+from clwl_spark.mq.text.parsers import load_yaml
 
 _VALUE: Final = re.compile(r"\{(\w+)\}")
 COMMAND_REPLIES: Final = ("AMQ81", "AMQ84", "CSQM090", "CSQ9", "CSQU")

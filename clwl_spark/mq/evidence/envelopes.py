@@ -16,9 +16,9 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
-from clwl_spark.text import limits
-from clwl_spark.text.cleaning import COMPOSE_SERVICE, KUBECTL_POD
-from clwl_spark.text.parsers import DECODER
+from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.cleaning import COMPOSE_SERVICE, KUBECTL_POD
+from clwl_spark.mq.text.parsers import DECODER
 
 _TEXT_FIELDS: Final = (
     "_raw", "log", "textpayload", "logmessage", "logentry", "log_s", "line", "@message",

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from clwl_spark.mq.evidence.catalog import UNKNOWN, Meaning, message_meaning
 from clwl_spark.mq.evidence.log_entries import FIRST_DATED, Content, Log, LogSplitter
 from clwl_spark.mq.evidence.passages import Damage, Evidence, Passage, Source
-from clwl_spark.text import limits
+from clwl_spark.mq.text import limits
 
 Order = tuple[str, int]
 """When an entry was written: its time or '', then its position among all entries."""

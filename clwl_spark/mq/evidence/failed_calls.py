@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq.evidence.catalog import client_cause_in, reason_by_name
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
+from clwl_spark.mq.text import limits
 from clwl_spark.mq.vocabulary import NAME_CHARACTER
-from clwl_spark.text import limits
 
 _SIGNS: Final = (
     "MQCC_FAILED", "MQJE001", "CC=2;", "2, Reason", "ended with reason code", "MQException",

@@ -21,8 +21,8 @@ from clwl_spark.mq.evidence.catalog import (
 )
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.passwords import without_passwords
-from clwl_spark.text import limits
-from clwl_spark.text.parsers import DECODER
+from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.parsers import DECODER
 
 _INSERT: Final = re.compile(
     r"Insert([1-3])\((.{0,500}?)\)(?=[\s,>]*+(?:[A-Z][A-Za-z]+\d?\(|\]|$))", re.DOTALL

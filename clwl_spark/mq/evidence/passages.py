@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from clwl_spark.text import limits
+from clwl_spark.mq.text import limits
 
 
 class Evidence(NamedTuple):

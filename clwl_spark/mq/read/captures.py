@@ -40,7 +40,7 @@ from clwl_spark.mq.read.records import (
     SourcedRow,
     UnreadableText,
 )
-from clwl_spark.text.parsers import DECODER
+from clwl_spark.mq.text.parsers import DECODER
 
 _TABLES: Final = {
     word: table

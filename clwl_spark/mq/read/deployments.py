@@ -28,9 +28,9 @@ from clwl_spark.mq.read.records import (
     StatementError,
 )
 from clwl_spark.mq.syntax import addresses_without_default_port
+from clwl_spark.mq.text.cleaning import clean
+from clwl_spark.mq.text.parsers import YamlError, load_yaml
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH
-from clwl_spark.text.cleaning import clean
-from clwl_spark.text.parsers import YamlError, load_yaml
 
 QMGR_NAME: Final = re.compile(r"[A-Za-z0-9._%]{1,48}")
 """A queue manager's name without slashes, which could be a path."""

@@ -7,7 +7,7 @@ An attribute that is not listed gives a warning, unless it looks like a misspelt
 from typing import Final
 
 from clwl_spark.mq import syntax
-from clwl_spark.text.cleaning import Syntax
+from clwl_spark.mq.text.cleaning import Syntax
 
 _STATUS: Final = (
     " ADDRESS BATCHES BATCHSZ BUFSRCVD BUFSSENT BYTSRCVD BYTSSENT CHANNEL CHLDISP CHLTYPE CHSTADA"

@@ -35,9 +35,9 @@ from clwl_spark.mq.read.records import (
     hash_of_record,
 )
 from clwl_spark.mq.syntax import KEYWORDS
+from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.parsers import DECODER
 from clwl_spark.mq.vocabulary import RULE_TYPES
-from clwl_spark.text import limits
-from clwl_spark.text.parsers import DECODER
 
 _TYPES: Final = {
     "local": "QLOCAL",

@@ -44,9 +44,9 @@ from clwl_spark.mq.read.records import (
     UnreadableText,
 )
 from clwl_spark.mq.read.rest import ERROR_LOG, read_embedded_response, read_rest_json
-from clwl_spark.text import limits
-from clwl_spark.text.cleaning import clean
-from clwl_spark.text.encoding import detect_compression, is_binary
+from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.cleaning import clean
+from clwl_spark.mq.text.encoding import detect_compression, is_binary
 
 _WORD: Final = r"""(?:"[^"]*+"|'[^']*+'|[^\s|<>&;"'`)])++"""
 _CALL: Final = re.compile(

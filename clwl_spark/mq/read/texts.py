@@ -33,7 +33,7 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.read.scan import scan_events
 from clwl_spark.mq.read.sections import describe_supplement, read_sections
 from clwl_spark.mq.read.state import apply_sections, count_skipped_content, find_actions
-from clwl_spark.text.cleaning import split_container_logs
+from clwl_spark.mq.text.cleaning import split_container_logs
 
 STEM: Final = "{stem}"
 FOLDER: Final = "{folder}"

@@ -13,6 +13,9 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT, UnreadableText
 from clwl_spark.mq.read.rest import DOCUMENT_START, JsonItem, LineNumbers
+from clwl_spark.mq.text.encoding import decode
+from clwl_spark.mq.text.limits import TOO_DEEP
+from clwl_spark.mq.text.parsers import JsonDecoder
 from clwl_spark.mq.traffic import activity, counters, events, probes, smf
 from clwl_spark.mq.traffic.activity import Operations, add_operations, is_trace
 from clwl_spark.mq.traffic.events import event_records, is_event
@@ -24,9 +27,6 @@ from clwl_spark.mq.traffic.records import (
     RecordError,
 )
 from clwl_spark.mq.traffic.spans import is_otlp_spans, span_records
-from clwl_spark.text.encoding import decode
-from clwl_spark.text.limits import TOO_DEEP
-from clwl_spark.text.parsers import JsonDecoder
 
 STARTS: Final = re.compile(
     r'\{\s*"(?:event(?:Source|Type|Reason|Creation|Data)|resourceSpans)"\s*:'

@@ -21,9 +21,9 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN
-from clwl_spark.planning.name_classes import QUEUE_PLACEHOLDER
 from clwl_spark.routing.arrow_rows import as_tuples, factorize_rows
 from clwl_spark.routing.choice.binding_index import NO_ROW, BindingIndex, IdFilter, key_digests
+from clwl_spark.routing.planning.name_classes import QUEUE_PLACEHOLDER
 from clwl_spark.routing.plans.bucket_plans import (
     BY_GROUP,
     BY_OPEN,

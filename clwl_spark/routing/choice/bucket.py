@@ -20,7 +20,6 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Puts
 from clwl_spark.mq.algorithm.records import NO_RECORDS, Records
-from clwl_spark.planning.facts import AVAILABLE, PLANS, parse_facts
 from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.choice.bindings import BindingRules, Bindings, BoundTo
 from clwl_spark.routing.choice.duplicates import DuplicateFilter, RoutedKeys
@@ -28,6 +27,7 @@ from clwl_spark.routing.choice.message_exit import ExitInput, MessageExit, load_
 from clwl_spark.routing.choice.recent_puts import RecentFilter, RecentPuts
 from clwl_spark.routing.choice.recorded import RecordReader
 from clwl_spark.routing.choice.sender import Sender
+from clwl_spark.routing.planning.facts import AVAILABLE, PLANS, parse_facts
 from clwl_spark.routing.plans.bucket_plans import read_facts, snapshot_schedule
 from clwl_spark.routing.results.answers import Answers
 from clwl_spark.routing.results.output import (

@@ -10,12 +10,12 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import RejectError
-from clwl_spark.planning.plans import plan_id
 from clwl_spark.routing.choice.recent_puts import OPENED_PARTS
 from clwl_spark.routing.intake.messages import bind_code, opened_column
 from clwl_spark.routing.intake.numbering import has_id
 from clwl_spark.routing.intake.user_frame import tie_breakers
 from clwl_spark.routing.links.hops import empty_bytes
+from clwl_spark.routing.planning.plans import plan_id
 from clwl_spark.routing.transport.blocks import OPENED, REPEAT_KEY
 from clwl_spark.tables import columns as c
 

@@ -15,7 +15,6 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.vocabulary import ObjectType, Reach, RejectError
-from clwl_spark.planning.plans import plan_id
 from clwl_spark.routing.intake.reject_rules import (
     MESSAGE_DEFAULTS,
     REJECT_RULES,
@@ -23,6 +22,7 @@ from clwl_spark.routing.intake.reject_rules import (
     RejectRule,
 )
 from clwl_spark.routing.intake.snapshot_lookup import snapshot_at
+from clwl_spark.routing.planning.plans import plan_id
 from clwl_spark.routing.transport.blocks import (
     BIND_CODES,
     DOCUMENT,

@@ -1,6 +1,6 @@
 """The defaults of messages, and the reasons for rejecting one, as data.
 
-`messages` (Spark) and `pipeline.ledger.intake.by_arrow` both build their checks from this list.
+`messages` (Spark) and `lakehouse.runs.intake.by_arrow` both build their checks from this list.
 
 Source: SEMANTICS S1.
 """

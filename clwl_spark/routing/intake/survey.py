@@ -14,10 +14,10 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
-from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.intake.messages import valid_messages, with_requests
 from clwl_spark.routing.intake.user_frame import TEXT_COLUMNS, UserFrame
 from clwl_spark.routing.links.starts import count_starts
+from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.classes import (
     ROWS_AT_ONCE,
     DistinctPuts,

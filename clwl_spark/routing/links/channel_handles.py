@@ -17,8 +17,8 @@ import pyarrow.compute as pc
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.walk import NO_CHANNEL, PAIR, Crossings, Handles
-from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.routing.state import ChannelHandle, RoutingState
 from clwl_spark.routing.stored_bindings import Route
 from clwl_spark.snapshots.catalog import SnapshotRef

@@ -20,11 +20,6 @@ from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.resolution import Request, binds_channel
 from clwl_spark.mq.algorithm.walk import NO_NODE
 from clwl_spark.mq.vocabulary import PlanKind
-from clwl_spark.paths.later_hops import with_later_hops
-from clwl_spark.paths.model import Put
-from clwl_spark.planning.facts import FACTS, parse_facts
-from clwl_spark.planning.name_classes import OTHER_QUEUE
-from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.routing.links.channel_handles import (
     ChannelUse,
@@ -48,6 +43,11 @@ from clwl_spark.routing.links.starts import (
     NONPERSISTENT,
     PERSISTENT,
 )
+from clwl_spark.routing.paths.later_hops import with_later_hops
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.planning.facts import FACTS, parse_facts
+from clwl_spark.routing.planning.name_classes import OTHER_QUEUE
+from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.plans.bucket_plans import (
     BY_GROUP,
     BY_OPEN,

@@ -21,8 +21,6 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.walk import PAIR, Cases
 from clwl_spark.mq.vocabulary import End, ObjectType
-from clwl_spark.planning.name_classes import NameClasses
-from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.arrow_rows import as_tuples, factorize_rows
 from clwl_spark.routing.links.channel_handles import (
     ChannelUse,
@@ -38,6 +36,8 @@ from clwl_spark.routing.links.leg_cases import (
 from clwl_spark.routing.links.leg_graph import GraphLeg, LegGraph, Node, with_dest_object
 from clwl_spark.routing.links.legs import SETTLED
 from clwl_spark.routing.links.starts import OPTIONS, POSITION, StartMap
+from clwl_spark.routing.planning.name_classes import NameClasses
+from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.plans.classes import LONGEST, SHORTEST, DistinctPuts, requests_in
 from clwl_spark.routing.plans.plan_cache import InMemoryPlans, UnstoredPlans
 from clwl_spark.routing.plans.plan_maker import index_requests

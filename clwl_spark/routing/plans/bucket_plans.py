@@ -21,7 +21,8 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Choices
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, current_xmitq
 from clwl_spark.mq.vocabulary import DefBind, ObjectType, PlanKind, Reason, Via
-from clwl_spark.planning.facts import (
+from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
+from clwl_spark.routing.planning.facts import (
     BY_FACTOR,
     CHOICES,
     CURRENT,
@@ -38,8 +39,7 @@ from clwl_spark.planning.facts import (
     SENDERS,
     STEPS,
 )
-from clwl_spark.planning.names import NAME
-from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
+from clwl_spark.routing.planning.names import NAME
 from clwl_spark.routing.stored_bindings import Route
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef

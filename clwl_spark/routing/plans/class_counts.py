@@ -12,10 +12,10 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
-from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.model import Put
-from clwl_spark.planning.name_classes import NAMING_COLUMNS, NameClasses, mentioned_names
-from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.planning.name_classes import NAMING_COLUMNS, NameClasses, mentioned_names
+from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.classes import FEW_NAMES, collect_puts
 from clwl_spark.routing.transport.blocks import NAMES
 from clwl_spark.snapshots.snapshot import Snapshot

@@ -23,18 +23,18 @@ from pyspark.sql.types import StringType, StructField, StructType
 
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import ObjectType
-from clwl_spark.paths.model import ANY_QUEUE
-from clwl_spark.planning.facts import PLANNED_IN, PLANS, parse_facts
-from clwl_spark.planning.name_classes import (
+from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
+from clwl_spark.routing.paths.model import ANY_QUEUE
+from clwl_spark.routing.planning.facts import PLANNED_IN, PLANS, parse_facts
+from clwl_spark.routing.planning.name_classes import (
     OTHER_QMGR,
     OTHER_QUEUE,
     QUEUE_PLACEHOLDER,
     SYSTEM,
     NameClasses,
 )
-from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
+from clwl_spark.routing.planning.plan_ids import spark_hash
+from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.transport.blocks import CLASS_ID, NAMES, REQUESTED, ROW
 from clwl_spark.snapshots.table_source import TableSource

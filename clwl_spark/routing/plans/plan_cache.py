@@ -14,7 +14,8 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
-from clwl_spark.planning.facts import (
+from clwl_spark.routing.arrow_rows import table_from_tuples
+from clwl_spark.routing.planning.facts import (
     CANDIDATE_COLUMNS,
     DOCUMENTS,
     PLAN_CHANGE_COLUMNS,
@@ -24,9 +25,8 @@ from clwl_spark.planning.facts import (
     build_facts,
     sender_groups,
 )
-from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.arrow_rows import table_from_tuples
+from clwl_spark.routing.planning.plan_ids import spark_hash
+from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.plan_maker import PlanMaker, SnapshotVersions
 from clwl_spark.routing.plans.plan_timelines import (
     PlanChange,

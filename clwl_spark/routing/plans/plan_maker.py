@@ -18,8 +18,8 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import LakeStateError, OtherWriterError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import ObjectType, Via
-from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
-from clwl_spark.planning.plans import (
+from clwl_spark.routing.planning.plan_ids import REQUESTS, spark_hash
+from clwl_spark.routing.planning.plans import (
     STATUS_EDITS,
     VARIANTS,
     DraftPlans,

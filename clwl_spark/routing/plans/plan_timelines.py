@@ -19,7 +19,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, ChannelType
-from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.history_resets import AVAILABLE_TIER

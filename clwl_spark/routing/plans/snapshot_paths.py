@@ -10,10 +10,10 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import Network, open_network
-from clwl_spark.paths.put_plans import PutPlan
-from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.network import Network, open_network
+from clwl_spark.routing.paths.put_plans import PutPlan
+from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot

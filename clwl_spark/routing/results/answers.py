@@ -22,8 +22,8 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.transmit import current_xmitq
 from clwl_spark.mq.vocabulary import PlanKind, Reason, RouteSource
-from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.arrow_rows import as_tuples, compact_dictionary
+from clwl_spark.routing.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.plans.bucket_plans import BucketPlans, read_facts
 from clwl_spark.routing.plans.classes import split_by_name, with_real_names, without_placeholders
 from clwl_spark.routing.transport.blocks import CLASS_ID, Numbering, to_ipc

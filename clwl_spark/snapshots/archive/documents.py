@@ -10,12 +10,12 @@ from typing import Final, NamedTuple
 
 import xxhash
 
-from clwl_spark.filesystem.locations import source_name
 from clwl_spark.mq.read.dumps import COLLECTED, Dump, find_dumps, is_failed_dump
+from clwl_spark.mq.text.archives import ArchiveError
+from clwl_spark.mq.text.encoding import EncodingError
 from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.snapshots.input_files import read_texts
-from clwl_spark.text.archives import ArchiveError
-from clwl_spark.text.encoding import EncodingError
+from clwl_spark.spark.filesystem.locations import source_name
 
 LIST_OF_QUEUES: Final = "DISPLAY"
 """The method of DISPLAY output that has all queues."""

@@ -8,11 +8,11 @@ from pathlib import PurePath
 from typing import Final
 
 from clwl_spark.errors import first_names
-from clwl_spark.filesystem.locations import source_name
 from clwl_spark.mq.read.records import UNDATED_DUMP, PassedOver, Reject
 from clwl_spark.snapshots.archive.documents import LIST_OF_QUEUES, Document, Kind, describe_file
 from clwl_spark.snapshots.archive.grouping import Capture, Entry, as_entries, group_captures
 from clwl_spark.snapshots.input_files import Sources, file_environments
+from clwl_spark.spark.filesystem.locations import source_name
 
 MAX_LAG: Final = timedelta(hours=20)
 """The default of the setting max_dump_lag. For one snapshot, it only limits a status's age."""

@@ -25,12 +25,12 @@ from urllib3.exceptions import InvalidHeader
 from urllib3.util import Retry
 
 from clwl_spark.errors import ClwlError
-from clwl_spark.filesystem.locations import HIDDEN
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.captures import with_refusals
 from clwl_spark.mq.read.records import CommandFailure, RefusedDisplay, ScriptCommand
+from clwl_spark.mq.text.parsers import load_json
 from clwl_spark.snapshots.collect.inventory import Target
-from clwl_spark.text.parsers import load_json
+from clwl_spark.spark.filesystem.locations import HIDDEN
 from clwl_spark.version import __version__
 
 Reply = Mapping[str, Any]

@@ -15,8 +15,8 @@ from urllib.parse import SplitResult, urlsplit
 import yaml
 
 from clwl_spark.errors import InputError, did_you_mean
-from clwl_spark.text.parsers import YamlError, load_yaml
-from clwl_spark.text.small_files import read_small_text
+from clwl_spark.mq.text.parsers import YamlError, load_yaml
+from clwl_spark.mq.text.small_files import read_small_text
 
 _LIST: Final = "queue_managers"
 _SECRETS: Final = ("password", "key_password")

@@ -15,12 +15,12 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from clwl_spark.errors import UsageError, did_you_mean
+from clwl_spark.mq.text.small_files import read_small_text
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.tables.normalize.spellings import OPERATION
 from clwl_spark.tables.routing import KEPT_VALUES
-from clwl_spark.text.small_files import read_small_text
 
 FieldMapping = dict[str, str]
 """Column -> field of the file."""

@@ -12,7 +12,7 @@ from support.random_cases.clusters import merged_tables, random_case
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.mq.algorithm.resolution import REQUEST_TYPES, Request
-from clwl_spark.planning.plans import Planner, RuleSet, plan_id
+from clwl_spark.routing.planning.plans import Planner, RuleSet, plan_id
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, inline

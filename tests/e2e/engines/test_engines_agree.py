@@ -15,17 +15,17 @@ import pytest
 from e2e.connect.in_turn import answer
 from e2e.engines.answers import WHAT_IF, answer_everything, plan_examples, run_command, run_day
 from e2e.engines.history import RETURNS, TRACED_ON_DEPOT2
+from lakehouse.questions.asking import duck, rows_of, select_all
 from pyspark.sql import Row
-from render.questions.asking import duck, rows_of, select_all
 from support.lakes.lake_rows import stored_rows, tables_of
 from support.lakes.templates import run_embedded
 from support.platforms.spark_jobs import counting_jobs, temporary_schema
 from support.reference.records import number_of
 
-from clwl_spark.pipeline.views.definitions import all_views
-from clwl_spark.render.questions.sql import all_questions
+from clwl_spark.lakehouse.questions.sql import all_questions
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.views.definitions import all_views
 from clwl_spark.spark.conf import with_settings
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CONFIG_EVENTS, SNAPSHOT_CONTENT
 
 pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(3600)]

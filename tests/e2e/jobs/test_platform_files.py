@@ -17,7 +17,7 @@ import yaml
 from e2e.jobs.wheel_tasks import wheel_tasks
 
 from clwl_spark.cli import app
-from clwl_spark.commands.base.exit_codes import ANYTHING_ELSE, BAD_INPUT
+from clwl_spark.cli.base.exit_codes import ANYTHING_ELSE, BAD_INPUT
 from clwl_spark.errors import GateError
 
 FOLDER = Path(__file__).parents[3] / "conf" / "platforms"

@@ -6,9 +6,9 @@ import pytest
 from support.platforms.object_stores import WEED, s3_server
 from support.platforms.store_faults import proxy_before
 
-from clwl_spark.filesystem import access
-from clwl_spark.filesystem.access import Storage
-from clwl_spark.pipeline.route.engines.workers import start_fork_server
+from clwl_spark.lakehouse.route.engines.workers import start_fork_server
+from clwl_spark.spark.filesystem import access
+from clwl_spark.spark.filesystem.access import Storage
 
 
 @pytest.fixture(scope="session")

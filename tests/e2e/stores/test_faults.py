@@ -15,15 +15,15 @@ from support.platforms.store_faults import Fault
 
 from clwl_spark.cli import main
 from clwl_spark.errors import StorageError
-from clwl_spark.filesystem import access
-from clwl_spark.filesystem.access import Storage
-from clwl_spark.filesystem.files import delete_folder, is_file
-from clwl_spark.pipeline.ledger.lock import HEARTBEAT
-from clwl_spark.store.commits import mark_transaction
-from clwl_spark.store.creation import create_in_folder, delta_table
-from clwl_spark.store.local_reads import newest_version
-from clwl_spark.store.local_writes import append_rows, merge_rows
-from clwl_spark.store.protocol import arrow_dataset, open_table
+from clwl_spark.lakehouse.runs.lock import HEARTBEAT
+from clwl_spark.lakehouse.store.commits import mark_transaction
+from clwl_spark.lakehouse.store.creation import create_in_folder, delta_table
+from clwl_spark.lakehouse.store.local_reads import newest_version
+from clwl_spark.lakehouse.store.local_writes import append_rows, merge_rows
+from clwl_spark.lakehouse.store.protocol import arrow_dataset, open_table
+from clwl_spark.spark.filesystem import access
+from clwl_spark.spark.filesystem.access import Storage
+from clwl_spark.spark.filesystem.files import delete_folder, is_file
 from clwl_spark.tables import SNAPSHOTS
 
 pytestmark = pytest.mark.full
@@ -147,7 +147,7 @@ def test_a_second_run_leaves_the_batch_to_the_one_that_lives(place, proxy, in_it
 
 @pytest.mark.slow
 def test_a_run_that_was_killed_is_gone_on_with(place, in_its_batch, monkeypatch):
-    monkeypatch.setattr("clwl_spark.pipeline.ledger.lock.SILENT_BEATS", 1)
+    monkeypatch.setattr("clwl_spark.lakehouse.runs.lock.SILENT_BEATS", 1)
     first, _ = in_its_batch
     first.kill()
     first.wait()
@@ -194,7 +194,7 @@ def test_a_commit_that_arrives_just_after_it_was_looked_for_is_not_made_again(
 
     folder = f"{place}/snapshots"
     create_in_folder(folder, SNAPSHOTS)
-    monkeypatch.setattr("clwl_spark.store.local_writes._wait", until_it_is_there)
+    monkeypatch.setattr("clwl_spark.lakehouse.store.local_writes._wait", until_it_is_there)
     proxy.faults.append(Fault(of("PUT", COMMIT), "slow", seconds=2))
     assert append_rows(folder, SNAPSHOTS, snapshots("A"))
     assert ids(folder) == ["A-0"]
@@ -244,7 +244,7 @@ def test_a_commit_that_the_listing_lacks_is_waited_for(place, proxy):
 
 @pytest.mark.slow
 def test_a_listing_that_never_has_it_is_an_error(place, proxy, monkeypatch):
-    monkeypatch.setattr("clwl_spark.store.creation._WAITS", (0.01, 0.01))
+    monkeypatch.setattr("clwl_spark.lakehouse.store.creation._WAITS", (0.01, 0.01))
     folder = f"{place}/snapshots"
     create_in_folder(folder, SNAPSHOTS)
     append_rows(folder, SNAPSHOTS, snapshots("A"))

@@ -6,10 +6,10 @@ from deltalake import write_deltalake
 from support.platforms.object_stores import BUCKET
 
 from clwl_spark.cli import main
-from clwl_spark.filesystem import access
-from clwl_spark.filesystem.files import delete_folder, list_files, list_folders, write_new
-from clwl_spark.store.lake import Lake
-from clwl_spark.store.ownership import ForeignTableError
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.ownership import ForeignTableError
+from clwl_spark.spark.filesystem import access
+from clwl_spark.spark.filesystem.files import delete_folder, list_files, list_folders, write_new
 from clwl_spark.tables import QUEUES, SNAPSHOTS
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]

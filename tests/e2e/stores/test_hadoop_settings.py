@@ -2,8 +2,8 @@
 
 import pytest
 
-from clwl_spark.filesystem import access
-from clwl_spark.filesystem.access import Storage, spark_settings
+from clwl_spark.spark.filesystem import access
+from clwl_spark.spark.filesystem.access import Storage, spark_settings
 
 pytestmark = pytest.mark.full
 

@@ -18,7 +18,7 @@ from support.platforms.store_faults import Fault
 import clwl_spark as cw
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError, StorageError
-from clwl_spark.filesystem import access, store_inputs
+from clwl_spark.spark.filesystem import access, store_inputs
 
 pytestmark = pytest.mark.full
 

@@ -10,14 +10,14 @@ from support.platforms.object_stores import BUCKET
 from support.platforms.store_faults import Fault
 
 from clwl_spark.errors import StorageError
-from clwl_spark.filesystem import access
-from clwl_spark.filesystem.access import Storage
-from clwl_spark.filesystem.files import delete_folder
-from clwl_spark.store import maintenance
-from clwl_spark.store.creation import create_in_folder, declared_properties, delta_table
-from clwl_spark.store.local_writes import add_columns, append_rows, renew_checks
-from clwl_spark.store.maintenance import Permission, maintain_folder
-from clwl_spark.store.protocol import arrow_dataset, open_table
+from clwl_spark.lakehouse.store import maintenance
+from clwl_spark.lakehouse.store.creation import create_in_folder, declared_properties, delta_table
+from clwl_spark.lakehouse.store.local_writes import add_columns, append_rows, renew_checks
+from clwl_spark.lakehouse.store.maintenance import Permission, maintain_folder
+from clwl_spark.lakehouse.store.protocol import arrow_dataset, open_table
+from clwl_spark.spark.filesystem import access
+from clwl_spark.spark.filesystem.access import Storage
+from clwl_spark.spark.filesystem.files import delete_folder
 from clwl_spark.tables import SNAPSHOTS
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]

@@ -7,7 +7,7 @@ from support.platforms.object_stores import BUCKET
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeFormatError
-from clwl_spark.filesystem.files import delete_folder
+from clwl_spark.spark.filesystem.files import delete_folder
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 

@@ -7,7 +7,7 @@ from cli.readme_commands import ROOT
 from support.platforms.object_stores import BUCKET
 
 from clwl_spark.cli import main
-from clwl_spark.filesystem.files import delete_folder
+from clwl_spark.spark.filesystem.files import delete_folder
 
 pytestmark = pytest.mark.full
 

@@ -6,11 +6,11 @@ import pytest
 
 from clwl_spark.cli import main
 from clwl_spark.errors import SettingsError
-from clwl_spark.filesystem import locations
-from clwl_spark.filesystem.files import store_error
-from clwl_spark.filesystem.locations import HIDDEN, without_secrets
 from clwl_spark.logs import LogFormat, Loudness, configure_logs, structlog
 from clwl_spark.settings import read_settings
+from clwl_spark.spark.filesystem import locations
+from clwl_spark.spark.filesystem.files import store_error
+from clwl_spark.spark.filesystem.locations import HIDDEN, without_secrets
 
 pytestmark = pytest.mark.full
 

@@ -10,12 +10,12 @@ from deltalake import Transaction as DeltaTransaction
 from support.platforms.object_stores import BUCKET
 
 from clwl_spark.errors import OtherWriterError
-from clwl_spark.filesystem.access import delta_options
-from clwl_spark.filesystem.files import delete_folder
-from clwl_spark.pipeline.ledger.lock import one_runner
+from clwl_spark.lakehouse.runs.lock import one_runner
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.protocol import Transaction
 from clwl_spark.routing.plans.plan_maker import check_unchanged, read_versions
-from clwl_spark.store.lake import Lake
-from clwl_spark.store.protocol import Transaction
+from clwl_spark.spark.filesystem.access import delta_options
+from clwl_spark.spark.filesystem.files import delete_folder
 from clwl_spark.tables import PATH_COUNTS, PATHS, SNAPSHOTS
 
 pytestmark = pytest.mark.full

@@ -8,9 +8,9 @@ from deltalake import write_deltalake
 from support.lakes.lake_rows import rows_of
 from support.platforms.object_stores import BUCKET
 
-from clwl_spark.filesystem import access
-from clwl_spark.filesystem.files import delete_folder, list_files, write_new
-from clwl_spark.store.maintenance import Permission, maintain_folder
+from clwl_spark.lakehouse.store.maintenance import Permission, maintain_folder
+from clwl_spark.spark.filesystem import access
+from clwl_spark.spark.filesystem.files import delete_folder, list_files, write_new
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 

@@ -14,12 +14,13 @@ from clwl_spark.mq.algorithm.compiled import compile_now, run_interpreted
 
 IMPORTING = """
 import sys
-from clwl_spark.analyses import insights, lake_shares
-from clwl_spark.analyses.xmitq import switch
-from clwl_spark.checks.gates import validate
-from clwl_spark.commands.base import session
-from clwl_spark.job import route
-from clwl_spark.render.report import write
+from clwl_spark.tools.insights import insights
+from clwl_spark.tools.shares import lake_shares
+from clwl_spark.tools.xmitq import switch
+from clwl_spark.lakehouse.validate import validate
+from clwl_spark.cli.base import session
+from clwl_spark.lakehouse.job import route
+from clwl_spark.tools.report import write
 assert "numba" not in sys.modules
 from clwl_spark.mq.algorithm import choose
 choose.load()

@@ -7,7 +7,7 @@ from support.estates.readings import Reading, read_texts
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.read.texts import parse_file
-from clwl_spark.text.encoding import decode
+from clwl_spark.mq.text.encoding import decode
 
 NAME = "folder/QM1.mqsc"
 FRONT = "DEFINE QLOCAL(FRONT)\nDEFINE QLOCAL(NEXT)\n"

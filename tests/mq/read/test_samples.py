@@ -8,8 +8,8 @@ from support.estates.readings import read_text, read_texts
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.merge import KEYS
+from clwl_spark.mq.text.encoding import check_encoding_name, decode
 from clwl_spark.tables import ADMINISTRATION
-from clwl_spark.text.encoding import check_encoding_name, decode
 
 OWN = Path(__file__).parents[3] / "data" / "samples" / "topology"
 FOREIGN = Path(

@@ -4,13 +4,13 @@ import pytest
 from support.estates.readings import combine, read_sources
 
 from clwl_spark.errors import IngestError, UsageError
+from clwl_spark.lakehouse.ingest.ingest import IngestSettings, ingest
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.mq.read.uniform import apply_to_members, parse_members
-from clwl_spark.pipeline.ingest.ingest import IngestSettings, ingest
 from clwl_spark.snapshots import input_files
 from clwl_spark.snapshots.export import export_snapshot
-from clwl_spark.store.lake import Lake
 
 INI = """# shared by all members
 Log:

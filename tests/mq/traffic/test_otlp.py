@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 import pyarrow as pa
 import pytest
 
+from clwl_spark.lakehouse.load.tabular.json_tables import spans_to_otlp
 from clwl_spark.mq.traffic.counters import metric_records
 from clwl_spark.mq.traffic.records import RecordError
 from clwl_spark.mq.traffic.spans import otlp_attributes, span_records
-from clwl_spark.traffic.tabular.json_tables import spans_to_otlp
 
 TYPES = {str: "stringValue", int: "intValue", bool: "boolValue"}
 REASON = "ibmmq.application.reason_code"

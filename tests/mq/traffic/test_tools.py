@@ -4,7 +4,7 @@ import json
 from datetime import UTC, datetime
 
 import pytest
-from traffic.tool_texts import (
+from lakehouse.load.tool_texts import (
     AMQSMON,
     DSPMQRTE,
     SMF_JSON,

@@ -6,10 +6,10 @@
 import json
 import sys
 
-from clwl_spark.pipeline.route.run import RouteOptions, route
+from clwl_spark.lakehouse.route.run import RouteOptions, route
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.local import spark_session
-from clwl_spark.store.lake import Lake
 
 if __name__ == "__main__":
     master, *asked = sys.argv[1:]

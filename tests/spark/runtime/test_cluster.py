@@ -14,8 +14,10 @@ from pyspark.sql import functions as F
 from support.lakes.lake_rows import stored_rows
 from support.platforms.standalone import standalone_cluster
 
-from clwl_spark.pipeline.route.run import RouteOptions, route
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.load.synthetic.generate import generate_messages, generate_topology
+from clwl_spark.lakehouse.load.synthetic.spec import GenerateSpec
+from clwl_spark.lakehouse.route.run import RouteOptions, route
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     MESSAGES,
@@ -28,8 +30,6 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.traffic.synthetic.generate import generate_messages, generate_topology
-from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
 pytestmark = [pytest.mark.java, pytest.mark.platforms]
 

@@ -6,7 +6,7 @@ import pytest
 from spark.runtime.java import fake_java
 from structlog.testing import capture_logs
 
-from clwl_spark.commands.base.failures import describe_failure
+from clwl_spark.cli.base.failures import describe_failure
 from clwl_spark.errors import SetupError
 from clwl_spark.spark import doctor
 from clwl_spark.spark.doctor import (

@@ -53,7 +53,7 @@ def test_a_wheel_has_what_a_platform_runs_and_what_its_commands_read(two):
     wanted = {
         "jobs/clwl.py", "conf/cluster.toml", "conf/platforms/databricks.yml",
         "conf/monitoring/grafana.json", "notebooks/before_a_change.ipynb", "default.toml",
-        "gates/health.yml", "pipeline/views/sql/puts.sql",
+        "gates/health.yml", "lakehouse/views/sql/puts.sql",
     }  # fmt: skip
     assert {f"clwl_spark/{x}" for x in wanted} <= names
     info = next(x for x in names if x.endswith("/METADATA"))

@@ -1,7 +1,7 @@
 """Write the scripts and DISPLAY output of a few queue managers."""
 
 from clwl_spark.mq.read.texts import parse_file
-from clwl_spark.paths.network import Network
+from clwl_spark.routing.paths.network import Network
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables

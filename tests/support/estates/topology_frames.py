@@ -3,7 +3,7 @@
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
 
-from clwl_spark.pipeline.snapshots.write import commit_snapshots, snapshot_frame
+from clwl_spark.lakehouse.stored_snapshots.write import commit_snapshots, snapshot_frame
 from clwl_spark.snapshots.inspection import inspect_snapshots
 from clwl_spark.tables import CLUSTER_SENDERS, SNAPSHOTS, TABLES, TOPOLOGY
 

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from typing import Any
 
 from clwl_spark.cli import main
-from clwl_spark.pipeline.route.engines import embedded
-from clwl_spark.pipeline.route.engines.workers import Workers
+from clwl_spark.lakehouse.route.engines import embedded
+from clwl_spark.lakehouse.route.engines.workers import Workers
 
 
 def with_workers(happens: Callable[[int], None]) -> None:

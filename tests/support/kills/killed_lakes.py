@@ -17,8 +17,8 @@ import pyarrow as pa
 import pytest
 
 from clwl_spark.cli import main
-from clwl_spark.pipeline.backlogs.release import release_backlogs
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.backlogs.release import release_backlogs
+from clwl_spark.lakehouse.store.lake import Lake
 from support.estates.shop_estate import shop_case
 from support.lakes.checked import mark_checked
 from support.lakes.damaged_lakes import ROUTED

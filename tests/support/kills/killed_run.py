@@ -15,13 +15,13 @@ from functools import partial
 from pathlib import Path
 
 from clwl_spark.errors import WorkerLostError
-from clwl_spark.pipeline.backlogs.release import release_backlogs
-from clwl_spark.pipeline.route.engines import embedded
-from clwl_spark.pipeline.route.run import RouteOptions, route
+from clwl_spark.lakehouse.backlogs.release import release_backlogs
+from clwl_spark.lakehouse.route.engines import embedded
+from clwl_spark.lakehouse.route.run import RouteOptions, route
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.local import spark_session
-from clwl_spark.store.lake import Lake
 from support.kills.writes import watching_writes
 
 SPARK = {**SMALL_WORK, "spark.master": "local[2]", "spark.sql.shuffle.partitions": "2"}

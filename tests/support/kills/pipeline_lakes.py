@@ -18,9 +18,9 @@ from pyspark.sql import SparkSession
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError, UsageError
-from clwl_spark.pipeline.views.frames import view_frame
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.views.frames import view_frame
 from clwl_spark.spark.frames import named_frames
-from clwl_spark.store.lake import Lake
 from support.estates.outage_estate import event_text
 from support.kills.writes import killed_after
 

@@ -29,18 +29,18 @@ from pyspark.errors import AnalysisException
 from pyspark.sql import SparkSession
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.derived import restate
-from clwl_spark.pipeline.ledger.runs import is_running
-from clwl_spark.pipeline.ledger.staleness import stale_causes
-from clwl_spark.pipeline.maintenance.compaction import maintain
-from clwl_spark.pipeline.maintenance.repair import repair
-from clwl_spark.pipeline.maintenance.verify import verify
-from clwl_spark.pipeline.route.commit import DELETED_FROM_BATCH
-from clwl_spark.pipeline.route.run import WRITTEN, RouteOptions, route
+from clwl_spark.lakehouse.derived import restate
+from clwl_spark.lakehouse.maintenance.compaction import maintain
+from clwl_spark.lakehouse.maintenance.repair import repair
+from clwl_spark.lakehouse.maintenance.verify import verify
+from clwl_spark.lakehouse.route.commit import DELETED_FROM_BATCH
+from clwl_spark.lakehouse.route.run import WRITTEN, RouteOptions, route
+from clwl_spark.lakehouse.runs.runs import is_running
+from clwl_spark.lakehouse.runs.staleness import stale_causes
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.local import spark_session
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
 from support.kills import pipeline_lakes
 from support.kills.pipeline_lakes import Pipeline

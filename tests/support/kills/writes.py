@@ -15,8 +15,8 @@ from unittest import mock
 from pyspark.sql import SparkSession
 
 import clwl_spark as cw
-from clwl_spark.store.lake import Lake
-from clwl_spark.store.ledger import Ledger
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.ledger import Ledger
 from clwl_spark.tables import LEDGER
 
 Hook = Callable[[Lake, str], object]

@@ -1,6 +1,6 @@
 """Let routing use a made-up topology as it is, although the built-in gates would quarantine it."""
 
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.tables import GATE_RESULTS
 from support.random_cases.worlds import put_rows
 

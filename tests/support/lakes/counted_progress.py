@@ -4,7 +4,7 @@ from collections import Counter
 
 import duckdb
 
-from clwl_spark.pipeline.views.definitions import required_tables, required_views
+from clwl_spark.lakehouse.views.definitions import required_tables, required_views
 from support.lakes.lake_rows import stored_rows
 
 

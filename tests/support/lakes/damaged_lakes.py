@@ -8,7 +8,7 @@ from typing import Any
 import pyarrow as pa
 from deltalake import DeltaTable
 
-from clwl_spark.store.lake import Lake
+from clwl_spark.lakehouse.store.lake import Lake
 from support.estates.shop_estate import shop_case
 from support.random_cases.worlds import World
 

@@ -5,9 +5,9 @@ from collections import Counter
 import pyarrow.compute as pc
 from deltalake import DeltaTable
 
-from clwl_spark.filesystem import access
-from clwl_spark.store.creation import has_log
-from clwl_spark.store.ledger import Ledger
+from clwl_spark.lakehouse.store.creation import has_log
+from clwl_spark.lakehouse.store.ledger import Ledger
+from clwl_spark.spark.filesystem import access
 from clwl_spark.tables import IN_LEDGER, LEDGER, TABLES
 
 OF_A_RUN = {

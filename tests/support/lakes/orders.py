@@ -4,7 +4,7 @@ from pathlib import Path
 
 from pyspark.sql import SparkSession
 
-from clwl_spark.analyses.tutorial import FILES
+from clwl_spark.tools.demo.tutorial import FILES
 from support.lakes.served_lakes import run
 from support.lakes.templates import template
 

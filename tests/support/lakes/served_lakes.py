@@ -7,10 +7,10 @@ from contextlib import contextmanager
 import requests
 
 from clwl_spark import cli
-from clwl_spark.commands.base.session import open_context
+from clwl_spark.cli.base.session import open_context
 from clwl_spark.settings import read_settings
-from clwl_spark.web.guard import Access
-from clwl_spark.web.server import RequestLimits, create_app, listen, server_for, url_of
+from clwl_spark.tools.explorer.guard import Access
+from clwl_spark.tools.explorer.server import RequestLimits, create_app, listen, server_for, url_of
 from support.estates.generated import Estate
 
 TIMEOUT_SECONDS = 300

@@ -14,9 +14,9 @@ from pathlib import Path
 
 from pyspark.sql import SparkSession
 
+from clwl_spark.lakehouse.store.format import HISTORY
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.embedded import embedded_session, is_embedded
-from clwl_spark.store.format import HISTORY
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     LEDGER,
     ROUTE_CANDIDATES,

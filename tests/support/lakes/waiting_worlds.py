@@ -5,9 +5,9 @@ from typing import Any
 
 from pyspark.sql import SparkSession
 
+from clwl_spark.lakehouse.route.run import RouteOptions, route
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
-from clwl_spark.pipeline.route.run import RouteOptions, route
-from clwl_spark.store.lake import Lake
 from support.lakes.templates import DAILY_HOPS, lake_with, made_once, run_embedded
 from support.random_cases.worlds import put_rows
 

@@ -20,10 +20,10 @@ from deltalake import write_deltalake
 from e2e.connect.in_turn import answer
 from e2e.connect.sides import comparable, rows, tables
 
-from clwl_spark.filesystem import access
+from clwl_spark.lakehouse.store.sessions import choose_engine, lake_from_settings, session_for
 from clwl_spark.settings import read_settings
 from clwl_spark.spark.conf import SMALL_WORK
-from clwl_spark.store.sessions import choose_engine, lake_from_settings, session_for
+from clwl_spark.spark.filesystem import access
 from clwl_spark.tables import LEDGER, TABLES
 from support.lakes.lake_rows import unmatched_tables
 

@@ -6,8 +6,8 @@ from collections import Counter
 
 from rich.console import Console, Group
 
-from clwl_spark.render.screen import Screen
-from clwl_spark.render.terminal import SafeRenderable
+from clwl_spark.cli.screen.streams import Screen
+from clwl_spark.cli.screen.terminal import SafeRenderable
 
 WIDTHS = (60, 80, 120)
 _NAME = re.compile(r"[\w./%]*[A-Z0-9][\w./%]*")

@@ -16,12 +16,12 @@ from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
 import clwl_spark as cw
-from clwl_spark.analyses.conform.gates import _complete_counts
-from clwl_spark.pipeline.events.periods import _hash_events
+from clwl_spark.lakehouse.events.periods import _hash_events
+from clwl_spark.lakehouse.store.spark_tables import write_settings
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.spark.session_copies import session_copy
-from clwl_spark.store.spark_tables import write_settings
 from clwl_spark.tables import OBSERVED_COUNTS, portable
+from clwl_spark.tools.conform.gates import _complete_counts
 
 DUMPS = Path(__file__).parents[3] / "data" / "samples" / "tutorial" / "tuesday" / "dumps"
 

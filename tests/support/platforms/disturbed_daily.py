@@ -14,8 +14,8 @@ from pyspark import TaskContext
 from routing_jobs import kill_own_executor  # Submitted with --py-files, without its package.
 
 from clwl_spark.cli import main
-from clwl_spark.pipeline.route import commit
-from clwl_spark.traffic.inputs import executor_files, load_inputs
+from clwl_spark.lakehouse.load.inputs import executor_files, load_inputs
+from clwl_spark.lakehouse.route import commit
 
 
 def kill_executor(_):

@@ -1,7 +1,7 @@
 """A routed lake that a platform reads, and what `clwl`'s own view of it says."""
 
 from deltalake import DeltaTable
-from render.questions.asking import comparable, duck, rows_of, with_views
+from lakehouse.questions.asking import comparable, duck, rows_of, with_views
 
 from clwl_spark.cli import main
 

@@ -10,11 +10,11 @@ from typing import Any, Final
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.types import StructField, StructType
 
+from clwl_spark.lakehouse.route.run import RouteOptions, route
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, NullOpenId
-from clwl_spark.pipeline.route.run import RouteOptions, route
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OUTCOMES, TABLES
 from support.lakes.templates import DAILY_HOPS, lake_with
 from support.random_cases.clusters import Case, merged_tables, random_case

@@ -5,13 +5,13 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.shares.expected import SHARE, clwlmruc_of_senders
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.vocabulary import PlanKind, Reason
 from clwl_spark.rules.marking import ROUTE_ORDER, in_play
 from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS, TopologyFrames
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.portable import array_position
+from clwl_spark.tools.shared.expected_shares import SHARE, clwlmruc_of_senders
 
 _ROUTE: Final = (
     *ROUTE_ORDER,

@@ -23,18 +23,18 @@ import atheris
 with atheris.instrument_imports(
     include=[
         "clwl_spark.mq",
-        "clwl_spark.traffic",
-        "clwl_spark.text",
-        "clwl_spark.analyses.diagnose",
+        "clwl_spark.lakehouse.load",
+        "clwl_spark.mq.text",
+        "clwl_spark.tools.diagnose",
     ]
 ):
-    from analyses.diagnose.evidence_laws import check_evidence
+    from lakehouse.load.loading_laws import check_loading
+    from lakehouse.load.reader_samples import SAMPLES
     from mq.read.reading_laws import check_reading
-    from traffic.loading_laws import check_loading
-    from traffic.reader_samples import SAMPLES
+    from tools.diagnose.evidence_laws import check_evidence
 
-    from clwl_spark.text.archives import ArchiveError, read_members
-    from clwl_spark.text.limits import LimitError
+    from clwl_spark.mq.text.archives import ArchiveError, read_members
+    from clwl_spark.mq.text.limits import LimitError
     from support.mq_output import evidence_texts
 
 LONGEST = 20_000

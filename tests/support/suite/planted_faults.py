@@ -28,12 +28,12 @@ LOG = COPY / "pytest.log"
 
 # The code of each area, and a pattern for the tests that are likeliest to detect its faults.
 AREAS = {
-    "pipeline/counts/*.py": "path_counts|restated_period",
-    "pipeline/backlogs/*.py": "backlogs/",
-    "traffic/linking/*.py": "linking",
-    "pipeline/events/*.py": "timeline|event",
-    "pipeline/restate.py": "restate",
-    "checks/gates/*.py": "gates/",
+    "lakehouse/counts/*.py": "path_counts|restated_period",
+    "lakehouse/backlogs/*.py": "backlogs/",
+    "lakehouse/load/linking/*.py": "linking",
+    "lakehouse/events/*.py": "timeline|event",
+    "lakehouse/restate/restate.py": "restate",
+    "lakehouse/validate/*.py": "validate/",
 }
 WRONG_OPERATORS = {
     ast.Eq: ast.NotEq, ast.NotEq: ast.Eq, ast.Is: ast.IsNot, ast.IsNot: ast.Is,

@@ -9,16 +9,29 @@ import pytest
 
 TIERS = ("quick", "core", "cheap", "full")
 DAILY_JOB_TESTS = (
-    "tests/checks/gates",
-    "tests/commands/test_daily.py",
+    "tests/cli/commands/test_daily.py",
     "tests/e2e/test_daily_job.py",
     "tests/e2e/test_day_on_spark.py",
     "tests/e2e/test_one_number.py",
-    "tests/pipeline",
-    "tests/traffic/records/test_linking.py",
-    "tests/traffic/test_timeline.py",
-    "tests/traffic/test_timeline_definitions.py",
-    "tests/traffic/test_timeline_statuses.py",
+    "tests/lakehouse/backlogs",
+    "tests/lakehouse/counts",
+    "tests/lakehouse/coverage",
+    "tests/lakehouse/events",
+    "tests/lakehouse/ingest",
+    "tests/lakehouse/ledger",
+    "tests/lakehouse/maintenance",
+    "tests/lakehouse/restate",
+    "tests/lakehouse/route",
+    "tests/lakehouse/summary",
+    "tests/lakehouse/test_bad_nights.py",
+    "tests/lakehouse/test_run_settings.py",
+    "tests/lakehouse/test_time_zone.py",
+    "tests/lakehouse/validate",
+    "tests/lakehouse/views",
+    "tests/lakehouse/load/records/test_linking.py",
+    "tests/lakehouse/load/test_timeline.py",
+    "tests/lakehouse/load/test_timeline_definitions.py",
+    "tests/lakehouse/load/test_timeline_statuses.py",
 )
 _EXPENSIVE_MARKERS = frozenset({"spark", "java", "network", "slow"})
 

@@ -1,1 +1,0 @@
-"""Expected load: long-run shares, and the weights that give target shares."""

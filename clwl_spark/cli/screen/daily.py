@@ -1,0 +1,167 @@
+"""The parts of the summary of `clwl daily`, for a terminal."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from rich.console import RenderableType
+from rich.text import Text
+
+from clwl_spark.cli.screen.cells import format_cell
+from clwl_spark.cli.screen.gates import explain_failed_gates, gates_summary
+from clwl_spark.cli.screen.load import feed_text
+from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.cli.screen.wording import counted
+from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
+from clwl_spark.lakehouse.counts.dispositions import format_amount
+from clwl_spark.lakehouse.load.summary import LoadSummary
+from clwl_spark.lakehouse.questions.running import QueryResult
+from clwl_spark.lakehouse.restate.restate import Restatement
+from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture
+from clwl_spark.lakehouse.validate.new_warnings import NewWarning
+from clwl_spark.lakehouse.validate.results import GateVerdict, Severity, ValidationReport, row_text
+from clwl_spark.mq.text.lists import join_names
+from clwl_spark.routing.paths.model import StoredCause
+from clwl_spark.rows import Row
+
+SHOWN_CAUSES = 5
+_FATES = {
+    "sent": "sent late",
+    "moved": "reallocated",
+    "waiting": "still waiting",
+    "failed": "failed",
+}
+
+
+def causes_table(causes: QueryResult, order: Sequence[StoredCause]) -> Listing:
+    """Return a table of the causes in `order`, with their message counts and fixes.
+
+    `causes` is the result of the built-in query of that name.
+    """
+    by_cause = {_stored_cause(row): row for row in _rows_by_column(causes)}
+    cells = [_cause_cells(by_cause[cause]) for cause in order if cause in by_cause]
+    return Listing(("waiting", "failed", "on", "cause"), cells, ("waiting", "failed"))
+
+
+def _rows_by_column(result: QueryResult) -> list[Row]:
+    return [dict(zip(result.columns, values, strict=True)) for values in result.rows]
+
+
+def _stored_cause(row: Row) -> StoredCause:
+    return StoredCause(*(row[name] or "" for name in StoredCause._fields))
+
+
+def _cause_cells(row: Row) -> tuple[str, ...]:
+    applications = f"Applications: {row['applications']}. " if row["applications"] else ""
+    text = f"{row['detail']}. {applications}Fix: {row['fix']}"
+    return f"{row['waiting']:,}", f"{row['failed']:,}", row["cause_qmgr"] or "", text
+
+
+def outage_lines(outages: QueryResult) -> Iterator[str]:
+    """Describe the rows of the query `outages` that cost the most messages."""
+    rows = _rows_by_column(outages)
+    rows.sort(key=lambda row: (-row["failed"] - row["waiting"], -row["peak_backlog"]))
+    for outage in rows[:SHOWN_CAUSES]:
+        yield _outage_sentence(outage)
+        # This column says why MQ could not send the messages to another host.
+        if outage["no_other_route"]:
+            yield f"Why no other route: {outage['no_other_route']}"
+    if rows[SHOWN_CAUSES:]:
+        yield "`clwl ask outages` lists the other outages."
+
+
+def _outage_sentence(outage: Row) -> str:
+    start = format_cell("started_at", outage["started_at"])
+    end = format_cell("ended_at", outage["ended_at"])
+    period = f"from {start} to {end}" if end else f"since {start}, with no end recorded"
+    counts = [
+        f"{format_amount(outage[column])} {text}"
+        for column, text in _FATES.items()
+        if outage[column]
+    ]
+    return f"Outage of {outage['outage']} {period}: {', '.join(counts)}."
+
+
+def gates_text(report: ValidationReport) -> str:
+    """Summarize a validation in one line, with the names of the gates that warn."""
+    warning_gates = [result.gate for result in report.having(GateVerdict.FAILED, Severity.WARN)]
+    summary = gates_summary(report)
+    if warning_gates and not report.failed:
+        return f"{summary} ({join_names(warning_gates)})"
+    return summary
+
+
+def new_warning_lines(warnings: Sequence[NewWarning]) -> Iterator[Text]:
+    """Yield a line for each gate that warns of something new, with its first such row."""
+    for warning in warnings:
+        first, *others = warning.rows
+        more = f" (and {len(others):,} more)" if others else ""
+        yield Text(f"New warning ({warning.gate}): {row_text(first)}{more}", "yellow")
+
+
+def choice_change_lines(changes: Sequence[ChoiceChange], limit: int = 5) -> Iterator[Text]:
+    """Yield a line for each of the first changes that altered the choice of hosts."""
+    for change in changes[:limit]:
+        yield Text(f"Change of choice: {change.sentence}", "yellow")
+    if changes[limit:]:
+        yield Text(f"Use --json to see {counted(len(changes) - limit, 'more change')}", "dim")
+
+
+def capture_lines(captures: Sequence[QmgrCapture]) -> Iterator[str]:
+    """Yield a line that names the queue managers without a current dump, and one for retired ones.
+
+    `captures` says what the job's input had for each queue manager. The lines name all of them,
+    because the verdict mentions only the first few.
+    """
+    # `is_gap` means that the dump is unusable, for example because it is missing or cut short.
+    gaps = [capture.qmgr for capture in captures if capture.is_gap]
+    if gaps:
+        yield f"no current dump: {', '.join(gaps)}"
+    retired = [capture.qmgr for capture in captures if capture.state == CaptureState.RETIRED]
+    if retired:
+        yield f"retired: {', '.join(retired)}"
+
+
+def load_text(load: LoadSummary) -> str:
+    """Summarize a load of traffic files in one line: puts loaded, files skipped, records rejected.
+
+    The rejected records include those of files that an earlier load read (`set_aside`).
+    """
+    known = f"; {counted(load.known, 'file')} loaded before" if load.known else ""
+    failed = f"; {counted(load.trace.failed, 'failed put')} not routed" if load.trace.failed else ""
+    puts = load.rows.get("messages", 0)
+    loaded = f"{counted(puts, 'put')} from {counted(load.files, 'new file')}"
+    # A feed's files replace the stored puts of a period, so its summary says what was added and
+    # removed. Any puts beyond those that it added came from MQ's own records.
+    if load.feed:
+        recorded = puts - load.feed.added
+        loaded = feed_text(load.feed)
+        loaded += f"; {counted(recorded, 'put')} from MQ's records" if recorded > 0 else ""
+    rejected = counted(len(load.rejects) + load.set_aside, "record")
+    return f"{loaded}{known}; {rejected} rejected{failed}"
+
+
+def restatement_text(done: Restatement) -> str:
+    """Summarize in one line what was routed again, and the earliest reason.
+
+    A restatement has no period if nothing was stale. Its causes are sorted, the earliest first.
+    """
+    if done.period is None:
+        return "nothing was stale"
+    routed = f"{counted(done.messages, 'message')} routed again"
+    return f"{routed}: {done.causes[0].reason}" if done.causes else routed
+
+
+def failed_gates(report: ValidationReport) -> Iterator[RenderableType]:
+    """Yield the failing rows and fixes of the quality gates that failed or could not be evaluated.
+
+    Gates that only warn are left out, because the daily summary counts them already. If no gate
+    needs explaining, only the validation's notes are yielded.
+    """
+    if report.failed or report.broken:
+        warnings = report.having(GateVerdict.FAILED, Severity.WARN)
+        without_warnings = tuple(result for result in report.results if result not in warnings)
+        # Drop the headline, which the summary already has. Blank `causes` drop the hint to run
+        # `clwl diagnose`.
+        yield from explain_failed_gates(replace(report, results=without_warnings, causes=()))[1:]
+    else:
+        yield from (Text(note, "yellow") for note in report.notes)

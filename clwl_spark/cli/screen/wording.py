@@ -1,0 +1,46 @@
+"""Format names, counts and shares for sentences and tables."""
+
+from typing import Final
+
+from clwl_spark.cli.screen.terminal import printable
+
+MAX_NAME_LENGTH: Final = 80
+"""Names in sentences are cut here; MQ's have at most 48 characters, topic strings 10,240."""
+
+
+def display_name(name: str | None, limit: int = MAX_NAME_LENGTH) -> str:
+    """Return a name as printable text of at most `limit` characters, or "(blank)"."""
+    if not name or not name.strip():
+        return "(blank)"
+    text = printable(name)
+    return text if len(text) <= limit else f"{text[: limit - 1]}…"
+
+
+def object_at_qmgr(object_name: str, object_qmgr: str) -> str:
+    """Return "OBJECT at QMGR", or only the object if the open named no queue manager."""
+    at = f" at {display_name(object_qmgr)}" if object_qmgr.strip() else ""
+    return f"{display_name(object_name)}{at}"
+
+
+def format_count(number: float) -> str:
+    """Format a number as a whole one with thousands separators."""
+    return f"{number:,.0f}"
+
+
+def counted(number: int, noun: str) -> str:
+    """Return a number with its unit, such as "1 queue" or "1,200 queues"."""
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def counted_or_no(number: int, noun: str) -> str:
+    """Return a number with its unit, such as "2 loops", or "no loops" for 0."""
+    return f"{number or 'no'} {noun}{'' if number == 1 else 's'}"
+
+
+def format_share(share: float) -> str:
+    """Format a share from 0 to 1 in percent, without rounding it to 0% or to 100%."""
+    if 0 < share < 0.001:  # noqa: PLR2004
+        return "<0.1%"
+    if 0.999 < share < 1:  # noqa: PLR2004
+        return ">99.9%"
+    return f"{share:.1%}"

@@ -1,0 +1,475 @@
+"""Group messages by their prediction and their records, and apply each group's decision.
+
+Only the groups reach the driver.
+
+An *exchange* gives other messages the path that recorded ones have left, so that each route keeps
+its share. `paths` is always rows of the table of that name, which has each path as of the put.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial, reduce
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.lakehouse.backlogs.corrections.crossings import (
+    CROSSED,
+    CROSSED_AT,
+    crossed_messages,
+)
+from clwl_spark.lakehouse.backlogs.corrections.decisions import Decision, decide
+from clwl_spark.lakehouse.backlogs.corrections.model import MAX_SKEW, Crossing, Group, Path, Records
+from clwl_spark.lakehouse.backlogs.corrections.records import (
+    PUT_KEY,
+    RECORDS,
+    puts_with_records,
+    recorded_days,
+)
+from clwl_spark.lakehouse.backlogs.corrections.shares import Exchange
+from clwl_spark.lakehouse.backlogs.messages import hop_hash
+from clwl_spark.lakehouse.backlogs.routes import plan_privately
+from clwl_spark.lakehouse.backlogs.rows import ENDINGS, in_microseconds, numbered_rows
+from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.routing.links.hops import HopReader, limits_exceeded, paths_by_snapshot
+from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.table_source import select_rows
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.tables import HOP_ENDINGS, HOPS, PATH_COUNTS, QUEUE_MANAGERS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import (
+    EVIDENCE,
+    FIRST_NAMES,
+    HELD_MESSAGES,
+    HELD_PATH_ID,
+    HELD_PATHS,
+    MESSAGE_KEY,
+    MISMATCH,
+    PART,
+    PREDICTED_PATH_ID,
+    RECORDED_AT,
+    ROUTED_UNDER,
+    SHOWS_END,
+    Evidence,
+    Part,
+)
+from clwl_spark.tables.counts import BUCKET, PATH_ID, STEP
+from clwl_spark.tables.hops import (
+    CLASS_ID,
+    ENDING_ID,
+    FIRST_PLAN_ID,
+    HAPPENS,
+    HOP,
+    ORDINAL,
+)
+from clwl_spark.tables.timestamps import DAY, MINUTE
+
+_KEY: Final = "message_key"
+_GROUP: Final = "group_id"
+_SIGNATURE: Final = "signature"
+_UNTIL: Final = "recorded_until"
+_IS_LATE: Final = "is_late"
+_LIMITS_EXCEEDED: Final = "limits_exceeded"
+_GROUPED_BY: Final = (
+    PATH_ID,
+    PREDICTED_PATH_ID,
+    c.BIND,
+    c.PERSISTENT,
+    _LIMITS_EXCEEDED,
+    RECORDS,
+    _UNTIL,
+    _IS_LATE,
+    CROSSED,
+)
+
+
+class Corrected(NamedTuple):
+    """Rows of `held_messages`, `recorded_results` and `held_paths`. None stands for no rows.
+
+    The results also have the columns of held messages.
+    """
+
+    held: DataFrame | None
+    results: DataFrame | None
+    path_rows: list[Row]
+
+
+def correct_messages(
+    lake: Lake,
+    rule_set: RuleSet,
+    since: int,
+    paths: pa.Table,
+    held: DataFrame | None,
+) -> Corrected:
+    """Apply the records to the puts from a time on.
+
+    Args:
+        paths: the hops of their paths, and possibly others.
+        held: the messages that are predicted to wait. Their paths must be stored.
+    """
+    days, crossed = _days_with_evidence(lake, since, held)
+    if not (days and paths.num_rows):
+        return Corrected(held, None, [])
+
+    # Messages are grouped by the length limits that they exceed. A crossing sends held messages on,
+    # so the limits of their later snapshots then count too.
+    limits = _length_limits(lake, rule_set, paths, None if crossed is None else held)
+    decided_days = []
+    path_rows: dict[Path, list[Row]] = {}
+    for day in sorted(days):
+        times = TimeRanges.of([(max(day, since), day + DAY)])
+        messages = _predicted_messages(lake, times, paths, held, crossed)
+        messages = checkpoint(_with_groups(messages, limits), on_disk=True)
+        decided = _decide_day(lake, rule_set, messages, paths, path_rows)
+        if decided is not None:
+            decided_days.append(decided)
+    if not decided_days:
+        return Corrected(held, None, [])
+
+    return _combine_days(decided_days, held, path_rows)
+
+
+def _days_with_evidence(
+    lake: Lake, since: int, held: DataFrame | None
+) -> tuple[set[int], DataFrame | None]:
+    """Return the days whose predictions MQ's records may correct, and the `crossed` messages.
+
+    Those are the `held` messages that wait for a channel which another message has crossed, or None
+    if there are none. A day is given as its midnight. It counts if one of its puts from `since` on
+    has records, or is among those messages.
+    """
+    days = set(recorded_days(lake, since))
+    crossed = None
+    if held is not None:
+        crossed = crossed_messages(lake, held.select("*", _message_key()), _KEY, since)
+    if crossed is not None:
+        midnights = crossed.select(bucket_start(F.col(c.PUT_TIME), DAY)).distinct()
+        days.update(day for (day,) in midnights.collect())
+    return days, crossed
+
+
+def _combine_days(
+    decided_days: Sequence[DataFrame], held: DataFrame | None, path_rows: Mapping[Path, list[Row]]
+) -> Corrected:
+    """Combine the results of `_decide_day` with the messages that were predicted to wait."""
+    results = _dated_by_crossings(reduce(DataFrame.unionByName, decided_days))
+    # A result has a HELD_PATH_ID only if its path has changed. It is then stored as a held message.
+    if path_rows:
+        held = _replace_paths(held, results.dropna(subset=[HELD_PATH_ID]))
+    # Different `Path` objects can have the same rows.
+    distinct = {(row[HELD_PATH_ID], row[STEP]): row for rows in path_rows.values() for row in rows}
+    return Corrected(held, results, list(distinct.values()))
+
+
+def _decide_day(
+    lake: Lake,
+    rule_set: RuleSet,
+    messages: DataFrame,
+    paths: pa.Table,
+    path_rows: dict[Path, list[Row]],
+) -> DataFrame | None:
+    """Decide one day's messages, and return those that get a result; None if none does.
+
+    The rows of their new paths are added to `path_rows`.
+    """
+    groups = _read_groups(lake, messages, paths)
+    # A group has evidence if it has records or crossings.
+    if not any(group.has_evidence for group in groups):
+        return None
+    decisions, exchanges = plan_privately(partial(decide, groups, rule_set), lake, rule_set)
+    path_rows.update(_rows_of_new_paths([*decisions, *exchanges]))
+    if not decisions:
+        return None
+    ids = {path: rows[0][HELD_PATH_ID] for path, rows in path_rows.items()}
+    return checkpoint(_apply(messages, decisions, exchanges, ids), on_disk=True)
+
+
+def _rows_of_new_paths(results: Sequence[Decision | Exchange]) -> dict[Path, list[Row]]:
+    """Return the rows of `held_paths`, with their ID, for each path that messages are moved to."""
+    # A decision's path is None if its messages keep the predicted one.
+    new_paths = filter(None, {result.path for result in results})
+    return {path: numbered_rows(path.rows, path.first_hop) for path in new_paths}
+
+
+def _dated_by_crossings(results: DataFrame) -> DataFrame:
+    """Set each result's RECORDED_AT to the time of its crossing, if it rests on a later one.
+
+    When records are unloaded, the results to decide again are found by RECORDED_AT. So it must
+    cover the record of the other message too.
+    """
+    # A message whose own records show its end (SHOWS_END) does not rest on a crossing.
+    is_crossed = ~F.col(SHOWS_END) & (F.col(CROSSED_AT) > F.col(RECORDED_AT))
+    recorded_at = F.when(is_crossed, F.col(CROSSED_AT)).otherwise(F.col(RECORDED_AT))
+    return results.withColumn(RECORDED_AT, recorded_at)
+
+
+def _length_limits(
+    lake: Lake, rule_set: RuleSet, paths: pa.Table, held: DataFrame | None
+) -> list[int]:
+    """Return the message lengths above which some MAXMSGL can change a result.
+
+    They come from the snapshots of `paths`. With `held`, the snapshots under which those messages
+    were routed again after a wait count too.
+    """
+    snapshots = set(paths[c.SNAPSHOT_ID].unique().to_pylist())
+    if held is not None:
+        steps = lake.read(HELD_PATHS.name)
+        steps = steps.join(held.select(HELD_PATH_ID), HELD_PATH_ID, "left_semi")
+        later = steps.select(ROUTED_UNDER).dropna().distinct()
+        snapshots.update(name for (name,) in later.collect())
+    paths_of = paths_by_snapshot(lake, rule_set)
+    return HopReader(lake, paths_of).length_limits(sorted(snapshots))
+
+
+def _message_key() -> Column:
+    """Hash the columns that identify a message in both `hops` and `held_messages`."""
+    return F.xxhash64(put_key(), FIRST_PLAN_ID, c.RUN_ID).alias(_KEY)
+
+
+def _signature(plan_id: Column) -> Column:
+    """Return an aggregate that hashes all hops of a message, or all hops of a path.
+
+    A message has the same signature as the path that it takes.
+    """
+    hop = hop_hash(plan_id)
+    # XOR does not depend on the order of the hops. Equal hops cancel out, so their number is hashed
+    # too.
+    return F.xxhash64(F.bit_xor(hop), F.count(HOP)).alias(_SIGNATURE)
+
+
+def _messages_on_paths(lake: Lake, times: TimeRanges, paths: pa.Table) -> DataFrame:
+    """Return the messages of some put times, each with the ID of its path.
+
+    The path is found by its signature, which is much cheaper than `message_paths`. A message is
+    left out if several paths have its signature.
+    """
+    # Calculate the signature, a hash of all its hops, for each path that has messages in these
+    # times.
+    used = lake.read_times(PATH_COUNTS.name, times.rounded(BUCKET)).select(PATH_ID).distinct()
+    steps = used.join(frame_from_arrow(lake.spark, paths).distinct(), PATH_ID)
+    signatures = steps.groupBy(PATH_ID).agg(_signature(F.col(c.PLAN_ID)))
+    by_signature = signatures.groupBy(_SIGNATURE).agg(
+        F.min(PATH_ID).alias(PATH_ID), F.count(PATH_ID).alias("paths")
+    )
+    unambiguous = by_signature.where(F.col("paths") == 1)
+
+    # Calculate it for each message too. For a put that was routed by class, such as AMQ.*, `paths`
+    # has the class's plan. Hops without a first plan are left out.
+    is_first_hop = F.col(HOP) == 1
+    first_names = (F.max(F.when(is_first_hop, F.col(name))).alias(name) for name in FIRST_NAMES)
+    signature = _signature(F.coalesce(CLASS_ID, c.PLAN_ID))
+    hops = lake.read_times(HOPS.name, times).dropna(subset=[FIRST_PLAN_ID])
+    messages = hops.groupBy(*MESSAGE_KEY, c.SNAPSHOT_ID).agg(signature, *first_names)
+    messages = unambiguous.join(messages, _SIGNATURE)
+    return messages.select("*", _message_key(), put_key().alias(PUT_KEY))
+
+
+def _predicted_messages(
+    lake: Lake,
+    times: TimeRanges,
+    paths: pa.Table,
+    held: DataFrame | None,
+    crossed: DataFrame | None,
+) -> DataFrame:
+    """Return the messages of some put times, with their prediction, records and crossings.
+
+    `held` are the messages that are predicted to wait, and `crossed` are those whose wait a
+    crossing ends. Either is None if there are none. The result also has _UNTIL, the end of the last
+    record's minute, and _IS_LATE.
+    """
+    messages = puts_with_records(lake, times).join(_messages_on_paths(lake, times, paths), PUT_KEY)
+    # A message's predicted path is its held path if it has one, and otherwise that of its put.
+    predicted = F.col(PATH_ID)
+    if held is not None:
+        messages = held.select(_message_key(), HELD_PATH_ID).join(messages, _KEY, "right")
+        predicted = F.coalesce(HELD_PATH_ID, PATH_ID)
+    if crossed is None:
+        messages = messages.withColumns({CROSSED: F.lit(""), CROSSED_AT: F.col(RECORDED_AT)})
+    else:
+        messages = crossed.drop(c.PUT_TIME).join(messages, _KEY, "right")
+
+    # RECORDED_AT is the time of the last record. Up to MAX_SKEW, different clocks can explain a
+    # delay.
+    delay = F.unix_micros(RECORDED_AT) - F.unix_micros(c.PUT_TIME)
+    is_late = delay > MAX_SKEW
+    # A record's time divides the groups, so it is kept only where a delay is in question.
+    is_held = predicted != F.col(PATH_ID)
+    time_matters = is_late | (is_held & (delay != 0))
+    until = F.when(time_matters, bucket_start(F.col(RECORDED_AT), MINUTE) + MINUTE)
+    messages = messages.withColumns(
+        {PREDICTED_PATH_ID: predicted, _UNTIL: until, _IS_LATE: is_late}
+    )
+    return messages.drop(HELD_PATH_ID, _SIGNATURE, PUT_KEY)
+
+
+def _with_groups(messages: DataFrame, limits: Sequence[int]) -> DataFrame:
+    """Add each message's group, which is a hash of the columns that its decision depends on.
+
+    Of a message's length, only the number of `limits` that it exceeds matters.
+    """
+    messages = messages.withColumn(_LIMITS_EXCEEDED, limits_exceeded(limits))
+    # xxhash64 skips nulls, so equal values in different columns could otherwise give the same hash.
+    texts = (F.coalesce(F.col(name).cast("string"), F.lit("")) for name in _GROUPED_BY)
+    return messages.withColumn(_GROUP, F.xxhash64(*texts))
+
+
+def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group]:
+    """Collect the messages' groups, each with its predicted path."""
+    sums = messages.groupBy(_GROUP, *_GROUPED_BY).agg(
+        F.count(_GROUP).alias("count"), F.max(c.MSG_LENGTH).alias("longest")
+    )
+    rows = to_arrow(sums).sort_by(_GROUP).to_pylist()
+    pairs = {(row[PATH_ID], row[PREDICTED_PATH_ID]) for row in rows}
+    predicted = _read_paths(lake, paths, pairs) if pairs else {}
+    # Messages that exceed the same number of limits behave alike, so one length represents them
+    # all. For those that exceed none, it is 0.
+    lengths = {row[_LIMITS_EXCEEDED]: row["longest"] for row in rows} | {0: 0}
+
+    groups = []
+    for row in rows:
+        path = predicted[row[PATH_ID], row[PREDICTED_PATH_ID]]
+        groups.append(_as_group(row, path, length=lengths[row[_LIMITS_EXCEEDED]]))
+    return groups
+
+
+def _as_group(row: Row, path: Path, length: int) -> Group:
+    """Build a `Group` from a row that counts its messages, and from their predicted `path`.
+
+    In the row, RECORDS and CROSSED have the records and the crossings as text.
+    """
+    first = path.first_hop
+    # Groups with the same first put form a family, and can take each other's paths.
+    first_put = (first[c.SNAPSHOT_ID], first[FIRST_PLAN_ID], row[c.BIND], row[c.PERSISTENT])
+    return Group(
+        group_id=row[_GROUP],
+        family=first_put,
+        path=path,
+        records=Records.parse(row[RECORDS], row[_UNTIL], is_late=row[_IS_LATE]),
+        bind=row[c.BIND],
+        messages=row["count"],
+        crossings=Crossing.parse(row[CROSSED] or ""),
+        length=length,
+    )
+
+
+def _read_paths(
+    lake: Lake, paths: pa.Table, pairs: set[tuple[int, int]]
+) -> dict[tuple[int, int], Path]:
+    """Return the predicted `Path` for each pair of a path_id and a predicted_path_id.
+
+    The two IDs are equal unless the messages are held.
+    """
+    paths = select_rows(paths, PATH_ID, [path_id for path_id, _ in pairs])
+    as_put = _rows_by_path(lake, paths, PATH_ID)
+    held = _read_held_paths(lake, [held_id for path_id, held_id in pairs if held_id != path_id])
+    hosts = _real_queue_managers(lake, as_put.values())
+
+    by_pair = {}
+    for path_id, held_id in pairs:
+        # HAPPENS is false for a hop that only shows where the route leads after the message has
+        # stopped.
+        rows = held.get(held_id) or [row for row in as_put[path_id] if row[HAPPENS]]
+        by_pair[path_id, held_id] = Path(rows, as_put[path_id], hosts)
+    return by_pair
+
+
+def _read_held_paths(lake: Lake, held_ids: list[int]) -> Mapping[int, list[Row]]:
+    if not held_ids:
+        return {}
+    stored = lake.in_memory(HELD_PATHS.name, HELD_PATH_ID, held_ids)
+    return _rows_by_path(lake, stored, HELD_PATH_ID)
+
+
+def _real_queue_managers(lake: Lake, paths: Iterable[Sequence[Row]]) -> set[str]:
+    """Return the names that are known to be queue managers, and not queue manager aliases.
+
+    A recorded destination shows MQ's choice of route only if it is one of them. They are the
+    defined queue managers, and those that a cluster channel in `paths` leads to.
+    """
+    defined = lake.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR])[c.QMGR].unique().to_pylist()
+    reached = {row[c.DEST_QMGR] for rows in paths for row in rows if row[c.CHANNEL]}
+    return {*defined, *reached}
+
+
+def _rows_by_path(lake: Lake, steps: pa.Table, key: str) -> dict[int, list[Row]]:
+    """Group rows of `paths` or `held_paths` by the ID in the column `key`, in step order.
+
+    Each row gets its ENDINGS, and its times are converted to microseconds.
+    """
+    ending_ids = steps[ENDING_ID].drop_null().unique().to_pylist()
+    ending_rows = lake.in_memory(HOP_ENDINGS.name, ENDING_ID, ending_ids)
+    endings = defaultdict(list)
+    for row in ending_rows.sort_by(ORDINAL).to_pylist():
+        endings[row[ENDING_ID]].append(row)
+
+    by_path: dict[int, dict[int, Row]] = defaultdict(dict)
+    for row in in_microseconds(steps).sort_by(STEP).to_pylist():
+        # Rows of `paths` lack these columns. They are all hops, routed under the snapshot of the
+        # put.
+        defaults = {PART: Part.HOP.value, ROUTED_UNDER: row[c.SNAPSHOT_ID]}
+        by_path[row[key]][row[STEP]] = defaults | row | {ENDINGS: endings[row[ENDING_ID]]}
+    return {path_id: list(rows.values()) for path_id, rows in by_path.items()}
+
+
+def _apply(
+    messages: DataFrame,
+    decisions: Sequence[Decision],
+    exchanges: Sequence[Exchange],
+    ids: Mapping[Path, int],
+) -> DataFrame:
+    """Join each group's decision to its messages, and apply the exchanges.
+
+    `ids` has the `held_path_id` of each new path. That column is null for the messages that keep
+    their predicted path.
+    """
+    rows = [
+        (group_id, path and ids[path], evidence.value, shows_end, mismatch and mismatch.value)
+        for group_id, path, evidence, shows_end, mismatch in decisions
+    ]
+    schema = f"{_GROUP} bigint, {HELD_PATH_ID} bigint, "
+    schema += f"{EVIDENCE} string, {SHOWS_END} boolean, {MISMATCH} string"
+    decided = frame_from_rows(messages.sparkSession, rows, schema).join(messages, _GROUP)
+    if not exchanges:
+        return decided
+    # An exchanged message gets the exchange's path, in place of its group's decision.
+    exchanged = checkpoint(_exchanged(messages, exchanges, ids), on_disk=True)
+    # The embedded engine fails on a union with a join to literal rows.
+    others = checkpoint(decided, on_disk=True).join(exchanged.select(_KEY), _KEY, "left_anti")
+    return others.unionByName(exchanged, allowMissingColumns=True)
+
+
+def _exchanged(
+    messages: DataFrame, exchanges: Sequence[Exchange], ids: Mapping[Path, int]
+) -> DataFrame:
+    """Return the messages that get another path only to keep the routes' shares.
+
+    `ids` has the `held_path_id` of each new path. No record shows that these messages took it, so
+    their results count as predicted.
+    """
+    rows = [(group_id, ids[path], start, stop) for group_id, path, start, stop in exchanges]
+    schema = f"{_GROUP} bigint, {HELD_PATH_ID} bigint, start bigint, stop bigint"
+    ranges = frame_from_rows(messages.sparkSession, rows, schema)
+    # An exchange names a range of a group's messages. Numbering them in the order of a hash spreads
+    # the moved messages over the day.
+    order = Window.partitionBy(_GROUP).orderBy(put_key())
+    movable = messages.where(F.col(_GROUP).isin([exchange.group_id for exchange in exchanges]))
+    numbered = movable.withColumn("position", F.row_number().over(order) - 1)
+    is_in_range = (F.col("position") >= F.col("start")) & (F.col("position") < F.col("stop"))
+    moved = ranges.join(numbered, _GROUP).where(is_in_range)
+    evidence = F.lit(Evidence.PREDICTED.value).alias(EVIDENCE)
+    return moved.select(*messages.columns, HELD_PATH_ID, evidence, F.lit(False).alias(SHOWS_END))
+
+
+def _replace_paths(held: DataFrame | None, moved: DataFrame) -> DataFrame:
+    """Add the messages that got a new path to the held ones, in place of their earlier rows."""
+    rows = moved.select(*HELD_MESSAGES.names)
+    if held is not None:
+        others = held.select("*", _message_key()).join(moved.select(_KEY), _KEY, "left_anti")
+        rows = rows.union(others.select(*HELD_MESSAGES.names))
+    return checkpoint(rows, on_disk=True)

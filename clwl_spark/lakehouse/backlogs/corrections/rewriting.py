@@ -1,0 +1,538 @@
+"""Build the path of messages whose records no predicted path fits. Source: SEMANTICS P91, P92.
+
+The new path follows the closest predicted one as far as the records agree with it, and then follows
+the records.
+
+A path's `hops` are those that the message makes, and its `route` adds those that it would make if
+nothing stopped it. `paths` predicts where puts go under one snapshot.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import pairwise
+from typing import Final
+
+from clwl_spark.lakehouse.backlogs.corrections.model import Group, Path, RecordedPut, Records
+from clwl_spark.lakehouse.backlogs.rows import ENDINGS, is_doubt, with_endings
+from clwl_spark.lakehouse.counts.dispositions import stored_ending
+from clwl_spark.mq.vocabulary import (
+    Bind,
+    DefBind,
+    Disposition,
+    End,
+    ObjectType,
+    Reason,
+    RouteSource,
+    Via,
+)
+from clwl_spark.routing.links.hops import OpenPaths, ending_rows
+from clwl_spark.routing.links.legs import LegEnding
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.model import Ending, Put, unknown_ending
+from clwl_spark.routing.paths.root_causes import at_root
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import (
+    DELAY,
+    DELAYED_UNTIL,
+    DOWN_UNTIL,
+    FAILS_NEXT,
+    HELD_PATHS,
+    IS_OVER_LIMIT,
+    LEFT_AT,
+    NOT_PREDICTED,
+    PART,
+    REACHED_AT,
+    ROUTED_UNDER,
+    UNEXPECTED_ROUTE,
+    WAIT_END,
+    Part,
+    WaitEnd,
+)
+from clwl_spark.tables.hops import (
+    AT_QMGR,
+    CAME_BACK,
+    COPIES,
+    ENDS,
+    HAPPENS,
+    HOP,
+    READER_STATE,
+    SUBSCRIPTION,
+)
+
+_NO_ROUTE: Final[Row] = {
+    **dict.fromkeys((c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, READER_STATE)),
+    c.IS_LOCAL: False,
+    c.REASON: 0,
+}
+_FIXES: Final = {
+    2035: "grant the putting user authority to the queue",
+    2051: "find out who disabled puts at that time",
+    2053: "check the application or channel that reads the queue, or raise MAXDEPTH",
+    2085: "check whether the queue existed at that time",
+}
+
+
+def rewritten(path: Path, group: Group, paths_of: OpenPaths) -> Path:
+    """Return a path that leads through the recorded puts, and ends as they show.
+
+    `path` is the predicted path that is closest to the group's records.
+    """
+    records = group.records
+    hops = path.hops
+    waits = path.waits
+    # First correct the route and its end, and afterwards the delay.
+    if not path.ends_like(records):
+        paths = paths_of(hops[-1][ROUTED_UNDER])
+        *passed, last = _hops_to_last_record(path, records)
+        last = _last_hop(last, path, group, paths)
+        hops = [*passed, last]
+        waits = _waits_before(last, waits)
+
+    rerouted = replace(path, rows=[*hops, *waits])
+    # The predicted waits stand if they have all ended, and agree with the last record's time.
+    if rerouted.waits_like(records) and all(wait[WAIT_END] for wait in waits):
+        return rerouted
+    return replace(path, rows=_with_recorded_delay(hops, waits, records))
+
+
+def _waits_before(last_hop: Row, waits: Sequence[Row]) -> list[Row]:
+    """Return the predicted waits that still apply once a path ends at `last_hop`."""
+    # FAILS_NEXT says whether the message fails after a wait. It does if its last hop has a reason
+    # code.
+    fails_next = {FAILS_NEXT: bool(last_hop["final_reason"])}
+    # The message got this far, so no full queue refused it on the way.
+    return [
+        wait | fails_next
+        for wait in waits
+        if wait[HOP] < last_hop[HOP] and wait[WAIT_END] != WaitEnd.REFUSED
+    ]
+
+
+def _hops_to_last_record(path: Path, records: Records) -> list[Row]:
+    """Return the hops up to the last recorded put.
+
+    The message got past all but the last one, so their predicted endings are removed.
+    """
+    hops = _route_through_records(path, records)
+    recorded = {put.qmgr: put for put in records.puts}
+    passed = [_passed_hop(hop, following, path, recorded) for hop, following in pairwise(hops)]
+
+    # The last hop keeps only a delay that began before it.
+    previous = passed[-1] if passed else {}
+    delay = {name: previous.get(name) for name in DELAY}
+    last = hops[-1] | delay | {HAPPENS: True, REACHED_AT: delay[DELAYED_UNTIL]}
+    return [*passed, last]
+
+
+def _passed_hop(hop: Row, following: Row, path: Path, recorded: Mapping[str, RecordedPut]) -> Row:
+    """Return a hop, changed so that the message passes it and goes on to `following`.
+
+    The records show that the message got further, so any predicted ending is removed. If
+    `following` is off the predicted `path`, the hop also gets the recorded route. `recorded` has
+    the recorded puts by queue manager.
+    """
+    # A null ENDS means that the path continues.
+    row = with_endings(hop, []) | {HAPPENS: True, ENDS: None}
+    if following in path.route:
+        return row
+
+    # Here the records leave the predicted route.
+    dest = following[AT_QMGR]
+    put = recorded.get(hop[AT_QMGR])
+    xmitq = put.xmitq if put else ""
+    channel = recorded[dest].channel or None
+    return _sent_to(row, dest, following[c.OBJECT_NAME], xmitq) | {c.CHANNEL: channel}
+
+
+def _route_through_records(path: Path, records: Records) -> list[Row]:
+    """Return hops that visit the queue manager of each recorded put, in order.
+
+    They are those of the predicted route until a record is off that route. From there on, a new hop
+    is built for each record.
+    """
+    route = path.route
+    hops = route[:1]
+    for put in records.puts:
+        # The application's put, and a further put on the same queue manager, add no hop.
+        if put.previous and put.qmgr != hops[-1][AT_QMGR]:
+            hops = _continued_to(put, hops, route)
+    return hops
+
+
+def _continued_to(put: RecordedPut, hops: list[Row], route: list[Row]) -> list[Row]:
+    """Continue the hops so far to a recorded put, along the predicted route if that leads there."""
+    is_still_on_route = hops == route[: len(hops)]
+    qmgrs_ahead = [hop[AT_QMGR] for hop in route[len(hops) :]]
+    # A record further along the route also accounts for the hops in between, which may not be
+    # traced.
+    if is_still_on_route and put.qmgr in qmgrs_ahead:
+        further_hops = qmgrs_ahead.index(put.qmgr) + 1
+        return route[: len(hops) + further_hops]
+    # A blank queue stands for the name that the application used.
+    queue = put.queue or route[0][c.OBJECT_NAME]
+    return [*hops, _unpredicted_hop(hops[-1], put, queue)]
+
+
+def _unpredicted_hop(before: Row, put: RecordedPut, queue: str) -> Row:
+    """Build the hop of a recorded put that is not on the predicted route. It has no route yet.
+
+    It follows the hop `before`, and keeps its snapshots and delay. `queue` is the name that is put
+    to.
+    """
+    kept = {name: before.get(name) for name in (c.SNAPSHOT_ID, ROUTED_UNDER, *DELAY)}
+    return {
+        **dict.fromkeys(HELD_PATHS.names),
+        **_NO_ROUTE,
+        **kept,
+        PART: Part.HOP.value,
+        HOP: before[HOP] + 1,
+        AT_QMGR: put.qmgr,
+        c.VIA: Via.CLUSTER.value,
+        c.OBJECT_TYPE: ObjectType.QUEUE.value,
+        c.OBJECT_NAME: queue,
+        c.OBJECT_QMGR: "",
+        c.BOUND: False,
+        CAME_BACK: False,
+    }
+
+
+def _sent_to(hop: Row, dest: str, queue: str, xmitq: str) -> Row:
+    """Return a hop with a recorded route in place of its predicted one.
+
+    `xmitq` is blank if the record names none, and the predicted one then stays.
+    """
+    return {
+        **hop,
+        **_NO_ROUTE,
+        c.DEST_QMGR: dest,
+        c.DEST_OBJECT: queue,
+        c.XMITQ: xmitq or hop[c.XMITQ] or "",
+        c.ROUTE_SOURCE: RouteSource.RECORDED.value,
+    }
+
+
+def _last_hop(hop: Row, path: Path, group: Group, paths: Paths) -> Row:
+    """Make the hop of the last record end as recorded: delivered, failed, or sent on."""
+    records = group.records
+    # A blank queue stands for the name that the application used.
+    queue = records.last.queue or path.route[0][c.OBJECT_NAME]
+    if records.disposition == Disposition.DELIVERED:
+        return _delivered_hop(hop, records.last.qmgr, queue, paths)
+    if records.disposition:  # It was refused or dead-lettered. None means that it was sent on.
+        return _failed_hop(hop, records, records.disposition)
+
+    # The message was sent on. The predicted route stays if the record allows it.
+    if not (hop[c.DEST_QMGR] and path.sends_like(records.last)):
+        hop = _sent_to(hop, records.last.dest, queue, records.last.xmitq)
+        hop[c.CHANNEL] = _channel_to(paths, hop)
+    # Only the first put has the application's bind option.
+    bind = group.bind if hop[HOP] == 1 else Bind.AS_Q_DEF
+    # No further hops are stored. The ending says how the message is predicted to fare beyond this
+    # one.
+    ending = _ending_beyond(paths, hop, bind, group.length)
+    return with_endings(hop | {ENDS: End.LEAVES.value}, [ending_row(ending)])
+
+
+def _delivered_hop(hop: Row, qmgr: str, queue: str, paths: Paths) -> Row:
+    """Make a hop end with a put to a local queue."""
+    ending = _arrival(paths, qmgr, queue)
+    place = {c.DEST_QMGR: qmgr, c.DEST_OBJECT: queue, c.IS_LOCAL: True}
+    end = {ENDS: End.QUEUE.value, READER_STATE: hop[READER_STATE]}
+    return with_endings(hop | _NO_ROUTE | place | end, [ending_row(ending)])
+
+
+def _failed_hop(hop: Row, records: Records, disposition: Disposition) -> Row:
+    """Make a hop end with the refusal or the dead letter that the records show."""
+    ending = _failure(hop, records, disposition)
+    if records.reason:  # A put that failed with a reason has no route.
+        hop = hop | _NO_ROUTE | {c.REASON: records.reason}
+    return with_endings(hop | {ENDS: End.DEAD_END.value}, [ending_row(ending)])
+
+
+def ending_row(ending: Ending, copy: Row | None = None) -> Row:
+    """Convert an ending to a row of `hop_endings`.
+
+    With `copy`, the row is for the same subscription and number of copies as that row.
+    """
+    leg_ending = LegEnding(ending, copy[COPIES], copy[SUBSCRIPTION]) if copy else LegEnding(ending)
+    return ending_rows([leg_ending])[0]
+
+
+def with_recorded_copies(path: Path, puts: Sequence[RecordedPut], paths_of: OpenPaths) -> Path:
+    """Change a publication's path so that its copies end as the recorded puts show.
+
+    If they already do, the same object is returned.
+
+    `puts` are the recorded puts that channels made of the publication on other queue managers.
+    """
+    rows = list(path.rows)
+    for put in puts:
+        copies = list(_copies_ending_on(put.qmgr, rows))
+        for position, copy in copies:
+            row = rows[position]
+            ending = _recorded_ending(put, row, copy, paths_of, is_only_copy=len(copies) == 1)
+            if ending is not None:
+                rows[position] = _with_copy_ending(row, copy, ending)
+    return path if rows == list(path.rows) else replace(path, rows=rows)
+
+
+def _copies_ending_on(qmgr: str, rows: Sequence[Row]) -> Iterator[tuple[int, Row]]:
+    """Yield the ending of each copy that ends on a queue manager, with the position of its hop."""
+    for position, row in enumerate(rows):
+        for copy in row[ENDINGS]:
+            # Neither a wait's cause nor a mere doubt about the path says where a copy ends.
+            if row[PART] != Part.WAIT and not is_doubt(copy) and copy["final_qmgr"] == qmgr:
+                yield position, copy
+
+
+def _recorded_ending(
+    put: RecordedPut, hop: Row, copy: Row, paths_of: OpenPaths, *, is_only_copy: bool
+) -> Ending | None:
+    """Return how a subscriber's copy really ends; None if a recorded put leaves it as predicted.
+
+    The put can show that a copy which was to arrive was dead-lettered, or that a copy which was to
+    fail was delivered. `is_only_copy` means that no other copy ends on that queue manager.
+
+    `copy` is the copy's predicted row of `hop_endings`, and `hop` is the row that it belongs to.
+    """
+    predicted = stored_ending(copy)
+    records = Records([put])
+    names_its_queue = put.queue in filter(None, (predicted.queue, predicted.object))
+    is_this_copy = names_its_queue or is_only_copy or _is_for_all_subscribers(put, hop)
+    if put.dead_letter_queue and predicted.has_arrived and is_this_copy:
+        return _failure(hop, records, Disposition.DEAD_LETTERED)
+    was_delivered = names_its_queue and records.disposition == Disposition.DELIVERED
+    if predicted.reason and was_delivered:  # A reason code means that it was predicted to fail.
+        return _arrival(paths_of(hop[ROUTED_UNDER]), put.qmgr, put.queue)
+    return None
+
+
+def _is_for_all_subscribers(put: RecordedPut, hop: Row) -> bool:
+    """Return whether a recorded put is a publication that `hop` forwarded to its destination.
+
+    That one message serves all subscribers there, so its record applies to each of their copies.
+    """
+    is_forwarded = not put.queue or put.queue.startswith("SYSTEM.INTER.QMGR.")
+    return is_forwarded and put.qmgr == hop[c.DEST_QMGR]
+
+
+def _with_copy_ending(hop: Row, copy: Row, ending: Ending) -> Row:
+    """Return a hop in which one subscriber's copy has another ending.
+
+    `copy` is that copy's row of `hop_endings`, which `ending` replaces.
+    """
+    replaced = (copy[SUBSCRIPTION], stored_ending(copy))
+    others = [row for row in hop[ENDINGS] if (row[SUBSCRIPTION], stored_ending(row)) != replaced]
+    return with_endings(hop, [ending_row(ending, copy), *others])
+
+
+def put_of(hop: Row) -> Put:
+    """Return the put that a hop makes."""
+    via = hop[c.VIA] or Via.LOCAL.value
+    return Put(hop[AT_QMGR], hop[c.OBJECT_NAME], hop[c.OBJECT_QMGR], via, hop[c.OBJECT_TYPE])
+
+
+def predicted_endings(paths: Paths, put: Put, length: int = 0) -> list[Ending]:
+    """Return how a put is predicted to end, the likeliest first."""
+    put = replace(put, length=length)
+    shares = paths.flows([put])[put].endings
+    return sorted(shares, key=lambda ending: -shares[ending])
+
+
+def _channel_to(paths: Paths, hop: Row) -> str | None:
+    """Return a cluster channel from a hop's queue manager to its destination; None if none.
+
+    MQ recorded that destination, so a channel counts even if the predicted rules eliminate it.
+    """
+    put = put_of(hop)
+    paths.flows([put])  # This adds the put's plan to `paths.plans`.
+    plan = paths.plans.get(put.request(paths.network.snapshot_id))
+    candidates = plan.candidates if plan else ()
+    channels = (row[c.CHANNEL] for row in candidates if row[c.DEST_QMGR] == hop[c.DEST_QMGR])
+    return min(filter(None, channels), default=None)
+
+
+def _arrival(paths: Paths, qmgr: str, queue: str) -> Ending:
+    """Return the ending of a message that MQ recorded as delivered to a queue.
+
+    The snapshot's own ending is preferred, because it also shows whether anything reads the queue.
+    """
+    # The put names its own queue manager, so that it is not balanced to another instance.
+    for ending in predicted_endings(paths, Put(qmgr, queue, qmgr)):
+        if ending.has_arrived and ending.qmgr == qmgr:
+            return ending
+    return Ending(Disposition.DELIVERED, qmgr, queue)
+
+
+def _failure(hop: Row, records: Records, disposition: Disposition) -> Ending:
+    """Describe a refusal or a dead letter that MQ recorded, and that no snapshot predicts."""
+    put = records.last
+    queue = put.queue or hop[c.OBJECT_NAME]
+    detail = f"MQ recorded failed puts to {queue} on {put.qmgr}, which no snapshot explains"
+    # A record names its own queue manager as the previous one only if a sending channel made the
+    # put.
+    if put.previous == put.qmgr:
+        detail = f"a sending channel of {put.qmgr} dead-lettered messages for {queue}"
+    fix = _FIXES.get(records.reason, f"pass the error log of {put.qmgr} to clwl diagnose")
+    if put.dead_letter_queue:
+        fix += f"; then retry the messages on {put.dead_letter_queue}"
+    return Ending(
+        disposition,
+        put.qmgr,
+        queue=put.dead_letter_queue,
+        reason=records.reason,
+        cause=NOT_PREDICTED,
+        object=queue,
+        owner=put.qmgr,
+        diagnosis=(detail, fix),
+    )
+
+
+def _ending_beyond(paths: Paths, hop: Row, bind: str | None, length: int) -> Ending:
+    """Predict how a message ends after its last record, which shows only that it was sent on.
+
+    If the snapshot shows a problem on that route which routing did not expect, the ending is
+    unknown, with the cause UNEXPECTED_ROUTE (P92).
+
+    `hop` is the put of that record, with its route. `bind` and `length` are those of the message.
+    """
+    # `expected` is how the put ends when routing chooses among all routes. If MQ's own choice is
+    # known, `endings` is narrowed to that destination.
+    expected = predicted_endings(paths, put_of(hop), length)
+    endings = expected
+    if _has_chosen_destination(hop):
+        endings = _endings_at_destination(paths, hop, bind, length, expected)
+
+    problems = [ending for ending in endings if ending.is_harm or ending.is_unknown]
+    if not problems:
+        return endings[0]
+    worst = problems[0]
+    # The record contradicts nothing if the put was already predicted to fail further on.
+    always_has_problem = problems == endings
+    fails_further_on = worst.reason and worst.qmgr != hop[AT_QMGR]
+    if always_has_problem and worst in expected and fails_further_on:
+        return at_root(paths.network, worst)
+    return _unexpected_route(hop, worst)
+
+
+def _has_chosen_destination(hop: Row) -> bool:
+    """Return whether MQ's choice of destination is known for a hop.
+
+    It is if the hop uses a cluster channel, or if its route comes from a record.
+    """
+    is_chosen = hop[c.CHANNEL] or hop[c.ROUTE_SOURCE] == RouteSource.RECORDED
+    return bool(hop[c.DEST_QMGR] and is_chosen)
+
+
+def _unexpected_route(hop: Row, problem: Ending) -> Ending:
+    """Return the unknown ending of a put that MQ accepted, although the snapshot has a problem."""
+    dest = hop[c.DEST_QMGR]
+    queue = hop[c.DEST_OBJECT]
+    place = f"{queue} on {dest}" if dest else queue
+    return unknown_ending(
+        dest or hop[AT_QMGR],
+        UNEXPECTED_ROUTE,
+        queue,
+        f"MQ accepted them for {place}, but according to the snapshot, {problem.detail}",
+        "load the destination's activity trace, or ingest dumps from the time of the puts",
+    )
+
+
+def _endings_at_destination(
+    paths: Paths, hop: Row, bind: str | None, length: int, expected: Sequence[Ending]
+) -> list[Ending]:
+    """Predict the endings of a message that MQ sent to a hop's destination, the likeliest first.
+
+    `expected` are the endings of the same put when routing chooses the destination.
+    """
+    qmgr = hop[AT_QMGR]
+    dest = hop[c.DEST_QMGR]
+    queue = hop[c.DEST_OBJECT]
+    endings = predicted_endings(paths, Put(qmgr, queue, dest), length)
+    likeliest = endings[0]
+    is_unbound = _is_unbound(bind, paths.network.queue(dest, queue).get(c.DEFBIND))
+    # MQ has just chosen this host, so what made routing avoid it no longer holds.
+    is_outdated = is_unbound and likeliest not in expected
+
+    # The prediction above names the destination, as a bound message does. An alias on a gateway can
+    # fail for that reason alone, and then says nothing about an unbound message.
+    may_be_unbound = is_unbound or not bind
+    fails_only_if_bound = may_be_unbound and likeliest.reason == Reason.UNKNOWN_ALIAS_BASE_Q
+    if fails_only_if_bound or _is_disproved_at_sender(likeliest, qmgr, is_outdated=is_outdated):
+        # Skip the sender, and predict from the put that the channel makes at the destination.
+        return predicted_endings(paths, Put(dest, queue, via=Via.CLUSTER.value), length)
+
+    # MQ does not choose a put-disabled instance, so the queue must have been enabled since the
+    # snapshot (P92).
+    is_put_disabled = likeliest.reason == Reason.PUT_INHIBITED and likeliest.object == queue
+    if is_outdated and is_put_disabled:
+        return [Ending(Disposition.DELIVERED, dest, queue)]
+    return endings
+
+
+def _is_unbound(bind: str | None, defbind: str | None) -> bool:
+    """Return whether a put is known to choose a destination for each message."""
+    return bind == Bind.NOT_FIXED or (bind == Bind.AS_Q_DEF and defbind == DefBind.NOTFIXED)
+
+
+def _is_disproved_at_sender(ending: Ending, sender: str, *, is_outdated: bool) -> bool:
+    """Return whether a predicted `ending` is wrong, given that MQ accepted the put on `sender`.
+
+    A predicted refusal is always wrong. So is a wait for a channel that is down, if the snapshot's
+    status `is_outdated`: MQ has chosen a route that routing would have avoided.
+    """
+    waits_for_channel = ending.qmgr == sender and ending.cause == "CHANNEL_DOWN"
+    return (is_outdated and waits_for_channel) or ending.disposition == Disposition.REFUSED
+
+
+def _with_recorded_delay(hops: Sequence[Row], waits: Sequence[Row], records: Records) -> list[Row]:
+    """Return a path's rows, with the delay that the last record shows (P91).
+
+    If that record came promptly, the waits before it are dropped. If it came late, the first of
+    them ends at its time, and the others are dropped. Later waits stay as they are.
+    """
+    recorded_hop = _hop_of_last_record(hops, records)
+    earlier_waits = [wait for wait in waits if wait[HOP] < recorded_hop]
+    later_waits = [wait for wait in waits if wait[HOP] >= recorded_hop]
+    delay, ended_waits = _recorded_delay(earlier_waits, records)
+
+    # From the next wait on, the hops keep their own delay.
+    next_wait = min((wait[HOP] for wait in later_waits), default=hops[-1][HOP] + 1)
+    delayed_hops = [hop | delay if hop[HOP] < next_wait else hop for hop in hops]
+    return [*delayed_hops, *ended_waits, *later_waits]
+
+
+def _hop_of_last_record(hops: Sequence[Row], records: Records) -> int:
+    """Return the number of the hop that the last record describes.
+
+    That is the last hop on the record's queue manager, or the path's last hop if none is there.
+    """
+    visits = [hop for hop in hops if hop[AT_QMGR] == records.last.qmgr]
+    return int((visits or hops)[-1][HOP])
+
+
+def _recorded_delay(earlier_waits: Sequence[Row], records: Records) -> tuple[Row, list[Row]]:
+    """Return the delay that the last record shows, and the predicted wait that explains it.
+
+    The delay is a dict of columns for the hops, which are null if the record came promptly. The
+    wait is a list of at most one row, changed to end at the record's time. `earlier_waits` are the
+    waits that were predicted before that record's hop.
+    """
+    no_delay: Row = dict.fromkeys((*DELAY, REACHED_AT))
+    # `is_late` means that the record came later than different clocks can explain, and `until` is
+    # the end of its minute.
+    if not records.is_late:
+        return no_delay, []
+    until = records.until
+    if not earlier_waits:
+        return no_delay | {DELAYED_UNTIL: until}, []
+
+    wait = earlier_waits[0]  # The first wait gets the blame for the whole delay.
+    delay = no_delay | {name: wait[name] for name in DELAY} | {DELAYED_UNTIL: until}
+    # A wait that was to end in a reallocation keeps no row.
+    if wait[WAIT_END] == WaitEnd.MOVED:
+        return delay, []
+    # Any other ends with the message being sent, so its queue cannot have been full.
+    end = {LEFT_AT: until, DOWN_UNTIL: until, WAIT_END: WaitEnd.SENT.value, IS_OVER_LIMIT: False}
+    return delay, [wait | end]

@@ -1,0 +1,183 @@
+"""Keep the predicted share of each path when MQ's records move messages (SEMANTICS P93).
+
+Which message takes which turn of a round robin is never predicted exactly. If only a healthy host
+is traced, its records would take messages away from a broken host, and none would ever go the other
+way. So when a record moves a message from path A to path B, a message whose end has no record is
+moved from B to A.
+
+`chosen` pairs each group of a family with the predicted path that best matches its records.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from clwl_spark.lakehouse.backlogs.corrections.model import Crossing, Group, Path
+from clwl_spark.lakehouse.backlogs.corrections.sending import sent_by
+from clwl_spark.routing.links.hops import OpenPaths
+
+Chosen = Sequence[tuple[Group, Path]]
+"""The groups of a family, each with the predicted path that best matches its records."""
+
+
+class Exchange(NamedTuple):
+    """Gives another path to a group's messages from position `start` up to `stop`."""
+
+    group_id: int
+    path: Path
+    start: int
+    stop: int
+
+
+class _Place(NamedTuple):
+    """A path that a recorded message has left, and the crossings that sent it at once."""
+
+    path: Path
+    crossings: tuple[Crossing, ...]
+
+
+class _Reach(NamedTuple):
+    """A route, and where and why its messages stop. An overflow ends before the route does."""
+
+    destinations: tuple[str | None, ...]
+    qmgr: str
+    reason: int
+    object: str
+
+
+@dataclass(slots=True)
+class _Shifts:
+    """How far the messages have moved from their predicted paths.
+
+    Attributes:
+        gain_by_path: the net number of messages that each path has gained.
+        vacancies_by_place: the messages that have left each place, and are not replaced yet.
+        moved_by_group: by group ID, the messages that exchanges have moved.
+    """
+
+    gain_by_path: Counter[Path]
+    vacancies_by_place: Counter[_Place]
+    moved_by_group: Counter[int] = field(default_factory=Counter)
+
+    def note_exchange(self, group: Group, path: Path, place: _Place, count: int) -> None:
+        """Note that `count` messages of a group move from `path` to a place."""
+        self.moved_by_group[group.group_id] += count
+        self.vacancies_by_place[place] -= count
+        self.gain_by_path[path] -= count
+        self.gain_by_path[place.path] += count
+
+
+def keep_shares(chosen: Chosen, paths_of: OpenPaths) -> Iterator[Exchange]:
+    """Yield the exchanges that give each path its predicted number of messages again.
+
+    For example, A and B were predicted to get 50 messages each, and records move 10 from A to B.
+    Then 10 of B's other messages are moved to A, as far as their own records allow it.
+    """
+    shifts = _shifts_by_records(chosen)
+    # A message keeps its path if a record shows its end, or if it is bound to its route.
+    movable = [
+        (group, path) for group, path in chosen if not (group.records.disposition or path.is_bound)
+    ]
+    # The first pass exchanges only equally late messages, which also keeps the number of late ones.
+    # The second pass ignores the delay.
+    yield from _exchanges(movable, shifts, _reach_and_delay, paths_of)
+    yield from _exchanges(movable, shifts, _reach, paths_of)
+
+
+def _exchanges(
+    movable: Chosen, shifts: _Shifts, kind_of: Callable[[Path], Hashable], paths_of: OpenPaths
+) -> Iterator[Exchange]:
+    """Move messages from the kinds of path that have gained some to the kinds that have lost some.
+
+    Paths with the same `kind_of` count as one. Each exchange is also noted in `shifts`.
+    """
+    surplus = _sum_by(kind_of, shifts.gain_by_path)  # It is negative for a kind that lost messages.
+    for group, path in movable:
+        old_kind = kind_of(path)
+        for place, vacancies in shifts.vacancies_by_place.items():
+            new_kind = kind_of(place.path)
+            moved = shifts.moved_by_group[group.group_id]
+            shortage = -surplus[new_kind]
+            count = min(group.messages - moved, vacancies, surplus[old_kind], shortage)
+            if count <= 0 or not _can_take(group, place.path):
+                continue
+            new_path = _path_in_place(group, path, place, paths_of)
+            yield Exchange(group.group_id, new_path, moved, moved + count)
+
+            shifts.note_exchange(group, path, place, count)
+            surplus[old_kind] -= count
+            surplus[new_kind] += count
+
+
+def _shifts_by_records(chosen: Chosen) -> _Shifts:
+    """Count how the records have moved messages between paths."""
+    gained: Counter[Path] = Counter()
+    vacated: Counter[_Place] = Counter()
+    for group, path in _other_turns(chosen):
+        gained[path] += group.messages
+        gained[group.path] -= group.messages
+        # A crossing without an `until` shows that the messages did not wait at all.
+        immediate = tuple(crossing for crossing in group.crossings if not crossing.until)
+        vacated[_Place(group.path, immediate)] += group.messages
+    return _Shifts(gained, vacated)
+
+
+def _other_turns(chosen: Chosen) -> Iterator[tuple[Group, Path]]:
+    """Yield the groups that only took another turn of the round robin, each with its real path.
+
+    Other messages must take the turns that they left. That does not apply to a bound group, or to
+    one whose records show that a predicted failure did not happen on either route.
+    """
+    predicted_reaches = {_reach(group.path) for group, _ in chosen}
+    for group, path in chosen:
+        predicted = group.path
+        if predicted.is_bound or path.destinations == predicted.destinations:
+            continue
+        # If the same end was predicted on the new route too, changing the route cannot explain
+        # another end. The prediction itself was wrong, so no other message should inherit it.
+        same_end_on_new_route = _reach(predicted)._replace(destinations=path.destinations)
+        is_predicted_on_both = same_end_on_new_route in predicted_reaches
+        passed_shared_obstacle = is_predicted_on_both and same_end_on_new_route != _reach(path)
+        if not passed_shared_obstacle:
+            yield group, path
+
+
+def _reach(path: Path) -> _Reach:
+    """Return a path's route and end. Paths that agree in these count as equal."""
+    ending = path.ending
+    return _Reach(path.destinations, ending.qmgr, ending.reason, ending.object)
+
+
+def _reach_and_delay(path: Path) -> tuple[_Reach, bool]:
+    """Return a path's route and end, and whether its messages are late.
+
+    Paths that agree in all of these can exchange messages without changing the number of late ones.
+    """
+    return _reach(path), path.is_delayed
+
+
+def _sum_by(kind_of: Callable[[Path], Hashable], counts: Counter[Path]) -> Counter[Hashable]:
+    """Add up the counts of the paths that are of the same kind."""
+    sums: Counter[Hashable] = Counter()
+    for path, count in counts.items():
+        sums[kind_of(path)] += count
+    return sums
+
+
+def _can_take(group: Group, path: Path) -> bool:
+    """Return whether a group's own records allow its messages to be on a path."""
+    return path.fits(group.records) and all(path.agreement(group.records))
+
+
+def _path_in_place(group: Group, path: Path, place: _Place, paths_of: OpenPaths) -> Path:
+    """Return the path that a group's messages get when they take over a vacated `place`.
+
+    It is the place's path, with each wait ended whose channel is known to have run. The evidence is
+    the group's own crossings, and those of the messages that left the place. The latter are ignored
+    for a channel that the group also waited for on its old `path`.
+    """
+    inherited = [
+        crossing for crossing in place.crossings if not any(map(crossing.ends, path.waits))
+    ]
+    return sent_by(place.path, [*group.crossings, *inherited], group.length, paths_of)

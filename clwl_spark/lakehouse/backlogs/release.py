@@ -1,0 +1,861 @@
+"""Keep the held messages of a lake equal to what its hops, snapshots, events and records imply.
+
+To *follow* messages is to simulate their waits.
+
+A run replaces the result from one put time on. It records that time first and clears it last, so a
+killed run is simply repeated.
+
+The evidence is the snapshots and channel events. In a range of put times, NEVER is the empty range,
+and FIRST and END are its outermost bounds. Times are in microseconds.
+"""
+
+import json
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from datetime import UTC, tzinfo
+from functools import partial
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+import xxhash
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import LakeBusyError, LakeStateError
+from clwl_spark.lakehouse.backlogs.channels import (
+    DOWN,
+    ChannelHistory,
+    Crossings,
+    captured_backlogs,
+    is_capture,
+)
+from clwl_spark.lakehouse.backlogs.corrections.crossings import recorded_crossings
+from clwl_spark.lakehouse.backlogs.corrections.messages import Corrected, correct_messages
+from clwl_spark.lakehouse.backlogs.corrections.records import (
+    RECORD_TABLES,
+    after_new_records,
+    has_records,
+    recorded_days,
+)
+from clwl_spark.lakehouse.backlogs.corrections.trust import count_evidence
+from clwl_spark.lakehouse.backlogs.graph import StepPlanner
+from clwl_spark.lakehouse.backlogs.messages import follow_messages
+from clwl_spark.lakehouse.backlogs.model import ReleasePlan
+from clwl_spark.lakehouse.backlogs.period import (
+    SETTLED_AT,
+    EarlierWaits,
+    PeriodPaths,
+    Traffic,
+    holding_endings,
+)
+from clwl_spark.lakehouse.backlogs.routes import RouteCatalog, plan_privately
+from clwl_spark.lakehouse.backlogs.rows import ENDINGS, in_microseconds
+from clwl_spark.lakehouse.backlogs.task import PATH_ROWS
+from clwl_spark.lakehouse.counts.held import count_held, overdrawn_times
+from clwl_spark.lakehouse.counts.recount import sum_counts, whole_buckets
+from clwl_spark.lakehouse.counts.writing import refresh_counts, replace_counts
+from clwl_spark.lakehouse.route.commit import write_endings
+from clwl_spark.lakehouse.route.hops.coverage import hop_limit
+from clwl_spark.lakehouse.route.last_walk import take_plans
+from clwl_spark.lakehouse.route.stored_plans import store_plans
+from clwl_spark.lakehouse.runs.lock import one_runner
+from clwl_spark.lakehouse.runs.runs import is_running, newest_run
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.lookups import read_referenced
+from clwl_spark.lakehouse.store.marks import Mark, current_versions, read_mark, write_mark
+from clwl_spark.lakehouse.store.sizing import sized_for
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
+from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import Row
+from clwl_spark.rules.exit import load_exit
+from clwl_spark.snapshots.catalog import SnapshotCatalog, lake_semantics, snapshot_catalog
+from clwl_spark.snapshots.table_source import TableSource, select_rows
+from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.frames import collect_rows, frame_from_rows, is_known_empty, to_arrow
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.tables import (
+    COUNT_MARKS,
+    HOPS,
+    MESSAGES,
+    PATH_COUNTS,
+    PATHS,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    SNAPSHOTS,
+    STATUS_EVENTS,
+    Table,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import (
+    DOWN_SINCE,
+    DOWN_UNTIL,
+    HELD_COUNTS,
+    HELD_MARKS,
+    HELD_MESSAGES,
+    HELD_PATH_ID,
+    HELD_PATHS,
+    LEFT_AT,
+    NO_OTHER_ROUTE,
+    PART,
+    PREDICTED_PATH_ID,
+    REACHED_AT,
+    RECORDED_COUNTS,
+    RECORDED_RESULTS,
+    WAIT_END,
+    Part,
+)
+from clwl_spark.tables.counts import (
+    BUCKET,
+    FIRST_PUT,
+    LAST_PUT,
+    LENGTH_CLASS,
+    PATH_ID,
+    STEP,
+    WEIGHT,
+)
+from clwl_spark.tables.hops import ENDING_ID, HOP
+from clwl_spark.tables.loading import AT
+from clwl_spark.tables.timestamps import DAY, FIRST, format_timestamp, from_epoch_micros
+
+Announce = Callable[[TimeRanges], object]
+
+_RESULTS: Final = (HELD_PATHS, HELD_MESSAGES, HELD_COUNTS)
+_WATCHED: Final = (HOPS, *_RESULTS)
+"""Messages are followed again if these change. The mark also has a version of `path_counts`: the
+one from which the held counts are known to be subtractable."""
+
+
+class PlannedRelease(NamedTuple):
+    """The result of planning.
+
+    Attributes:
+        touched: the rows of `paths` by which the affected messages are found.
+        plans: the rows of `route_plans` and `route_candidates` that the steps use, by table.
+    """
+
+    plan: ReleasePlan
+    touched: pa.Table
+    plans: Mapping[str, pa.Table]
+
+
+class Followed(NamedTuple):
+    """The rows of `held_messages`, `held_counts` and `held_paths` that a simulation has made."""
+
+    messages: DataFrame
+    counts: pa.Table
+    path_rows: list[Row]
+
+
+class OutdatedWaits(NamedTuple):
+    """The put times whose held messages are out of date, by the reason."""
+
+    new_hops: TimeRanges
+    new_evidence: TimeRanges
+
+
+class _Rules(NamedTuple):
+    """The rules that route released messages, and the plans that the last walk made with them."""
+
+    rule_set: RuleSet
+    walked: Mapping[str, pa.Table]
+
+
+class _Released(NamedTuple):
+    """The put times whose held messages were replaced, and those whose result has changed."""
+
+    replaced: TimeRanges = NEVER
+    changed: TimeRanges = NEVER
+
+
+class _Stored(NamedTuple):
+    """What the lake has for the puts that are followed again: its mark, and their held counts.
+
+    Attributes:
+        is_as_marked: the held messages and their counts are as a finished release has left them.
+    """
+
+    mark: Mark
+    counts: pa.Table
+    is_as_marked: bool
+
+    @property
+    def may_have_messages(self) -> bool:
+        """Whether `held_messages` may have rows for these puts."""
+        # Pending times mean that a run was killed. It can have stored messages without counts.
+        return bool(self.mark.pending or self.counts.num_rows)
+
+
+def release_backlogs(
+    lake: Lake, exit_function: str = "", announce: Announce | None = None
+) -> TimeRanges:
+    """Bring the counts up to date, follow the messages that wait, and apply MQ's records.
+
+    This is left to another process that is routing the lake, or that resumes a killed run.
+
+    Args:
+        exit_function: the workload exit. Nothing is followed unless the last run had the same.
+        announce: is called with put times before their result is replaced, so that the caller can
+            store them. A retry after a kill may find nothing left to change.
+
+    Returns:
+        The put times whose held result has changed, in whole buckets of the counts.
+
+    Raises:
+        LakeStateError: more messages are held than were routed, even after counting again.
+    """
+    refresh_counts(lake)
+    # Without counts or a valid snapshot, there are no routed paths to follow.
+    if not lake.exists(COUNT_MARKS.name) or not snapshot_catalog(lake).refs:
+        return NEVER
+    # `one_runner` takes the lake's lock, and raises LakeBusyError if another process has it. The
+    # last two free the memory of the queries and checkpoints afterwards.
+    with suppress(LakeBusyError), one_runner(lake), queries_released(lake.spark), releasing():
+        return _update(lake, exit_function, announce)
+    return NEVER
+
+
+def is_up_to_date(lake: Lake) -> bool:
+    """Return whether the held messages reflect the lake's current hops, snapshots and events."""
+    return not any(outdated_waits(lake))
+
+
+def outdated_waits(lake: Lake) -> OutdatedWaits:
+    """Return the put times that have new hops, and those that have new snapshots or events."""
+    mark = read_mark(lake, HELD_MARKS)
+    # A change that another program made to the held tables counts like new hops.
+    new_hops = mark.only(_WATCHED).outdated(lake)
+    return OutdatedWaits(new_hops, _after_new_evidence(mark, _evidence_digests(lake)))
+
+
+def unapplied_records(lake: Lake) -> TimeRanges:
+    """Return the put times whose MQ records were loaded or unloaded since they were last applied.
+
+    The result is empty for a lake that has not been followed yet.
+    """
+    mark = read_mark(lake, HELD_MARKS)
+    return after_new_records(lake, mark) if mark.versions else NEVER
+
+
+def _after_new_evidence(mark: Mark, digests: Mapping[str, str]) -> TimeRanges:
+    """Return all put times from the first day whose snapshots or events have changed.
+
+    `digests` has the current hash of each day's evidence, and the mark has the earlier one.
+    """
+    # The XOR leaves the days whose hash differs, or that only one side has. Each range starts just
+    # before its day, because new evidence at midnight can end a wait of the day before.
+    changed_days = {int(day) for day, _ in digests.items() ^ mark.digests.items()}
+    return TimeRanges.of((day * DAY - 1, END) for day in changed_days)
+
+
+@contextmanager
+def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> Iterator[None]:
+    """Wrap a block that replaces or deletes the hops of some put times.
+
+    The held messages of those times are deleted before the block, and the mark is updated after it.
+
+    Delta rewrites whole files, so the mark would otherwise show other times as changed too.
+
+    Args:
+        expires: the hops are deleted for good, so these times need not be followed again.
+    """
+    mark = read_mark(lake, HELD_MARKS)
+    # Nothing has been followed yet, so there is no result to delete and no mark to keep valid.
+    if not (mark.versions and all(lake.exists(table.name) for table in _WATCHED)):
+        yield
+        return
+    # The new mark has the versions after the block, so whatever is out of date now has to stay
+    # pending.
+    pending = mark.only(_WATCHED).outdated(lake)
+    watched = list(_WATCHED)
+    if not expires:
+        pending |= times
+    else:  # The records expire too.
+        pending |= after_new_records(lake, mark)
+        watched += RECORD_TABLES
+    _delete_results(lake, times)
+    yield
+    versions = {**mark.versions, **current_versions(lake, watched)}
+    write_mark(lake, HELD_MARKS, Mark(versions, pending, mark.number + 1, mark.digests))
+
+
+def _delete_results(lake: Lake, times: TimeRanges) -> None:
+    """Delete the recorded results and the held messages of some put times, with their counts."""
+    if _has_results(lake, times):
+        _replace_results(lake, None, times)
+    if lake.count(HELD_COUNTS.name):
+        no_counts = lake.arrow_schema(HELD_COUNTS.name).empty_table()
+        _replace_held(lake, None, no_counts, times)
+
+
+def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRanges:
+    """Follow the outdated puts again, check the counts, and write a new mark.
+
+    The caller holds the lake's lock. The result is that of `release_backlogs`.
+    """
+    mark = read_mark(lake, HELD_MARKS)
+    digests = _evidence_digests(lake)
+    # Read first, so that a concurrent commit stays outdated.
+    versions = current_versions(lake, RECORD_TABLES)
+    new_evidence = _after_new_evidence(mark, digests) | after_new_records(lake, mark)
+    outdated = mark.only(_WATCHED).outdated(lake) | new_evidence
+    # The counts of all routed messages may have changed, so the held ones may no longer fit into
+    # them.
+    unchecked = _unchecked_times(lake, mark)
+    has_work = outdated or unchecked
+    if not (has_work and _may_release(lake, exit_function)):
+        return NEVER
+
+    if outdated.start == FIRST:  # The tables may be missing.
+        lake.create(_RESULTS)
+    versions |= current_versions(lake, [HOPS])
+    rule_set = RuleSet(lake_semantics(lake), load_exit(exit_function))
+
+    # Follow the outdated puts. The counts that this replaces have to be checked too.
+    changed = NEVER
+    if outdated:
+        replaced, changed = _release_from(
+            lake, rule_set, outdated.start, announce, has_new_evidence=bool(new_evidence)
+        )
+        unchecked |= replaced
+    changed |= _reconcile(lake, rule_set, unchecked, announce)
+
+    # The mark is read again, because `_store` has written marks of its own in between.
+    versions |= current_versions(lake, [*_RESULTS, PATH_COUNTS])
+    number = read_mark(lake, HELD_MARKS).number + 1
+    write_mark(lake, HELD_MARKS, Mark(versions, NEVER, number, digests))
+    return changed
+
+
+def _may_release(lake: Lake, exit_function: str) -> bool:
+    """Return whether the last run has finished, and had the same workload exit.
+
+    Released messages are routed again, which must happen under the rules that routed them first.
+    """
+    last_run = newest_run(lake)
+    if not last_run or is_running(lake):
+        return False
+    return (last_run["exit_function"] or "") == exit_function
+
+
+def _unchecked_times(lake: Lake, mark: Mark) -> TimeRanges:
+    """Return the put times whose held counts have yet to be checked against `path_counts`.
+
+    Readers subtract the held counts from `path_counts`, so no path may have more held messages than
+    routed ones. The check is due wherever `path_counts` has changed.
+    """
+    if not (lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name)):
+        return NEVER
+    # The mark has the version of `path_counts` at the last check, if there ever was one.
+    if PATH_COUNTS.name not in mark.versions:
+        return ALWAYS
+    return mark.only([PATH_COUNTS]).outdated(lake)
+
+
+def _reconcile(
+    lake: Lake, rule_set: RuleSet, times: TimeRanges, announce: Announce | None
+) -> TimeRanges:
+    """Recount the times at which `held_counts` has more messages than `path_counts`.
+
+    The two tables are written at different times, so they can disagree. For example, if a row of
+    `messages` is deleted in between, only one of them knows its length.
+
+    Returns:
+        The put times whose held result has changed.
+    """
+    overdrawn = overdrawn_times(lake, times)
+    if not overdrawn:
+        return NEVER
+    # Derive both tables again from the same messages: first `path_counts`, then the held counts.
+    replace_counts(lake, overdrawn)
+    replaced, changed = _release_from(lake, rule_set, overdrawn.start, announce)
+    # Following again can reach other buckets with deleted messages.
+    replace_counts(lake, overdrawn_times(lake, replaced))
+    if overdrawn_times(lake, replaced | overdrawn):
+        raise LakeStateError(
+            f"lake {lake.root} has more held messages than routed ones. Run `clwl restate --from "
+            f"{format_timestamp(from_epoch_micros(overdrawn.start))}` to route them again"
+        )
+    return changed
+
+
+def _evidence_digests(lake: Lake) -> dict[str, str]:
+    """Return a hash for each day, of its valid snapshots and its number of channel failures.
+
+    A failure is an event that shows a channel down. The key is the day's number since 1970.
+    """
+    # The load time is hashed too, so that a snapshot which is ingested again counts as a change.
+    snapshots = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
+    loaded_at = {name: time and time.timestamp() for name, time in as_tuples(snapshots)}
+    by_day: dict[int, list[object]] = defaultdict(list)
+    for name, since, _ in snapshot_catalog(lake).refs:
+        by_day[since // DAY].append((name, since, loaded_at.get(name)))
+
+    failures = lake.in_memory(STATUS_EVENTS.name, c.STATUS, DOWN, names=[AT])
+    failure_days = pc.divide(failures[AT].cast(pa.int64()), DAY)
+    for group in pc.value_counts(failure_days).to_pylist():
+        by_day[group["values"]].append(group["counts"])
+    return {
+        str(day): xxhash.xxh32_hexdigest(repr(evidence).encode())
+        for day, evidence in by_day.items()
+    }
+
+
+def _release_from(
+    lake: Lake,
+    rule_set: RuleSet,
+    since: int,
+    announce: Announce | None,
+    *,
+    has_new_evidence: bool = False,
+) -> _Released:
+    """Follow the puts from a time on, and any earlier ones whose result can change with them.
+
+    `announce` is called with put times before their result changes. `has_new_evidence` means that
+    snapshots, events or records have changed, and not only the hops.
+    """
+    catalog = snapshot_catalog(lake)
+    # Nothing can wait unless some stored ending waits or blocks, or a later capture shows a
+    # backlog.
+    has_waits = holding_endings(lake) or captured_backlogs(lake, catalog, since)
+    if not (has_waits or _depends_on_records(lake, since)):
+        return _Released()
+
+    rules = _Rules(rule_set, take_plans(lake, rule_set))
+    since, waits = _first_affected_put(lake, rules, since, has_new_evidence=has_new_evidence)
+    # This tunes Spark for the number of hops that are read.
+    with sized_for(lake, [HOPS], TimeRanges.of([(since, END)])):
+        return _replace_from(lake, rules, since, waits, announce)
+
+
+def _replace_from(
+    lake: Lake, rules: _Rules, since: int, waits: pa.Table, announce: Announce | None
+) -> _Released:
+    """Simulate the waits of the puts from a time on, apply MQ's records, and store the result.
+
+    Args:
+        waits: the stored waits that can overlap these puts, from `unsettled_waits`.
+        announce: is called with put times before their result changes.
+    """
+    catalog = snapshot_catalog(lake)
+    stored = _read_stored(lake, since)
+    paths = _paths_from(lake, catalog, since)
+
+    followed = None
+    if _can_wait(lake, catalog, since, paths, waits):
+        # The messages that are followed again must not also count as a backlog.
+        if waits.filter((pc.field(FIRST_PUT) < since) & (pc.field(LAST_PUT) >= since)).num_rows:
+            waits = unsettled_waits(lake, since, put_before=since)
+        traffic = read_traffic(lake, paths, since, hop_limit(lake), recorded_crossings(lake, since))
+        traffic = traffic._replace(captures=_captures_after(lake, catalog, since))
+        planned = plan_privately(partial(_plan, rules, waits, traffic), lake, rules.rule_set)
+        if planned.plan.restart_at is not None:  # A captured depth affects earlier puts too.
+            return _release_from(lake, rules.rule_set, planned.plan.restart_at, announce)
+        followed = _follow(lake, planned, traffic)
+
+    held = followed.messages if followed else None
+    corrected = correct_messages(lake, rules.rule_set, since, paths, held)
+    if followed and corrected.held is held:
+        counts = _conform(lake, HELD_COUNTS, followed.counts)
+    else:
+        counts = _count(lake, corrected.held, HELD_COUNTS, count_held)
+    return _store(lake, corrected, counts, stored, TimeRanges.of([(since, END)]), announce)
+
+
+def _read_stored(lake: Lake, since: int) -> _Stored:
+    """Read the mark, and the held counts of the puts from a time on."""
+    mark = read_mark(lake, HELD_MARKS)
+    buckets = TimeRanges.of([(since, END)]).rounded(BUCKET)
+    counts = collect_rows(lake.read_times(HELD_COUNTS.name, buckets))
+    # The first ten-minute bucket can also have rows that end before `since`.
+    counts = counts.filter(pc.field(LAST_PUT).cast(pa.int64()) >= since)
+    is_as_marked = not mark.only([HELD_MESSAGES, HELD_COUNTS]).outdated(lake)
+    return _Stored(mark, counts, is_as_marked)
+
+
+def _store(
+    lake: Lake,
+    new: Corrected,
+    new_counts: pa.Table,
+    old: _Stored,
+    times: TimeRanges,
+    announce: Announce | None,
+) -> _Released:
+    """Replace the held messages and recorded results of some put times.
+
+    Args:
+        new: the rows to store. Its `held` and `results` are None if there are none.
+        new_counts: the counts of its `held`.
+        old: the mark, and the held counts that the lake has for these times.
+        announce: is called first with the put times whose result changes.
+    """
+    _store_paths(lake, new.path_rows)
+    replaces_held = new.held is not None or old.may_have_messages
+    replaces_results = new.results is not None or _has_results(lake, times)
+    if not (replaces_held or replaces_results):
+        return _Released()
+
+    changed = _changed_times(old.counts, new_counts)
+    if changed and announce:
+        announce(changed)
+    # The times stay pending until `_update` ends, so the next run repeats a killed one.
+    unfinished = replace(old.mark, pending=old.mark.pending | times, number=old.mark.number + 1)
+    write_mark(lake, HELD_MARKS, unfinished)
+    if new.held is not None and old.is_as_marked and not old.counts.num_rows:
+        # These times have no rows yet, and on Spark an append saves several jobs.
+        lake.append(HELD_MESSAGES.name, new.held.select(*HELD_MESSAGES.names))
+        lake.append(HELD_COUNTS.name, new_counts)
+    elif replaces_held:
+        _replace_held(lake, new.held, new_counts, times)
+    if replaces_results:
+        _replace_results(lake, new.results, times)
+    return _Released(times, changed)
+
+
+def _can_wait(
+    lake: Lake, catalog: SnapshotCatalog, since: int, paths: pa.Table, waits: pa.Table
+) -> bool:
+    """Return whether any put from a time on can have to wait.
+
+    It can if a stored wait has not ended, if a path waits or blocks a channel, or if a later
+    capture shows a backlog.
+
+    `paths` are the hops of those puts, and `waits` are the stored waits of earlier runs.
+    """
+    has_open_waits = waits[WAIT_END].null_count > 0
+    has_new_waits = select_rows(paths, ENDING_ID, holding_endings(lake)).num_rows > 0
+    return bool(has_open_waits or has_new_waits or captured_backlogs(lake, catalog, since))
+
+
+def _first_affected_put(
+    lake: Lake, rules: _Rules, since: int, *, has_new_evidence: bool
+) -> tuple[int, pa.Table]:
+    """Go back from `since` to the earliest put whose result can change.
+
+    `has_new_evidence` means that snapshots, events or records have changed, and not only the hops.
+
+    An *exchange* gives a message the path that MQ's records have taken from another, so all puts
+    that can exchange paths have to be followed together.
+
+    Returns:
+        That put's time, and the stored waits that had not settled at the capture before it.
+    """
+    catalog = snapshot_catalog(lake)
+    while True:  # Going back can reach waits that had ended by the first guess.
+        since = _start_of_exchanges(lake, catalog, since)
+        guess = since
+        capture = _capture_before(catalog, since)
+        waits = unsettled_waits(lake, capture, put_before=END)
+        # Go back further if the snapshots after the guess change an earlier message's wait.
+        restart = partial(_restart, rules, waits, since, has_new_evidence=has_new_evidence)
+        since = plan_privately(restart, lake, rules.rule_set)
+        # The search ends when the new time needs neither earlier exchanges nor an earlier capture.
+        includes_exchanges = since == guess or since == _start_of_exchanges(lake, catalog, since)
+        if includes_exchanges and _capture_before(catalog, since) == capture:
+            return since, waits
+        has_new_evidence = False  # The first pass has gone as far back as that evidence reaches.
+
+
+def _start_of_exchanges(lake: Lake, catalog: SnapshotCatalog, time: int) -> int:
+    """Return `time`, or an earlier put time if MQ's records tie the puts before it to later ones.
+
+    When a record moves a message to another path, another message of the same day and snapshot
+    takes its place (P93). Those puts must be decided together, so the result is the start of that
+    day or snapshot, whichever is later. This applies only if the day has records, or had some.
+    """
+    midnight = time // DAY * DAY
+    starts = [snapshot.valid_from for snapshot in catalog.refs if snapshot.valid_from <= time]
+    start = max([midnight, FIRST, *starts])
+    if start == time or midnight in recorded_days(lake, time):
+        return start
+    had_records = _has_results(lake, TimeRanges.of([(start, time)]))
+    return start if had_records else time
+
+
+def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
+    """Return the start of the last ingested snapshot up to a time."""
+    for snapshot in reversed(catalog.valid):
+        start = snapshot.valid_from or 0
+        if is_capture(snapshot) and start <= time:
+            return start
+    return FIRST
+
+
+def _captures_after(lake: Lake, catalog: SnapshotCatalog, time: int) -> dict[str, FactTimes]:
+    """Return, for each capture that starts after `time`, when its data was collected.
+
+    A captured queue depth limits only the messages that were put before it was displayed.
+    """
+    return {
+        snapshot.snapshot_id: FactTimes.read(lake, snapshot.snapshot_id)
+        for snapshot in catalog.valid
+        if is_capture(snapshot) and (snapshot.valid_from or 0) > time
+    }
+
+
+def unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
+    """Return the stored waits that are not over at a time, or whose outage is not.
+
+    Each row also has SETTLED_AT, and the counts of its messages that were put before `put_before`.
+    """
+    # A null DOWN_UNTIL means that no snapshot shows the outage's end, and a null WAIT_END that the
+    # messages still wait. SETTLED_AT is when both have ended, or else END.
+    is_still_down = F.isnotnull(DOWN_SINCE) & F.isnull(DOWN_UNTIL)
+    is_open = F.isnull(WAIT_END) | is_still_down
+    end = F.greatest(*map(F.unix_micros, (LEFT_AT, DOWN_UNTIL, REACHED_AT)))
+    waits = (
+        lake.read_or_empty(HELD_PATHS.name)
+        .withColumn(SETTLED_AT, F.when(is_open, END).otherwise(end))
+        .where((F.col(PART) == Part.WAIT.value) & (F.col(SETTLED_AT) > time))
+    )
+    counts = read_referenced(lake, HELD_COUNTS, waits, HELD_PATH_ID, PREDICTED_PATH_ID)
+    counts = counts.where(F.unix_micros(FIRST_PUT) < put_before)
+    # Count a corrected message under its predicted path. The simulation then continues from its own
+    # result, so that it does not matter where a run starts.
+    counts = counts.withColumn(HELD_PATH_ID, F.coalesce(PREDICTED_PATH_ID, HELD_PATH_ID))
+    counts = waits.select(HELD_PATH_ID).distinct().join(counts, HELD_PATH_ID)
+    with sized_for(lake, [HELD_COUNTS], ALWAYS):
+        rows = to_arrow(waits.join(sum_counts(counts, HELD_PATH_ID), HELD_PATH_ID))
+    return in_microseconds(rows)
+
+
+def _paths_from(lake: Lake, catalog: SnapshotCatalog, since: int) -> pa.Table:
+    """Return the hops in `paths` of the snapshots that are in force from a time on."""
+    names = [snapshot.snapshot_id for snapshot in catalog.refs if snapshot.valid_from > since]
+    names.append(catalog.in_force(since) or "")
+    # Hop 0 is a path's row of `outcomes`.
+    return lake.in_memory(PATHS.name, c.SNAPSHOT_ID, names).filter(pc.field(HOP) > 0)
+
+
+def read_traffic(
+    lake: Lake, paths: pa.Table, since: int, hops: int, crossings: Crossings
+) -> Traffic:
+    """Sum the puts from a time on by path and traits, and keep the `paths` that they use.
+
+    `hops` is the lake's hop limit.
+
+    Traits are the bind option, persistence and length class. `crossings` has the times at which MQ
+    recorded a message beyond each channel, and is only passed on.
+    """
+    times = TimeRanges.of([(since, END)])
+    counts = lake.read_times(PATH_COUNTS.name, times.rounded(BUCKET))
+    counts = counts.where(F.unix_micros(FIRST_PUT) >= since)
+    sums = sum_counts(counts, PATH_ID, c.BIND, c.PERSISTENT, LENGTH_CLASS)
+    # The counts do not show groups, so the same query searches the messages. If it finds a group,
+    # it adds a row without a path.
+    is_grouped = F.col(c.GROUP_ID).isNotNull() | F.col(c.LOGICAL_ORDER)
+    grouped = lake.read_times(MESSAGES.name, times).where(is_grouped).limit(1)
+    no_path = grouped.select(F.lit(None).cast("bigint").alias(PATH_ID))
+    rows = to_arrow(sums.unionByName(no_path, allowMissingColumns=True))
+    has_groups = rows[PATH_ID].null_count > 0
+    rows = rows.filter(rows[PATH_ID].is_valid())
+    used_paths = paths.filter(pc.is_in(paths[PATH_ID], rows[PATH_ID].combine_chunks()))
+    return Traffic(since, used_paths, rows, has_groups, hops, crossings)
+
+
+def _follow(lake: Lake, planned: PlannedRelease, traffic: Traffic) -> Followed | None:
+    """Simulate some traffic, store its new paths and plans, and return its held messages.
+
+    The result is None if no message is held.
+    """
+    # `starts` has the first steps of each path that can be affected.
+    if not planned.plan.starts:
+        return None
+    followed = follow_planned(lake, planned, traffic, lake_zone(lake))
+    rows = followed.path_rows
+    # As in routing, the plan of a final delivery is not stored.
+    plan_ids = {row[c.PLAN_ID] for row in rows if not row[c.IS_LOCAL]}
+    store_plans(lake, planned.plans, list(plan_ids))
+    _store_paths(lake, rows)
+    return followed if rows else None
+
+
+def plan_release(lake: Lake, rule_set: RuleSet, traffic: Traffic) -> PlannedRelease:
+    """Plan the steps of the messages that can wait, with no earlier ones ahead of them."""
+    return plan_privately(partial(_plan, _Rules(rule_set, {}), None, traffic), lake, rule_set)
+
+
+def follow_planned(
+    lake: Lake, planned: PlannedRelease, traffic: Traffic, zone: tzinfo = UTC
+) -> Followed:
+    """Simulate the planned paths. Nothing is stored. `zone` gives the counts their dates."""
+    # `starts` has a key for each path that can be affected.
+    path_ids = list(planned.plan.starts)
+
+    # Other paths can have traffic for much longer, and their hops need not be read.
+    counts = select_rows(traffic.counts, PATH_ID, path_ids)
+    first_put = pc.min(counts[FIRST_PUT]).value
+    last_put = pc.max(counts[LAST_PUT]).value
+    times = TimeRanges.of([(first_put, last_put + 1)])
+
+    paths = select_rows(traffic.paths, PATH_ID, path_ids)
+    most_messages = pc.sum(counts[WEIGHT]).as_py()
+    results = follow_messages(lake, times, planned.plan, paths, planned.touched, most_messages)
+
+    # One query returns both the counts and the paths.
+    held = results.where(F.isnull(PATH_ROWS)).drop(PATH_ROWS)
+    encoded = results.select(PATH_ROWS).dropna()
+    both = to_arrow(count_held(held, zone).unionByName(encoded, allowMissingColumns=True))
+    held_counts = both.filter(both[PATH_ROWS].is_null()).drop_columns(PATH_ROWS)
+    held_paths = set(held_counts[HELD_PATH_ID].to_pylist())
+    rows = (row for path in both[PATH_ROWS].drop_null().to_pylist() for row in json.loads(path))
+    return Followed(held, held_counts, [row for row in rows if row[HELD_PATH_ID] in held_paths])
+
+
+def _restart(
+    rules: _Rules, waits: pa.Table, since: int, source: TableSource, *, has_new_evidence: bool
+) -> int:
+    """Return `since`, or the put time of an earlier message whose stored wait can change.
+
+    `source` has the lake's tables in the session that `plan_privately` chooses. `has_new_evidence`
+    means that snapshots, events or records have changed, and not only the hops.
+    """
+    history = ChannelHistory(source, rules.rule_set)
+    earlier = EarlierWaits(history, RouteCatalog(history, *rules), waits)
+    return earlier.restart(since, has_new_evidence=has_new_evidence)
+
+
+def _plan(
+    rules: _Rules, waits: pa.Table | None, traffic: Traffic, source: TableSource
+) -> PlannedRelease:
+    """Plan the steps that some traffic can take, behind the messages of the earlier `waits`.
+
+    `source` has the lake's tables in the session that `plan_privately` chooses.
+    """
+    history = ChannelHistory(source, rules.rule_set)
+    routes = RouteCatalog(history, *rules)
+    period = PeriodPaths(history, traffic)
+    backlogs = [] if waits is None else EarlierWaits(history, routes, waits).backlogs(traffic.since)
+    plan = StepPlanner(history, routes, period, backlogs).plan()
+    # Planning has made its new routing plans only in memory. The caller stores those that are used.
+    plans = {
+        table.name: routes.plans.tables.in_memory(table.name)
+        for table in (ROUTE_PLANS, ROUTE_CANDIDATES)
+    }
+    return PlannedRelease(plan, period.touched, plans)
+
+
+def _store_paths(lake: Lake, rows: Sequence[Row]) -> None:
+    """Store the new held paths, after the endings that they refer to.
+
+    `rows` are rows of `held_paths`, each with its rows of `hop_endings` under the key ENDINGS.
+    """
+    if not rows:
+        return
+    write_endings(lake, [ending for row in rows for ending in row[ENDINGS]])
+
+    table = HELD_PATHS.name
+    snapshots = sorted({row[c.SNAPSHOT_ID] for row in rows})
+    names = [HELD_PATH_ID, STEP, NO_OTHER_ROUTE]
+    stored = lake.in_memory(table, c.SNAPSHOT_ID, snapshots, names=names)
+    stored_ids = set(stored[HELD_PATH_ID].to_pylist())
+    new_rows = [row for row in rows if row[HELD_PATH_ID] not in stored_ids]
+    lake.append(table, pa.Table.from_pylist(new_rows, lake.arrow_schema(table)))
+
+    # A path's ID does not depend on `no_other_route`, so a stored path can still lack that text.
+    explanations = {
+        (row[HELD_PATH_ID], row[STEP]): row[NO_OTHER_ROUTE]
+        for row in rows
+        if row[HELD_PATH_ID] in stored_ids and row.get(NO_OTHER_ROUTE)
+    }
+    _update_explanations(lake, explanations, stored)
+
+
+def _update_explanations(
+    lake: Lake, explanations: Mapping[tuple[int, int], str], stored: pa.Table
+) -> None:
+    """Store `no_other_route` by path and step, where it differs from the `stored` rows.
+
+    That column says in words why a waiting message took no other route. `stored` has the path's ID,
+    the step and that text.
+    """
+    wanted = {(path_id, step, text) for (path_id, step), text in explanations.items()}
+    changed = wanted - set(as_tuples(stored))
+    if changed:
+        schema = f"{HELD_PATH_ID} bigint, {STEP} int, {NO_OTHER_ROUTE} string"
+        updates = frame_from_rows(lake.spark, sorted(changed), schema)
+        lake.update(HELD_PATHS.name, updates, {HELD_PATH_ID: HELD_PATH_ID, STEP: STEP})
+
+
+def _count(
+    lake: Lake,
+    held: DataFrame | None,
+    table: Table,
+    count: Callable[[DataFrame, tzinfo], DataFrame],
+) -> pa.Table:
+    """Count some messages, and return the rows for `held_counts` or `recorded_counts`.
+
+    Args:
+        held: the messages; None if there are none.
+        count: turns them into rows of `table`.
+    """
+    if held is None:
+        return lake.arrow_schema(table.name).empty_table()
+    return _conform(lake, table, to_arrow(count(held, lake_zone(lake))))
+
+
+def _conform(lake: Lake, table: Table, counts: pa.Table) -> pa.Table:
+    schema = lake.arrow_schema(table.name)
+    return counts.select(schema.names).cast(schema)
+
+
+def _changed_times(old_counts: pa.Table, new_counts: pa.Table) -> TimeRanges:
+    """Return the buckets in which some held path has gained or lost messages."""
+    gained: Counter[tuple[int, int]] = Counter()
+    for counts, sign in ((old_counts, -1), (new_counts, 1)):
+        # In the counts, put_time is the start of a ten-minute bucket.
+        buckets = counts[c.PUT_TIME].cast(pa.int64())
+        rows = counts.select([HELD_PATH_ID, WEIGHT]).append_column("bucket", buckets)
+        for path_id, messages, bucket in as_tuples(rows):
+            gained[bucket, path_id] += sign * messages
+    return whole_buckets(bucket for (bucket, _), messages in gained.items() if messages)
+
+
+def _replace_held(lake: Lake, held: DataFrame | None, counts: pa.Table, times: TimeRanges) -> None:
+    """Replace the `held_messages` of some put times, and their counts. None deletes them."""
+    if held is None:
+        messages = lake.arrow_schema(HELD_MESSAGES.name).empty_table()
+    else:
+        messages = held.select(*HELD_MESSAGES.names)
+    lake.replace_times(HELD_MESSAGES.name, messages, times)
+    # A count's put_time is the start of its bucket, which `times` can cut. So its first put
+    # decides.
+    lake.replace_times(HELD_COUNTS.name, counts, times, FIRST_PUT)
+
+
+def _depends_on_records(lake: Lake, since: int) -> bool:
+    """Return whether MQ's records may affect the stored results of the puts from a time on.
+
+    They may if those puts have records, or have results from records that were unloaded since.
+    """
+    if not has_records(lake):
+        return False
+    # A killed run can have stored corrections whose records were unloaded since.
+    if read_mark(lake, HELD_MARKS).pending or recorded_days(lake, since):
+        return True
+    return _has_results(lake, TimeRanges.of([(since, END)]))
+
+
+def _has_results(lake: Lake, times: TimeRanges) -> bool:
+    """Return whether `recorded_results` has a message from some put times."""
+    if not has_records(lake):
+        return False
+    results = lake.read_times(RECORDED_RESULTS.name, times)
+    return not is_known_empty(results) and bool(results.select(c.PUT_SEQ).take(1))
+
+
+def _replace_results(lake: Lake, results: DataFrame | None, times: TimeRanges) -> None:
+    """Replace the `recorded_results` of some put times, and their counts. None deletes them."""
+    rows = lake.arrow_schema(RECORDED_RESULTS.name).empty_table()
+    if results is not None:
+        rows = results.select(*RECORDED_RESULTS.names)
+    counts = _count(lake, results, RECORDED_COUNTS, count_evidence)
+    # A count's put_time is the start of its bucket, which `times` can cut. So its first put
+    # decides.
+    lake.replace_times(RECORDED_COUNTS.name, counts, times, FIRST_PUT)
+    lake.replace_times(RECORDED_RESULTS.name, rows, times)

@@ -1,0 +1,318 @@
+"""Describe what happened to a held message as rows of `held_paths` and `hop_endings`.
+
+A held path has a row for each hop and for each wait. *Cells* are some of a row's values, by column.
+
+`causes` is the list of endings that events refer to by index, and `plan.times` has the start of the
+snapshot at each position.
+"""
+
+from collections.abc import Iterator, Sequence
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+
+from clwl_spark.lakehouse.backlogs.model import ReleasePlan, Step
+from clwl_spark.lakehouse.counts.dispositions import stored_ending
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.routing.links.hops import ending_rows
+from clwl_spark.routing.links.legs import LegEnding
+from clwl_spark.routing.planning.plan_ids import spark_hash
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import (
+    CHANNEL_STATE,
+    DELAYED_UNTIL,
+    DOWN_SINCE,
+    DOWN_UNTIL,
+    FAILS_NEXT,
+    FIRST_NAMES,
+    HELD_PATH_ID,
+    HELD_PATHS,
+    IS_OVER_LIMIT,
+    LEFT_AT,
+    NEXT_QMGR,
+    NO_OTHER_ROUTE,
+    PART,
+    REACHED_AT,
+    STAY_REASON,
+    WAIT_CAUSE,
+    WAIT_CHANNEL,
+    WAIT_END,
+    WAIT_OBJECT,
+    WAIT_QMGR,
+    Part,
+    WaitEnd,
+)
+from clwl_spark.tables.counts import STEP
+from clwl_spark.tables.hops import (
+    AT_QMGR,
+    COPIES,
+    DISPOSITION,
+    ENDING_COLUMNS,
+    ENDING_ID,
+    FINAL,
+    FIRST_PLAN_ID,
+    HOP,
+    SUBSCRIPTION,
+)
+from clwl_spark.tables.waiting import IneligibleReason
+
+ENDINGS: Final = "endings"
+"""In a row that is not stored yet, its rows of `hop_endings`."""
+OUTAGE_CELLS: Final = (WAIT_CHANNEL, NEXT_QMGR, CHANNEL_STATE, DOWN_SINCE, DOWN_UNTIL)
+_HASHED: Final = [
+    name for name in HELD_PATHS.names if name not in (HELD_PATH_ID, STEP, NO_OTHER_ROUTE)
+]
+"""The columns that a path's ID covers. Adding one would give the stored paths new IDs."""
+AT_PUT: Final = -1
+"""In place of a snapshot's position: the message is being put, and not released."""
+
+
+class Action(IntEnum):
+    """What a message does at a step."""
+
+    PASSES = 0
+    """It takes the step's route, or ends there, without waiting any longer."""
+    JOINS = 1
+    """It is published, and the subscribers on this queue manager get their copies."""
+    OVERFLOWS = 2
+    """The transmission queue is full."""
+    STAYS = 3
+    """It still waits at the end."""
+    BLOCKS = 4
+    """It stays too, and keeps its channel from sending."""
+    IS_SENT = 5
+    """Its wait ends, because the channel sends it."""
+    IS_MOVED = 6
+    """Its wait ends, because it is reallocated."""
+
+
+class Event(NamedTuple):
+    """One thing that happens to a message.
+
+    Attributes:
+        cause: the index of the ending for which it waits, or for which a queue is full.
+        after: the event that ended its previous wait; None = it has not waited.
+        left: the position at which this wait ended.
+    """
+
+    action: Action
+    step: int
+    after: "Event | None"
+    cause: int = 0
+    left: int = AT_PUT
+    is_over_limit: bool = False
+    is_in_doubt: bool = False
+
+
+def is_doubt(ending: Row) -> bool:
+    """Return whether a row of `hop_endings` only questions a path, and holds no message."""
+    # COPIES is the number of messages or subscribers' copies that end in this way.
+    return not ending[COPIES]
+
+
+def with_endings(row: Row, endings: Sequence[Row]) -> Row:
+    """Return a copy of a hop that has other endings.
+
+    Its `ending_id` is updated too, and its final disposition becomes that of the worst ending.
+    """
+    leg_endings = [
+        LegEnding(stored_ending(ending), ending[COPIES], ending[SUBSCRIPTION]) for ending in endings
+    ]
+    # This sorts the worst ending first, and gives all of them their common `ending_id`.
+    ranked = ending_rows(leg_endings)
+    first = ranked[0] if ranked else {}
+    worst = first if first.get(COPIES) else {}  # A doubt alone gives no final disposition.
+    # FINAL are the columns that a hop repeats from its worst ending.
+    final_cells = {name: worst.get(name) for name in FINAL}
+    return row | final_cells | {ENDING_ID: first.get(ENDING_ID), ENDINGS: ranked}
+
+
+def wait_cause(ending: Row) -> Row:
+    """Return the cells that name the cause of a wait."""
+    return {
+        WAIT_CAUSE: ending[ENDING_COLUMNS["cause"]],
+        WAIT_QMGR: ending[ENDING_COLUMNS["owner"]],
+        WAIT_OBJECT: ending[ENDING_COLUMNS["object"]],
+    }
+
+
+def has_failure(endings: Sequence[Row]) -> bool:
+    """Return whether a message, or one of its copies, suffers harm other than a wait."""
+    for ending in endings:
+        is_final = not is_doubt(ending) and ending[DISPOSITION] != Disposition.WAITING
+        if is_final and stored_ending(ending).is_harm:
+            return True
+    return False
+
+
+def path_rows(
+    plan: ReleasePlan, events: Sequence[Event], causes: Sequence[Row], first: Row
+) -> list[Row]:
+    """Turn a message's events into its rows of `held_paths`.
+
+    `first` is its first hop as it was routed at the put.
+    """
+    described = [(event, row) for event in events for row in _event_rows(plan, event, causes)]
+    failing_waits = _waits_before_failure(described)
+    rows = [row | {FAILS_NEXT: True} if event in failing_waits else row for event, row in described]
+    return numbered_rows(rows, first)
+
+
+def _waits_before_failure(described: Sequence[tuple[Event, Row]]) -> set[Event | None]:
+    """Return the waits after which a message fails, without another wait in between.
+
+    `described` has each of its rows, with the event that it describes.
+    """
+    waits = set()
+    for event, row in described:
+        is_passing_hop = event.action == Action.PASSES and row[PART] != Part.WAIT
+        if is_passing_hop and has_failure(row[ENDINGS]):
+            waits.add(event.after)  # This event ended the message's previous wait.
+    return waits
+
+
+def numbered_rows(rows: Sequence[Row], first: Row) -> list[Row]:
+    """Complete the rows of one held path with its ID and their step numbers.
+
+    Each row also gets the sender, snapshot, plan and names of `first`, which is the first hop.
+    """
+    shared = {name: first[name] for name in (c.QMGR, c.SNAPSHOT_ID, FIRST_PLAN_ID)}
+    shared |= {first_name: first[name] for name, first_name in FIRST_NAMES.items()}
+    rows = [row | shared for row in rows]
+    # The ID is a hash of the rows, so equal paths get the same ID in every run.
+    texts = [[str(row.get(name)) for name in _HASHED] for row in rows]
+    path_id = spark_hash([repr(texts)])
+    return [row | {HELD_PATH_ID: path_id, STEP: step} for step, row in enumerate(rows, 1)]
+
+
+def in_microseconds(rows: pa.Table) -> pa.Table:
+    """Convert the timestamps of stored rows to the integers that unstored ones have."""
+    schema = pa.schema(
+        field.with_type(pa.int64()) if pa.types.is_timestamp(field.type) else field
+        for field in rows.schema
+    )
+    return rows.cast(schema)
+
+
+def _event_rows(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Iterator[Row]:
+    """Yield the rows of `held_paths` that describe one event."""
+    step = plan.steps[event.step]
+    delay = _delay_cells(plan, event, causes)
+    row = {PART: Part.HOP.value} | step.row | delay
+    # JOINS means that the subscribers on this queue manager get their copies, and `local` has their
+    # rows.
+    if event.action == Action.JOINS:  # The hop itself is described by the message's next event.
+        yield from (delay | local_copies for local_copies in step.local)
+    elif event.action == Action.PASSES:
+        yield with_endings(row, step.endings)
+    elif event.action == Action.OVERFLOWS and step.overflow:
+        # The queue is full. A second row names the outage that has filled it.
+        refused = ending_alike(row, step, step.overflow.ending)
+        yield refused
+        yield _refused_wait(refused, step, causes[event.cause])
+    else:
+        yield from _wait_rows(plan, event, row, causes[event.cause])
+
+
+def _delay_cells(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Row:
+    """Return the cells that describe how earlier waits have delayed an event.
+
+    DELAYED_UNTIL is the end of the last wait, and REACHED_AT is the end of the last wait before
+    this hop's put. The cause is that of the first wait (P67).
+    """
+    # `after` is the event that ended the previous wait, and its `left` is the position at which it
+    # did.
+    last_wait = event.after
+    if last_wait is None:
+        return {}
+    # If the message now crosses the channel for which it waited, its put came before that wait.
+    is_same_hop = plan.steps[last_wait.step].row[HOP] == plan.steps[event.step].row[HOP]
+    is_resumed = last_wait.action == Action.IS_SENT and is_same_hop
+    wait_before_put = last_wait.after if is_resumed else last_wait
+
+    first_wait = last_wait
+    while first_wait.after is not None:
+        first_wait = first_wait.after
+    return {
+        DELAYED_UNTIL: plan.times[last_wait.left],
+        REACHED_AT: wait_before_put and plan.times[wait_before_put.left],
+        **wait_cause(causes[first_wait.cause]),
+    }
+
+
+def _refused_wait(refused: Row, step: Step, outage: Row) -> Row:
+    """Return the row that attributes a put's refusal to the outage that filled its queue.
+
+    `refused` is the put's own row, and `outage` is the ending of the messages that fill the queue.
+    The row has the form of a wait, although the message never got onto the queue.
+    """
+    cells = {name: outage.get(name) for name in OUTAGE_CELLS}
+    if step.wait:
+        cells[NO_OTHER_ROUTE] = step.wait.cells.get(NO_OTHER_ROUTE)
+    return refused | cells | wait_cause(outage) | _wait_cells(WaitEnd.REFUSED, fails=True)
+
+
+def _wait_rows(plan: ReleasePlan, event: Event, row: Row, cause: Row) -> Iterator[Row]:
+    """Yield the row of a wait. If the message stays, its hop comes first.
+
+    `row` is the hop at which it waits, and `cause` is the ending that explains why.
+    """
+    step = plan.steps[event.step]
+    blocks = event.action == Action.BLOCKS
+    cells = step.wait.cells if step.wait else {}
+    # Another message blocks the channel, and this one only waits behind it.
+    if cause[DISPOSITION] == Disposition.BLOCKING and not blocks:
+        cause = _waiting_behind(cause, row)
+        # A block is not an outage that a snapshot shows, so it has no such times.
+        cells = cells | {DOWN_SINCE: None, DOWN_UNTIL: None}
+    waiting = ending_alike(row, step, cause)
+    if event.action == Action.STAYS:
+        yield waiting
+
+    # The end is None if the message stays, or blocks its channel. IS_OVER_LIMIT means that the
+    # queue would have been full, had the outage lasted.
+    end = {Action.IS_SENT: WaitEnd.SENT, Action.IS_MOVED: WaitEnd.MOVED}.get(event.action)
+    cells = cells | _wait_cells(end, fails=blocks) | {IS_OVER_LIMIT: event.is_over_limit}
+    if event.is_in_doubt and not end:
+        cells[STAY_REASON] = IneligibleReason.IN_DOUBT.value
+    left_at = plan.times[event.left] if end else None
+    yield waiting | cells | wait_cause(cause) | {LEFT_AT: left_at}
+
+
+def _waiting_behind(block: Row, hop: Row) -> Row:
+    """Turn the ending of a message that blocks a channel into that of a message behind it."""
+    return block | {
+        DISPOSITION: Disposition.WAITING.value,
+        "final_qmgr": hop[AT_QMGR],
+        "final_queue": hop[c.XMITQ],
+        "final_reason": 0,
+        "detail": f"a message blocks channel {block[c.CHANNEL]}: {block['detail']}",
+    }
+
+
+def _wait_cells(end: WaitEnd | None, *, fails: bool) -> Row:
+    """Return the cells that mark a row as a wait. `end` is None while the message stays.
+
+    `fails` means that the message fails at this wait, because it is refused or blocks its channel.
+    """
+    return {PART: Part.WAIT.value, WAIT_END: end and end.value, FAILS_NEXT: fails}
+
+
+def ending_alike(row: Row, step: Step, ending: Row) -> Row:
+    """Return the hop `row`, changed so that its message ends with `ending`.
+
+    For a publication, every subscriber's copy in `step` gets that ending, as when all of them wait
+    for one channel. The step's doubts are kept.
+    """
+    # `copies` has the endings of the subscribers' copies that are followed in steps of their own.
+    previous = [*step.endings, *step.copies]
+    endings = [
+        ending | {SUBSCRIPTION: copy[SUBSCRIPTION], COPIES: copy[COPIES]}
+        for copy in previous
+        if not is_doubt(copy)
+    ]
+    whole_message = ending | {SUBSCRIPTION: row.get(SUBSCRIPTION), COPIES: 1.0}
+    doubts = list(filter(is_doubt, previous))
+    return with_endings(row, (endings or [whole_message]) + doubts)

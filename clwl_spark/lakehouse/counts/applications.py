@@ -1,0 +1,89 @@
+"""Count routed messages by the application that put them.
+
+`counts` selects the routed messages of a period. Their sums by path are in `path_counts`.
+"""
+
+from collections import Counter, defaultdict
+from typing import Final
+
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.lakehouse.counts.held import current_counts
+from clwl_spark.lakehouse.counts.reading import Counts, current_tables
+from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.routing.paths.findings import Applications
+from clwl_spark.tables import HOP_ENDINGS, MESSAGES, PATH_COUNTS, PATHS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import BUCKET, PATH_ID, WEIGHT
+from clwl_spark.tables.hops import CAUSE, ENDING_ID
+
+_CAUSE_NAMES: Final = (CAUSE, "cause_qmgr", "cause_object")
+
+
+def applications_by_cause(counts: Counts, *snapshot_ids: str) -> Applications:
+    """Count each application's messages that met each cause, such as a channel that is down.
+
+    With `snapshot_ids`, only the messages under those snapshots are counted.
+
+    A cause is identified by its kind, and by the queue manager and object at fault.
+    """
+    if not _has_names(counts):
+        return Applications()
+    paths, path_counts = current_tables(counts.lake)
+    # Count the held messages on the paths that they really take.
+    if counts.has_held:
+        paths, path_counts = current_counts(counts.lake, paths, path_counts)
+    if snapshot_ids:
+        paths = paths.where(F.col(c.SNAPSHOT_ID).isin(*snapshot_ids))
+
+    path_causes = _causes_of_paths(counts, paths)
+    groups = path_causes.join(_sums(path_counts), PATH_ID).groupBy(*_CAUSE_NAMES, c.APPLICATION)
+
+    by_cause: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
+    for *cause, application, messages in groups.agg(F.sum(WEIGHT)).collect():
+        by_cause[tuple(cause)][application] = messages
+    return Applications(dict(by_cause))
+
+
+def _causes_of_paths(counts: Counts, paths: DataFrame) -> DataFrame:
+    """Return a row for each path and cause, even if several of the path's endings have it."""
+    # An ending says how a hop's messages end, and has a blank cause if nothing is wrong.
+    endings = counts.lake.read_or_empty(HOP_ENDINGS.name).where(F.col(CAUSE) != "")
+    path_endings = endings.join(paths.select(PATH_ID, ENDING_ID), ENDING_ID)
+    return path_endings.select(PATH_ID, *_CAUSE_NAMES).distinct()
+
+
+def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
+    """Return the table `paths`, and the number of messages for each path and application.
+
+    The second is the view `counted_applications`. It has each held message on the path that it
+    really takes.
+    """
+    lake = counts.lake
+    if not _has_names(counts):
+        # NEVER selects no rows, so the view is empty but has its columns.
+        return lake.read_or_empty(PATHS.name), _sums(lake.read_times(PATH_COUNTS.name, NEVER))
+    paths, path_counts = current_tables(lake, all_paths=True)
+    if counts.has_held:
+        _, path_counts = current_counts(lake, paths, path_counts)
+    return paths, _sums(path_counts)
+
+
+def _has_names(counts: Counts) -> bool:
+    """Return whether any message of the period names its application.
+
+    If none does, the callers can return an empty result without counting anything.
+    """
+    # Search the stored counts, if there are any. `counts.detail` are the put times that they do not
+    # cover, and for those `messages` is searched.
+    period = NEVER if counts.stored is None else TimeRanges.during(counts.lake.span)
+    sources = {PATH_COUNTS.name: period.rounded(BUCKET), MESSAGES.name: counts.detail}
+    tables = (counts.lake.read_times(table, times) for table, times in sources.items() if times)
+    return any(rows.select(c.APPLICATION).dropna().take(1) for rows in tables)
+
+
+def _sums(counts: DataFrame) -> DataFrame:
+    """Sum rows of `path_counts` by path and known application."""
+    groups = counts.dropna(subset=[c.APPLICATION]).groupBy(PATH_ID, c.APPLICATION)
+    return groups.agg(F.sum(WEIGHT).alias(WEIGHT))

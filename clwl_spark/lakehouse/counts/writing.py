@@ -1,0 +1,203 @@
+"""Keep `paths` and `path_counts` equal to the rows of `outcomes` and `hops`.
+
+An operation updates the counts only if its own commits are the only new ones, and then writes a
+mark. In every other case, such as after a kill, it leaves the counts and the mark alone. Readers
+then take the changed put times from the detail, until `refresh_counts` replaces their counts. So no
+message is counted twice.
+"""
+
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import LakeBusyError
+from clwl_spark.lakehouse.counts.recount import bucket_start, recount
+from clwl_spark.lakehouse.runs.lock import one_runner
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.marks import Mark, Version, current_versions, read_mark, write_mark
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.tables import COUNT_MARKS, HOPS, OUTCOMES, PATH_COUNTS, PATHS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import BUCKET, PATH_ID
+from clwl_spark.tables.timestamps import FIRST
+
+COUNT_TABLES: Final = (PATHS, PATH_COUNTS, COUNT_MARKS)
+_WATCHED: Final = (OUTCOMES, HOPS, PATHS, PATH_COUNTS)
+
+
+@dataclass(frozen=True, slots=True)
+class CountUpdate:
+    """The state of a lake's counts before an operation changes its messages' results.
+
+    Attributes:
+        versions: those of the watched tables.
+        outdated: the put times whose counts were already out of date.
+        last: the mark, which records the versions that the stored counts are valid for.
+    """
+
+    lake: Lake
+    versions: Mapping[str, Version]
+    outdated: TimeRanges
+    last: Mark
+
+    @classmethod
+    def begin(cls, lake: Lake) -> "CountUpdate":
+        """Note the tables' versions, and the put times whose counts are already out of date."""
+        # Versions come first, so that a concurrent commit is among the outdated times.
+        versions = current_versions(lake, _WATCHED)
+        mark = read_mark(lake, COUNT_MARKS)
+        # If no table has changed since the mark, their logs need not be read.
+        outdated = mark.pending if mark.versions == versions else mark.outdated(lake)
+        # A new lake has no mark yet, but no messages either, so nothing is out of date.
+        is_new_lake = not mark.versions and all(
+            version.number <= 0 and not lake.count(table) for table, version in versions.items()
+        )
+        if is_new_lake:
+            outdated = NEVER
+        return cls(lake, versions, outdated.rounded(BUCKET), mark)
+
+    def store(
+        self,
+        changed: Collection[str],
+        rows: tuple[DataFrame | pa.Table, DataFrame | pa.Table] | None = None,
+        replaces: TimeRanges = NEVER,
+    ) -> bool:
+        """Store rows of `paths` and `path_counts`, unless another writer has intervened.
+
+        Args:
+            changed: the tables to which the operation has made one commit each.
+            rows: the new paths and their counts; None if there are none.
+            replaces: the put times whose earlier counts are deleted.
+
+        Returns:
+            Whether the counts were stored and marked as valid.
+        """
+        lake = self.lake
+        # Drop what is cached about the tables, so that other writers' commits are seen.
+        lake.look_again()
+        versions = current_versions(lake, _WATCHED)
+        if self._has_other_commits(versions, changed):
+            return False
+        # If all counts are out of date, `paths` may have been edited too, so it is emptied.
+        if self.last.versions and self.outdated == ALWAYS:
+            lake.delete_period(PATHS.name, None)
+            versions |= current_versions(lake, [PATHS])
+
+        _write_rows(lake, rows, replaces)
+        return self._mark_as_valid(versions, replaces)
+
+    def _mark_as_valid(self, versions: Mapping[str, Version], replaced: TimeRanges) -> bool:
+        """Write the mark for the counts just stored; return False if another writer intervened.
+
+        `versions` are those from before they were stored, and `replaced` the times they replace.
+        """
+        lake = self.lake
+        # Each table got at most one commit from here, so a further one is another writer's.
+        written = current_versions(lake, (PATHS, PATH_COUNTS))
+        if any(version.number > versions[table].number + 1 for table, version in written.items()):
+            return False
+        # The times that were out of date before stay pending, unless they have just been replaced.
+        pending = self.outdated & ~replaced
+        write_mark(lake, COUNT_MARKS, Mark({**versions, **written}, pending, self.last.number + 1))
+        for table in written:
+            lake.backend.compact_small_files(table)
+        return True
+
+    def _has_other_commits(self, versions: Mapping[str, Version], changed: Collection[str]) -> bool:
+        """Return whether a table was replaced since `begin`, or has unexpected commits.
+
+        `versions` are the current ones. The operation itself has made one commit to each table in
+        `changed`.
+        """
+        for table, before in self.versions.items():
+            own_commits = int(table in changed)
+            after = versions[table]
+            if after.table_id != before.table_id or after.number != before.number + own_commits:
+                return True
+        return False
+
+
+def _write_rows(
+    lake: Lake, rows: tuple[DataFrame | pa.Table, DataFrame | pa.Table] | None, replaces: TimeRanges
+) -> None:
+    """Write new paths and their counts. The arguments are those of `CountUpdate.store`."""
+    counts = lake.arrow_schema(PATH_COUNTS.name).empty_table()
+    if rows:
+        paths, counts = rows
+        _add_paths(lake, paths)
+    if replaces:
+        lake.replace_times(PATH_COUNTS.name, counts, replaces)
+    else:
+        lake.append(PATH_COUNTS.name, counts)
+
+
+def _add_paths(lake: Lake, paths: DataFrame | pa.Table) -> None:
+    """Append the paths that are not stored yet."""
+    if isinstance(paths, DataFrame):
+        stored = lake.read(PATHS.name).select(PATH_ID).distinct()
+        lake.append(PATHS.name, paths.join(stored, PATH_ID, "left_anti"))
+        return
+    # A path belongs to one snapshot, so only the IDs of these snapshots are read.
+    snapshots = paths[c.SNAPSHOT_ID].unique().to_pylist()
+    ids = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshots, names=[PATH_ID])[PATH_ID]
+    is_stored = pc.is_in(paths[PATH_ID], ids.combine_chunks())
+    lake.append(PATHS.name, paths.filter(pc.invert(is_stored)))
+
+
+def refresh_counts(lake: Lake) -> None:
+    """Count again the messages whose counts are missing or outdated, if the lake has hops.
+
+    That is left to another process if one is routing the lake.
+    """
+    if not (lake.exists(HOPS.name) and lake.exists(OUTCOMES.name)):
+        return
+    if not read_mark(lake, COUNT_MARKS).outdated(lake) or not lake.count(HOPS.name):
+        return
+    # `one_runner` takes the lake's lock, and raises LakeBusyError if another process has it.
+    with suppress(LakeBusyError), one_runner(lake):
+        lake.create(COUNT_TABLES)
+        replace_counts(lake, CountUpdate.begin(lake).outdated)
+
+
+def replace_counts(lake: Lake, buckets: TimeRanges) -> None:
+    """Count some buckets again from the detail. The caller holds the lake's lock."""
+    if not buckets:
+        return
+    for times in _parts(lake, buckets):
+        # Each part frees the memory of its queries and checkpoints before the next starts.
+        with queries_released(lake.spark), releasing():
+            update = CountUpdate.begin(lake)
+            # If another writer has intervened, the remaining times stay out of date until the next
+            # refresh.
+            if not update.store(changed=(), rows=recount(lake, times), replaces=times):
+                return
+
+
+def _parts(lake: Lake, times: TimeRanges) -> list[TimeRanges]:
+    """Divide put times into parts that are counted and committed one after another.
+
+    Each part consists of whole buckets, and ends once it has `lake.max_joined_rows` hops.
+    """
+    limit = lake.max_joined_rows
+    if not limit or lake.count(HOPS.name) <= limit:
+        return [times]
+
+    hops = lake.read_times(HOPS.name, times).dropna(subset=[c.PUT_TIME])
+    buckets = hops.groupBy(bucket_start(F.col(c.PUT_TIME), BUCKET).alias("start")).count()
+    starts = [FIRST]
+    rows_in_part = 0
+    for start, count in sorted(buckets.collect()):
+        if rows_in_part >= limit:
+            starts.append(start)
+            rows_in_part = 0
+        rows_in_part += count
+    return [times & TimeRanges.of([part]) for part in pairwise([*starts, END])]

@@ -1,0 +1,68 @@
+"""The captures of a lake, as the coverage of definitions and of status reads them."""
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from itertools import pairwise, zip_longest
+from typing import NamedTuple, cast
+
+import pyarrow.compute as pc
+
+from clwl_spark.lakehouse.ingest.revisions import start_of
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import RUNS, TABLE_CAPTURES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.runs import NEWEST_PUT_TIME
+
+
+class Capture(NamedTuple):
+    """A valid snapshot of the whole estate, which is in force until the next."""
+
+    snapshot_id: str
+    since: datetime
+    until: datetime | None
+
+
+def valid_captures(lake: Lake) -> list[Capture]:
+    """Return the valid snapshots that were ingested in full, in order.
+
+    One with a base only inherits the holes of that base, and a copy only serves earlier puts.
+    """
+    valid = snapshot_catalog(lake, or_empty=True).valid
+    heads = [head for head in valid if not (head.base or head.is_copy)]
+    starts = [start_of(head) for head in heads]
+    names = [head.snapshot_id for head in heads]
+    return [Capture(*cells) for cells in zip_longest(names, starts, starts[1:])]
+
+
+def captured_tables(lake: Lake, tables: Sequence[str]) -> dict[str, list[Row]]:
+    """Return some tables' rows of `table_captures`, by snapshot. Only tables have any."""
+    rows_by_snapshot = defaultdict(list)
+    for row in lake.in_memory(TABLE_CAPTURES.name, c.TABLE, tables).to_pylist():
+        rows_by_snapshot[row[c.SNAPSHOT_ID]].append(row)
+    return rows_by_snapshot
+
+
+def missed_export(times: Sequence[datetime], others: Sequence[datetime]) -> datetime | None:
+    """Return when the export after some `times` was due, if another table's has come without it.
+
+    The two must have come in pairs so far, however far apart their stamps are. A weekend or a
+    holiday pauses both tables, so it cannot explain that only one is missing.
+    """
+    # Within this time, no export can be paired with two of the other table.
+    reach = min(later - earlier for earlier, later in pairwise(times)) / 2
+    first = bisect_left(others, times[0] - reach)
+    *paired, following = others[first : first + len(times) + 1] or [times[0]]
+    delays = [own - other for own, other in zip(times, paired, strict=False)]
+    if len(paired) < len(times) or max(map(abs, delays)) > reach or following - times[-1] <= reach:
+        return None
+    return following + max(*delays, timedelta())
+
+
+def newest_put(lake: Lake) -> datetime | None:
+    """Return the time of the newest put that any run has routed; None if there is none."""
+    times = lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[NEWEST_PUT_TIME]
+    return cast("datetime | None", pc.max(times).as_py())

@@ -1,0 +1,341 @@
+"""Keep each snapshot's timeline equal to the events between it and the next ingested snapshot.
+
+A timeline consists of patches, which events derive from a *base* snapshot. Each event that matters
+starts a patch, at its own time.
+
+A timeline is a function of those events and of both snapshots, whatever order they were loaded in.
+When they change, its patches are replaced from the first one that differs. Source: SEMANTICS S5.
+
+A base's *mark* records a *digest*, or hash, of the evidence that its timeline was built from.
+"""
+
+import json
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import groupby
+from typing import Any
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.errors import LakeStateError
+from clwl_spark.lakehouse.backlogs.release import unsettled_waits
+from clwl_spark.lakehouse.counts.held import has_held
+from clwl_spark.lakehouse.events.evidence import Evidence
+from clwl_spark.lakehouse.events.gaps import OUTAGE_GAPS, Gap, write_gaps
+from clwl_spark.lakehouse.events.periods import (
+    EVENT_TABLES,
+    Events,
+    Period,
+    snapshot_periods,
+    stored_events,
+)
+from clwl_spark.lakehouse.runs.horizon import horizon
+from clwl_spark.lakehouse.runs.journal import record_changed
+from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
+from clwl_spark.lakehouse.runs.runs import is_running
+from clwl_spark.lakehouse.runs.staleness import record_stale
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges
+from clwl_spark.lakehouse.stored_snapshots.write import (
+    TimelinePatch,
+    forget_plans,
+    require_unused_names,
+    write_timeline,
+)
+from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.table_source import column_tuples
+from clwl_spark.tables import (
+    CAPTURE_TIMES,
+    EVENT_MARKS,
+    RUNS,
+    SNAPSHOT_CHANGES,
+    SNAPSHOTS,
+    TIMELINE_GAPS,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import WAIT_CHANNEL
+from clwl_spark.tables.counts import FIRST_PUT
+from clwl_spark.tables.hops import AT_QMGR
+from clwl_spark.tables.loading import AT, EVENTS_DIGEST
+from clwl_spark.tables.runs import NEWEST_PUT_TIME
+from clwl_spark.tables.timestamps import (
+    FIRST,
+    LAST,
+    format_timestamp,
+    to_epoch_micros,
+)
+from clwl_spark.tables.topology import REMOVED, ROW_KEY, ROW_VALUES
+
+
+@dataclass(frozen=True, slots=True)
+class TimelineUpdate:
+    """How a stored timeline differs from its events.
+
+    Attributes:
+        removed: the names of the stored patches that are deleted.
+        events: the events after the last patch that stays, each with whether its channel is known.
+        senders: the (queue manager, remote queue manager, channel) of each CLUSSDR that has a
+            status.
+    """
+
+    base: str
+    digest: str
+    removed: Sequence[str]
+    added: Sequence[TimelinePatch]
+    events: Sequence[tuple[Row, bool]]
+    senders: set[tuple[str, str, str]]
+    gaps: Sequence[Gap]
+
+    def write(self, lake: Lake) -> None:
+        """Replace the patches. The mark's digest comes last, so a killed update is repeated."""
+        # This takes the lake's lock, and waits for it up to the time PATIENCE.
+        with exclusively(lake, PATIENCE):
+            if self.removed or self.added:
+                # A blank digest matches no evidence, so the timeline counts as out of date until
+                # the end.
+                _write_mark(lake, self.base, digest="")
+                remove_patches(lake, self.removed)
+                # A deleted patch can have had the same name, and routing would reuse its plans.
+                forget_plans(lake, [patch.snapshot_id for patch in self.added])
+                write_timeline(lake, self.base, self.added)
+            _announce_new_gaps(lake, self.base, self.gaps)
+            write_gaps(lake, self.base, self.gaps)
+            _write_mark(lake, self.base, self.digest)
+
+
+def _announce_new_gaps(lake: Lake, base: str, gaps: Sequence[Gap]) -> None:
+    """Make the next job's verdict cover the routed puts that a new gap of an outage can concern.
+
+    Such a gap need not change any result, so nothing else would report its doubt.
+    """
+    outages = [gap for gap in gaps if gap.kind in OUTAGE_GAPS]
+    if not outages:
+        return
+    columns = (c.KIND, "since", c.QMGR, c.OBJECT)
+    rows = lake.in_memory(TIMELINE_GAPS.name, c.SNAPSHOT_ID, [base], names=columns)
+    stored = set(as_tuples(rows))
+    new = [gap for gap in outages if (gap.kind, gap.since, gap.qmgr, gap.object) not in stored]
+    first_put = min((_first_put_to_meet(lake, gap) for gap in new), default=END)
+    if first_put <= _newest_put(lake):
+        record_changed(lake, TimeRanges.of([(first_put, END)]))
+
+
+def _first_put_to_meet(lake: Lake, gap: Gap) -> int:
+    """Return the start of a gap, or the earlier put time of a message that waits for it then."""
+    start = to_epoch_micros(gap.since)
+    if not has_held(lake):
+        return start
+    waits = unsettled_waits(lake, start - 1, put_before=start).to_pylist()
+    channel = (gap.qmgr, gap.object)
+    put_times = [
+        wait[FIRST_PUT] for wait in waits if (wait[AT_QMGR], wait[WAIT_CHANNEL]) == channel
+    ]
+    return int(min(put_times, default=start))
+
+
+def plan_timeline(lake: Lake, period: Period, events: Events) -> TimelineUpdate:
+    """Derive a snapshot's timeline from its events, and compare it with the stored one.
+
+    Raises:
+        LakeStateError: another snapshot has the name of a new patch.
+    """
+    base = period.head.snapshot_id
+    evidence = Evidence(lake, period, events)
+    patches, applied = _apply_evidence(evidence, base)
+
+    # A stored patch's `root` is its base. The patches are kept up to the first one that differs,
+    # and only the events after the last kept patch are reported.
+    stored = [name for name, stored_patch in lake.patches().items() if stored_patch.root == base]
+    unchanged = _count_unchanged(lake, period, stored, patches)
+    kept = patches[:unchanged]
+    added = patches[unchanged:]
+    require_unused_names(lake, (new for new in added if new.snapshot_id not in stored))
+    after_kept = [
+        (event, is_known)
+        for event, is_known in applied
+        if not kept or event[AT] > kept[-1].valid_from
+    ]
+    return TimelineUpdate(
+        base=base,
+        digest=period.digest(events),
+        removed=stored[unchanged:],
+        added=added,
+        events=after_kept,
+        senders=evidence.estate.statuses.senders,
+        gaps=evidence.gaps(),
+    )
+
+
+def _apply_evidence(
+    evidence: Evidence, base: str
+) -> tuple[list[TimelinePatch], list[tuple[Row, bool]]]:
+    """Apply a period's events one patch at a time.
+
+    Returns:
+        The timeline's patches, and each event with whether the snapshot knows its channel.
+    """
+    patches = []
+    applied = []
+    for time, events in groupby(evidence.changes(), lambda event: event[AT]):
+        for event in events:
+            is_known = evidence.estate.apply(event)
+            applied.append((event, is_known))
+        # A cluster channel's routine start or end makes no snapshot, and joins the next one.
+        changes = evidence.estate.pop_changes()
+        if changes:
+            name = f"{base}@{format_timestamp(time)}"
+            patches.append(TimelinePatch(name, time, changes))
+    return patches, applied
+
+
+def _count_unchanged(
+    lake: Lake, period: Period, stored: Sequence[str], patches: Sequence[TimelinePatch]
+) -> int:
+    """Count the patches at the start of a timeline that are already stored with the same changes.
+
+    `stored` has the names of the stored patches, and `patches` are the newly derived ones. Both are
+    in order.
+    """
+    if not stored:
+        return 0
+    first_patch = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, stored[:1])[0]
+    if first_patch[c.BASE_LOADED_AT] != period.loaded_at:  # The base was ingested again.
+        return 0
+
+    stored_changes = _read_changes(lake, stored)
+    unchanged = 0
+    for name, patch in zip(stored, patches, strict=False):
+        if name != patch.snapshot_id or stored_changes[name] != _changes_of(patch):
+            break
+        unchanged += 1
+    return unchanged
+
+
+def _read_changes(lake: Lake, patches: Sequence[str]) -> dict[str, dict[tuple[str, str], Row]]:
+    """Return the changes of each stored patch, in the form of `_changes_of`."""
+    changes: dict[str, dict[tuple[str, str], Row]] = defaultdict(dict)
+    for row in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, patches).to_pylist():
+        values = json.loads(row[ROW_VALUES] or "{}")
+        changes[row[c.SNAPSHOT_ID]][row[c.TABLE], row[ROW_KEY]] = _compared_values(values)
+    return changes
+
+
+def _changes_of(patch: TimelinePatch) -> dict[tuple[str, str], Row]:
+    """Return a patch's new values by table and key. A removed row has none."""
+    return {
+        (change.table, change.key): {} if change.change == REMOVED else _compared_values(change.row)
+        for change in patch.changes
+    }
+
+
+def _compared_values(row: Mapping[str, Any]) -> Row:
+    """Return a row without its null values, and without the file that reported it."""
+    return {name: value for name, value in row.items() if value is not None and name != c.SOURCE}
+
+
+def remove_patches(lake: Lake, names: Sequence[str]) -> None:
+    """Delete the last patches of a timeline, and mark the outcomes under them as stale."""
+    if not names:
+        return
+    if is_running(lake):
+        raise LakeStateError(
+            f"an unfinished routing run in {lake.root} may be using snapshot '{names[0]}'. Run "
+            "`clwl route` to finish it first"
+        )
+    # Outcomes become stale only if a put from the first patch's start on has been routed.
+    since = snapshot_catalog(lake).refs_for(names)[0].valid_from
+    if since <= _newest_put(lake):
+        record_stale(lake, [since], "the events of that time changed after its puts were routed")
+    for table in (SNAPSHOTS, SNAPSHOT_CHANGES):
+        lake.delete(table.name, c.SNAPSHOT_ID, *names)
+
+
+def _newest_put(lake: Lake) -> int:
+    """Return the latest routed put time; FIRST if nothing is routed."""
+    times = lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[NEWEST_PUT_TIME]
+    if not len(times):
+        return FIRST
+    newest = pc.max(times.cast(pa.int64())).as_py()
+    return int(newest or LAST)  # Without a time, any put may be routed.
+
+
+def _write_mark(lake: Lake, snapshot_id: str, digest: str) -> None:
+    row = lake.arrow_rows(EVENT_MARKS.name, [(snapshot_id, 0, digest)])
+    lake.replace(EVENT_MARKS.name, row, c.SNAPSHOT_ID, [snapshot_id])
+
+
+def update_timelines(lake: Lake) -> list[TimelineUpdate]:
+    """Apply all loaded events to the snapshots before them, and return what has changed.
+
+    The patches that a killed run may be using are left until it has finished.
+    """
+    if not (_has_evidence(lake) and lake.exists(SNAPSHOTS.name)):
+        return []
+    # Usually nothing is outdated, so the lock is taken only after a first check.
+    if not any(_outdated(lake, stored_events(lake))):
+        return []
+    with exclusively(lake, PATIENCE):
+        return _rebuild_outdated(lake)
+
+
+def _has_evidence(lake: Lake) -> bool:
+    """Return whether a lake has events, or captures that can date their changes by ALTDATE."""
+    return any(lake.count(table) for table in (CAPTURE_TIMES.name, *EVENT_TABLES))
+
+
+def _rebuild_outdated(lake: Lake) -> list[TimelineUpdate]:
+    """Write the outdated timelines. The caller holds the lock."""
+    events = stored_events(lake)
+    updates = []
+    for period in _outdated(lake, events):
+        update = plan_timeline(lake, period, events)
+        may_remove_patches_in_use = update.removed and is_running(lake)
+        if not may_remove_patches_in_use:
+            update.write(lake)
+            updates.append(update)
+    return updates
+
+
+def unapplied_since(lake: Lake) -> int | None:
+    """Return the start of the first snapshot whose timeline does not match the loaded events.
+
+    The result is None if all timelines are up to date.
+    """
+    if not _has_evidence(lake):
+        return None
+    outdated = _outdated(lake, stored_events(lake))
+    return min((period.start for period in outdated if not period.is_skipped), default=None)
+
+
+def _outdated(lake: Lake, events: Events) -> Iterator[Period]:
+    """Yield the period of each timeline whose mark does not match its events."""
+    marks = dict(column_tuples(lake.in_memory(EVENT_MARKS.name), c.SNAPSHOT_ID, EVENTS_DIGEST))
+    for name, period in snapshot_periods(lake).items():
+        # "none" is the digest of a period without evidence, which needs neither a timeline nor a
+        # mark.
+        digest = marks.get(name, "none")
+        is_up_to_date = digest == period.digest(events)
+        if not is_up_to_date and _may_rebuild(lake, period):
+            yield period
+
+
+def _may_rebuild(lake: Lake, period: Period) -> bool:
+    """Return whether an outdated timeline may be rebuilt or removed now."""
+    if period.head.being_written:  # The snapshot's ingest has not finished.
+        return False
+    # If routing skips the snapshot, rebuilding removes its timeline. If routing uses the snapshot,
+    # the timeline is rebuilt as long as its puts can still be routed again.
+    return period.is_skipped or not _has_expired(lake, period)
+
+
+def _has_expired(lake: Lake, period: Period) -> bool:
+    """Return whether a period is before the lake's horizon, so its puts cannot be routed again.
+
+    The horizon is the date before which messages have been deleted from the lake.
+    """
+    oldest = horizon(lake)
+    return oldest is not None and period.end <= to_epoch_micros(oldest)

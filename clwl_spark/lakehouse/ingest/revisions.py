@@ -1,0 +1,202 @@
+"""Place a capture among a lake's snapshots: which one it follows, repeats or repairs.
+
+Routing may have used a snapshot, so a repair never changes it. The repair is a new snapshot with
+the same start, which replaces it (S1). If the name is taken, it becomes NAME.r2, NAME.r3 and so on.
+
+Such snapshots are *attempts* at the same capture. A snapshot's *log* is its rows of `capture_log`,
+one for each queue manager.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from functools import cached_property
+from typing import NamedTuple
+
+from clwl_spark.lakehouse.ingest.gaps import Decisions, Previous
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture, read_log
+from clwl_spark.mq.read.records import DISPUTES
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.snapshots.capture_files import CaptureFiles
+from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.tables import INGEST_REJECTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import from_epoch_micros
+
+
+def start_of(head: SnapshotHead) -> datetime:
+    """Return when a snapshot takes effect."""
+    return from_epoch_micros(head.valid_from or 0)
+
+
+def disputed_snapshots(lake: Lake) -> set[str]:
+    """Return the snapshots whose files could be interpreted in two ways (see `DISPUTES`)."""
+    return set(lake.in_memory(INGEST_REJECTS.name, "text", DISPUTES)[c.SNAPSHOT_ID].to_pylist())
+
+
+class _Changes(NamedTuple):
+    """How some files differ from those that a snapshot was read from.
+
+    Attributes:
+        log: the snapshot's log.
+        changed: the queue managers whose main file is different, new or gone.
+        supplied_late: those of them that the snapshot's own capture did not have in full.
+    """
+
+    log: Mapping[str, QmgrCapture]
+    changed: set[str]
+    supplied_late: set[str]
+
+
+@dataclass(frozen=True)
+class Revisions:
+    """The snapshots of a lake, as seen by a capture that is to be stored under `name`."""
+
+    lake: Lake
+    name: str
+
+    @cached_property
+    def _heads(self) -> Sequence[SnapshotHead]:
+        """The captures in order. Patches are left out, because later loads add some."""
+        heads = snapshot_catalog(self.lake, or_empty=True).ordered
+        # A copy only serves the puts before the first capture. `changed_tables` is set for a patch.
+        stored = (head for head in heads if not (head.being_written or head.is_copy))
+        return [head for head in stored if head.changed_tables is None]
+
+    @cached_property
+    def _by_number(self) -> dict[int, SnapshotHead]:
+        """The snapshots under this name: NAME is number 1, NAME.r2 number 2, and so on."""
+        pattern = re.compile(rf"{re.escape(self.name)}(?:\.r(?P<number>\d+))?")
+        matches = ((pattern.fullmatch(head.snapshot_id), head) for head in self._heads)
+        return {int(match["number"] or 1): head for match, head in matches if match}
+
+    @property
+    def latest(self) -> SnapshotHead | None:
+        """The last snapshot that was stored under this name."""
+        return self._by_number[max(self._by_number)] if self._by_number else None
+
+    def valid_from(self, start: datetime) -> SnapshotHead | None:
+        """Return the snapshot in use that has this start, whatever its name."""
+        for head in self._heads:
+            if head.is_valid and start_of(head) == start:
+                return head
+        return None
+
+    @property
+    def unused_name(self) -> str:
+        """The name for the next revision: NAME if there is none yet, and otherwise NAME.rN."""
+        return f"{self.name}.r{max(self._by_number) + 1}" if self._by_number else self.name
+
+    def flawed(self, snapshot_id: str) -> set[str]:
+        """Return the queue managers that a snapshot's capture lacked: gaps and retired ones."""
+        log = read_log(self.lake, snapshot_id).values()
+        return {
+            capture.qmgr
+            for capture in log
+            if capture.is_gap or capture.state == CaptureState.RETIRED
+        }
+
+    def is_displaced(self, head: SnapshotHead) -> bool:
+        """Return whether a snapshot was replaced by a less complete one with the same start.
+
+        The replacement is less complete if it lacks the dump of a queue manager that this one had.
+        """
+        rival = head.replaced_by
+        return bool(rival and self.flawed(rival) - self.flawed(head.snapshot_id))
+
+    def decisions_at(self, start: datetime) -> Decisions:
+        """Return what the user decided in other attempts at this capture. The last one counts."""
+        accepted: dict[str, QmgrCapture] = {}
+        for head in self._heads:
+            if start_of(head) != start:
+                continue
+            log = read_log(self.lake, head.snapshot_id).values()
+            # ACCEPTED stands for both decisions: to keep a queue manager, and to retire it.
+            accepted |= {
+                capture.qmgr: capture for capture in log if capture.state == CaptureState.ACCEPTED
+            }
+        retired = frozenset(
+            qmgr for qmgr, capture in accepted.items() if capture.is_retired_by_user
+        )
+        return Decisions(frozenset(accepted) - retired, retired)
+
+    def previous(self, start: datetime) -> Previous:
+        """Return the snapshot whose definitions fill the gaps of a capture that begins at `start`.
+
+        That is the last valid one up to then. An earlier attempt at the same capture counts only if
+        it has no gaps and no retired queue managers.
+        """
+        for head in reversed(self._heads):
+            if head.status != SnapshotStatus.VALID or start_of(head) > start:
+                continue
+            previous = Previous.of(self.lake, head)
+            # An attempt that retired a queue manager lacks its definitions. Only an older snapshot
+            # can supply them, if the user takes that decision back.
+            has_retired = any(capture.is_retired_by_user for capture in previous.log.values())
+            if start_of(head) < start or not (has_retired or self.flawed(head.snapshot_id)):
+                return previous
+        return Previous()
+
+    def repaired(
+        self, files: CaptureFiles, captured: datetime, max_lag: timedelta
+    ) -> SnapshotHead | None:
+        """Return the snapshot that these files complete or correct; None if they are a new capture.
+
+        `captured` is the files' time, and the only candidate is the last snapshot up to then. A
+        snapshot can be up to `max_lag` older, because dumps that are taken again move the files'
+        time forward.
+        """
+        earlier_heads = [head for head in self._heads if start_of(head) <= captured]
+        if not earlier_heads:
+            return None
+        head = earlier_heads[-1]
+        changes = self._changes_since(head, files)
+        if start_of(head) == captured:
+            return head if self._is_correction(head, files, changes) else None
+        is_recent = captured - start_of(head) <= max_lag
+        return head if is_recent and _is_partial_retry(head, files, changes) else None
+
+    def _changes_since(self, head: SnapshotHead, files: CaptureFiles) -> _Changes:
+        """Compare each queue manager's main file with the one that a snapshot was read from."""
+        log = read_log(self.lake, head.snapshot_id)
+        changed = {qmgr for qmgr in {*log, *files.main} if _has_changed(qmgr, log, files)}
+        complete_before = log.keys() - self.flawed(head.snapshot_id)
+        return _Changes(log, changed, supplied_late=changed - complete_before)
+
+    def _is_correction(self, head: SnapshotHead, files: CaptureFiles, changes: _Changes) -> bool:
+        """Return whether files with a snapshot's own time correct it, and so should replace it.
+
+        They do if they fill a gap, change a dump or add a file. They also do if the snapshot's own
+        files were ambiguous. Without a log there is nothing to compare, and the result is false.
+        """
+        log = changes.log
+        # Only changed dumps count. An edited script next to the same dumps is a later change, and
+        # not a correction.
+        without_dump = {qmgr for qmgr, file in files.main.items() if file.dumped_at is None}
+        changed_dumps = changes.changed - without_dump
+        has_more_files = any(files.counts.get(qmgr, 0) > log[qmgr].files for qmgr in log)
+        is_disputed = head.snapshot_id in disputed_snapshots(self.lake)
+        has_reason = changes.supplied_late or changed_dumps or has_more_files or is_disputed
+        return bool(log and has_reason)
+
+
+def _is_partial_retry(head: SnapshotHead, files: CaptureFiles, changes: _Changes) -> bool:
+    """Return whether the files are a snapshot's own capture, with only some dumps taken again.
+
+    If all files are new, they are a new capture. The new dumps may only fill the snapshot's gaps,
+    unless it is quarantined, in which case any dump may have been corrected.
+    """
+    are_all_new = files.main.keys() <= changes.changed
+    if not changes.changed or are_all_new:
+        return False
+    only_fills_gaps = changes.changed == changes.supplied_late
+    return only_fills_gaps or head.status == SnapshotStatus.QUARANTINED
+
+
+def _has_changed(qmgr: str, log: Mapping[str, QmgrCapture], files: CaptureFiles) -> bool:
+    """Return whether a queue manager's main file differs from the logged one, or is new or gone."""
+    logged_digest = log[qmgr].digest if qmgr in log else ""
+    digest = files.main[qmgr].digest if qmgr in files.main else ""
+    return digest != logged_digest

@@ -1,0 +1,441 @@
+"""Turn the captures of topology tables into snapshots. Source: SEMANTICS S10.
+
+`table_states` decides what holds when, and each such state becomes a snapshot. `table_captures`
+records which captures it consists of, so the lake keeps the history even if the user's tables do
+not. If `queues` is captured on Monday and Tuesday and `channel_status` only on Monday, then
+Tuesday's snapshot *carries* Monday's status.
+
+A snapshot is *respelled* if only its fingerprints change.
+"""
+
+import json
+import re
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict, replace
+from datetime import datetime
+from functools import lru_cache
+from itertools import zip_longest
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+import xxhash
+
+from clwl_spark.lakehouse.ingest.gaps import GapPolicy
+from clwl_spark.lakehouse.ingest.revisions import start_of
+from clwl_spark.lakehouse.ingest.stored_status import MOMENTARY_TABLES
+from clwl_spark.lakehouse.ingest.table_states import (
+    Absence,
+    Histories,
+    Part,
+    Replay,
+    State,
+    TableCapture,
+)
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture
+from clwl_spark.lakehouse.stored_snapshots.fact_times import OTHER_CHANNELS, FactTimes
+from clwl_spark.lakehouse.stored_snapshots.write import commit_snapshots
+from clwl_spark.logs import OnProgress
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.from_frames import in_snapshot
+from clwl_spark.snapshots.inspection import Inspection
+from clwl_spark.snapshots.qmgr_rows import row_owners
+from clwl_spark.snapshots.reading import ON_DEMAND, as_table
+from clwl_spark.snapshots.table_values import complete_snapshot
+from clwl_spark.spark.materialize import frame_at_hand
+from clwl_spark.tables import (
+    CAPTURE_LOG,
+    CAPTURE_TIMES,
+    SNAPSHOTS,
+    STATUS_TABLES,
+    TABLE_CAPTURES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import to_epoch_micros
+
+_COMPLETE: Final = CaptureState.COMPLETE
+_ROWS_AT_ONCE: Final = 500_000
+"""A backfill writes many snapshots with each commit, up to this size."""
+
+
+class TableSnapshot(NamedTuple):
+    """A state as a snapshot, with its rows of `table_captures` and `capture_log`."""
+
+    snapshot_id: str
+    state: State
+    records: list[Row]
+    log: list[QmgrCapture]
+    times: FactTimes = FactTimes()
+
+    @property
+    def start(self) -> datetime:
+        return self.state.start
+
+
+class _Stored(NamedTuple):
+    """A stored snapshot, its rows of `table_captures`, and its incomplete queue managers."""
+
+    snapshot_id: str
+    records: list[Row]
+    incomplete: Mapping[str, QmgrCapture]
+
+    def has_content_of(self, snapshot: TableSnapshot) -> bool:
+        """Return whether a snapshot would have the same rows and the same gaps."""
+        columns = (c.TABLE, "captured_at", "parts")
+        gaps = {qmgr: capture.state for qmgr, capture in self.incomplete.items()}
+        new_gaps = {new.qmgr: new.state for new in snapshot.log if new.state != _COMPLETE}
+        return gaps == new_gaps and _cells(self.records, columns) == _cells(
+            snapshot.records, columns
+        )
+
+    def is_respelled_by(self, snapshot: TableSnapshot) -> bool:
+        columns = (c.TABLE, "captured_at", "is_carried", "fingerprint", "absence")
+        return _cells(self.records, columns) != _cells(snapshot.records, columns)
+
+
+def _cells(records: Sequence[Row], columns: Sequence[str]) -> set[tuple[object, ...]]:
+    return {tuple(record[column] for column in columns) for record in records}
+
+
+def parts_text(parts: Mapping[str, Part]) -> str:
+    """Return the column `parts` of `table_captures`."""
+    return json.dumps({qmgr: part.digest for qmgr, part in parts.items()}, sort_keys=True)
+
+
+class SnapshotPlan(NamedTuple):
+    """The snapshots that histories give, oldest first.
+
+    Attributes:
+        new: those that the lake lacks, or has with other content.
+        respelled: those whose tables are written differently, but have the same content.
+    """
+
+    snapshots: list[TableSnapshot]
+    new: list[TableSnapshot]
+    respelled: list[TableSnapshot]
+
+
+class _NewSnapshot(NamedTuple):
+    """A snapshot to write, with its rows by table."""
+
+    snapshot: TableSnapshot
+    tables: dict[str, pa.Table]
+
+
+def _rows_of(
+    capture: TableCapture, qmgrs: Sequence[str], stored_rows: Callable[[str, str], pa.Table]
+) -> list[pa.Table]:
+    """Return some queue managers' rows of a capture, from memory or with `stored_rows`."""
+    # Most parts share their source, which is then filtered only once.
+    by_source: dict[tuple[int, str], list[str]] = defaultdict(list)
+    for qmgr in qmgrs:
+        part = capture.parts[qmgr]
+        by_source[id(part.rows), part.stored_in].append(qmgr)
+    pieces = []
+    for owners in by_source.values():
+        part = capture.parts[owners[0]]
+        rows = stored_rows(capture.table, part.stored_in) if part.rows is None else part.rows
+        pieces.append(rows.filter(pc.is_in(row_owners(rows), pa.array(owners))))
+    return pieces
+
+
+def _assemble(snapshot: TableSnapshot, stored_rows: Callable[[str, str], pa.Table]) -> _NewSnapshot:
+    """Collect a snapshot's tables from the parts that hold."""
+    pieces = {table: [as_table(table, ())] for table in CONTENT}
+    for capture, qmgrs in snapshot.state.holding.items():
+        schema = pieces[capture.table][0].schema
+        for rows in _rows_of(capture, qmgrs, stored_rows):
+            named = in_snapshot(rows, snapshot.snapshot_id)
+            pieces[capture.table].append(named.select(schema.names).cast(schema))
+    tables = {table: pa.concat_tables(rows) for table, rows in pieces.items()}
+    return _NewSnapshot(snapshot, complete_snapshot(tables))
+
+
+def _records(state: State, origins: Mapping[TableCapture, str]) -> list[Row]:
+    """Return a state's rows of `table_captures`. `origins` has the earlier snapshots' captures."""
+    return [
+        {
+            c.TABLE: capture.table,
+            "captured_at": capture.time,
+            "is_carried": capture in origins,
+            "fingerprint": capture.fingerprint,
+            "digest": capture.digest,
+            "parts": parts_text({qmgr: capture.parts[qmgr] for qmgr in qmgrs}),
+            "absence": capture.absence.value,
+        }
+        for capture, qmgrs in state.holding.items()
+    ]
+
+
+def _log(state: State, origins: Mapping[TableCapture, str]) -> list[QmgrCapture]:
+    """Return a state's log, which names the snapshot that each kept queue manager comes from."""
+    names = {capture.time: origins.get(capture) for capture in state.holding}
+    return [
+        replace(capture, kept_from=names.get(capture.captured_at) or capture.kept_from)
+        if capture.kept_from and capture.captured_at
+        else capture
+        for capture in state.log
+    ]
+
+
+def _new_name(snapshot: TableSnapshot, given_name: str | None, taken: set[str]) -> str:
+    """Return an unused name for a new snapshot; by default it is named after its start.
+
+    A correction of a stored snapshot gets that one's name with a number, such as NAME.r2.
+    """
+    return _unused_name(given_name or snapshot.snapshot_id or _name_of(snapshot.start), taken)
+
+
+class StoredTables:
+    """The snapshots that a lake has from tables.
+
+    Attributes:
+        histories: the captures that they consist of.
+    """
+
+    def __init__(self, lake: Lake) -> None:
+        self._lake = lake
+        heads = snapshot_catalog(lake, or_empty=True).ordered
+        self._names = {head.snapshot_id for head in heads}
+        self._rows_by_snapshot = defaultdict(list)
+        for row in lake.in_memory(TABLE_CAPTURES.name).to_pylist():
+            self._rows_by_snapshot[row[c.SNAPSHOT_ID]].append(row)
+
+        # A correction comes after the snapshot that it replaces, and counts even in quarantine.
+        latest = {
+            start_of(head): head.snapshot_id
+            for head in heads
+            if head.snapshot_id in self._rows_by_snapshot and not head.being_written
+        }
+        incomplete: dict[str, dict[str, QmgrCapture]] = defaultdict(dict)
+        states = [state.value for state in CaptureState if state != _COMPLETE]
+        for row in lake.in_memory(CAPTURE_LOG.name, "state", states).to_pylist():
+            incomplete[row[c.SNAPSHOT_ID]][row[c.QMGR]] = QmgrCapture.of(row)
+
+        self.histories: Histories = defaultdict(dict)
+        self._snapshots: dict[datetime, _Stored] = {}
+        for start, name in latest.items():
+            self._snapshots[start] = _Stored(name, self._rows_by_snapshot[name], incomplete[name])
+            self._add_captures(name)
+        self._stored_rows = lru_cache(maxsize=4 * len(CONTENT))(self._read_rows)
+
+    def _add_captures(self, snapshot_id: str) -> None:
+        """Add a stored snapshot's own captures to the histories."""
+        for row in self._rows_by_snapshot[snapshot_id]:
+            # A capture that was carried over belongs to an earlier snapshot, and only that one adds
+            # it to the history. So dropping that snapshot removes a wrong capture from the later
+            # ones too.
+            if row["is_carried"]:
+                continue
+            table = row[c.TABLE]
+            time = row["captured_at"]
+            digests = json.loads(row["parts"])
+            parts = {qmgr: Part(digest, stored_in=snapshot_id) for qmgr, digest in digests.items()}
+            absence = Absence(row["absence"])
+            self.histories[table][time] = TableCapture(
+                table, time, row["fingerprint"], row["digest"], parts, absence, snapshot_id
+            )
+
+    def _read_rows(self, table: str, snapshot_id: str) -> pa.Table:
+        return self._lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]).drop_columns(c.SNAPSHOT_ID)
+
+    def _states(self, histories: Histories, policy: GapPolicy) -> list[State]:
+        logs = {start: stored.incomplete for start, stored in self._snapshots.items()}
+        export_ends = {
+            start
+            for start, stored in self._snapshots.items()
+            for record in stored.records
+            if record["captured_at"] == start and record[c.TABLE] not in MOMENTARY_TABLES
+        }
+
+        return list(Replay(histories, policy, logs, export_ends, self.read).states())
+
+    def read(self, capture: TableCapture, qmgr: str) -> pa.Table:
+        """Return a queue manager's rows of a capture."""
+        return _rows_of(capture, [qmgr], self._stored_rows)[0]
+
+    def plan(
+        self,
+        histories: Histories,
+        policy: GapPolicy,
+        names: Mapping[datetime, str],
+        dating: Callable[[State], FactTimes],
+        expired_until: datetime | None,
+    ) -> SnapshotPlan:
+        """Work out which snapshots the histories give, and which of those the lake still lacks.
+
+        Args:
+            names: by start time, the names of the snapshots that are not to be named after that
+                time.
+            dating: returns the time zones of a snapshot whose changes were made at some time before
+                its start (SEMANTICS S6).
+            expired_until: the puts before it cannot be routed again, so they need no new snapshot.
+        """
+        plan = SnapshotPlan(snapshots=[], new=[], respelled=[])
+        taken = set(self._names)
+        origins: dict[TableCapture, str] = {}
+        states = self._states(histories, policy)
+        for state, following in zip_longest(states, states[1:]):
+            stored = self._snapshots.get(state.start)
+            name = stored.snapshot_id if stored else ""
+            snapshot = TableSnapshot(name, state, _records(state, origins), _log(state, origins))
+            if stored and stored.has_content_of(snapshot):
+                if stored.is_respelled_by(snapshot):
+                    plan.respelled.append(snapshot)
+            elif expired_until and following and following.start <= expired_until:
+                continue
+            else:
+                name = _new_name(snapshot, names.get(state.start), taken)
+                taken.add(name)
+                times = replace(dating(state), statuses=_status_times(state))
+                snapshot = snapshot._replace(snapshot_id=name, times=times)
+                plan.new.append(snapshot)
+            plan.snapshots.append(snapshot)
+            for capture in state.holding:
+                origins.setdefault(capture, name)
+        return plan
+
+    def name_without_time(self, digests: Sequence[str]) -> str:
+        """Return a name for a snapshot of tables that have no time column, from their `digests`.
+
+        Such a snapshot starts now. Its name does not depend on that time, so that the retry of a
+        killed job reuses its rows.
+        """
+        # The number of stored snapshots gives the same content a new name if it returns later.
+        text = repr((sorted(digests), len(self._snapshots)))
+        return f"tables-{xxhash.xxh64_hexdigest(text.encode())[:8]}"
+
+    def write(self, plan: SnapshotPlan, source: str, on_progress: OnProgress) -> None:
+        """Store the new snapshots. One with the start of an earlier one replaces it (S1)."""
+        # A respelled snapshot keeps its rows, and only gets its new fingerprints.
+        self._record(plan.respelled)
+
+        # The snapshots are committed in batches, each of about _ROWS_AT_ONCE rows.
+        batch = []
+        batch_rows = 0
+        for done, snapshot in enumerate(plan.new, 1):
+            assembled = _assemble(snapshot, self._stored_rows)
+            batch.append(assembled)
+            batch_rows += sum(rows.num_rows for rows in assembled.tables.values())
+            if batch_rows >= _ROWS_AT_ONCE or snapshot is plan.new[-1]:
+                self._record([new.snapshot for new in batch])
+                self._commit(batch, source)
+                on_progress("writing", done, len(plan.new))
+                batch = []
+                batch_rows = 0
+
+    def _record(self, snapshots: Sequence[TableSnapshot]) -> None:
+        """Store in `table_captures` which captures some snapshots have."""
+        rows = [
+            record | {c.SNAPSHOT_ID: snapshot.snapshot_id}
+            for snapshot in snapshots
+            for record in snapshot.records
+        ]
+        if not rows:
+            return
+        snapshot_ids = [snapshot.snapshot_id for snapshot in snapshots]
+        arrow_rows = as_table(TABLE_CAPTURES.name, rows)
+        self._lake.replace(TABLE_CAPTURES.name, arrow_rows, c.SNAPSHOT_ID, snapshot_ids)
+
+    def _commit(self, batch: Sequence[_NewSnapshot], source: str) -> None:
+        """Write some snapshots in one commit.
+
+        Their times and log are written first, so that a kill cannot leave a snapshot without them.
+        """
+        names = frozenset(new.snapshot.snapshot_id for new in batch)
+        self._write_times_and_log(batch, names)
+        heads = [
+            {
+                c.SNAPSHOT_ID: new.snapshot.snapshot_id,
+                c.VALID_FROM: new.snapshot.start,
+                c.STATUS: SnapshotStatus.VALID.value,
+                c.SOURCE: source,
+            }
+            for new in batch
+        ]
+        inspection = self._as_inspection(batch, names)
+        head_frame = frame_at_hand(self._lake.spark, as_table(SNAPSHOTS.name, heads))
+        commit_snapshots(self._lake, inspection, head_frame)
+
+    def _write_times_and_log(self, batch: Sequence[_NewSnapshot], names: frozenset[str]) -> None:
+        """Store the times of the snapshots' facts, and what became of each queue manager."""
+        snapshots = [new.snapshot for new in batch]
+        times = [
+            snapshot.times.as_row(snapshot.snapshot_id)
+            for snapshot in snapshots
+            if snapshot.times.zones is not None or snapshot.times.statuses
+        ]
+        if times:
+            rows = self._lake.arrow_rows(CAPTURE_TIMES.name, times)
+            self._lake.replace(CAPTURE_TIMES.name, rows, c.SNAPSHOT_ID, names)
+        # Only a snapshot with a log counts as a capture, which can serve the puts before it (S9).
+        log = [
+            asdict(capture) | {c.SNAPSHOT_ID: snapshot.snapshot_id}
+            for snapshot in snapshots
+            for capture in snapshot.log
+        ]
+        self._lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, log), c.SNAPSHOT_ID, names)
+
+    def _as_inspection(self, batch: Sequence[_NewSnapshot], names: frozenset[str]) -> Inspection:
+        """Describe new snapshots as the `Inspection` that `commit_snapshots` needs.
+
+        The lake does not have them yet, so their rows need not be compared with stored ones.
+        """
+        # A killed job can have left rows under these names. A retry must therefore replace them in
+        # every table, even in one for which it has no new rows.
+        is_retry = not names.isdisjoint(self._rows_by_snapshot)
+        frames = {}
+        counts = {}
+        changed = {}
+        for table in CONTENT:
+            rows = pa.concat_tables(new.tables[table] for new in batch)
+            # A table that is created on demand is left out unless it gets rows, or may have old
+            # ones.
+            is_needed = rows.num_rows or table not in ON_DEMAND
+            if is_needed or (is_retry and self._lake.exists(table)):
+                frames[table] = frame_at_hand(self._lake.spark, rows)
+                counts[table] = rows.num_rows
+                changed[table] = names if rows.num_rows or is_retry else frozenset()
+        # No rows count as replaced, and no table is written as differences.
+        return Inspection(frames, counts, replaced={}, changed=changed, few=frozenset())
+
+
+def _name_of(start: datetime) -> str:
+    """Name a snapshot after its start, as in 2024-05-01T020000Z, with any fraction of a second."""
+    return f"{start:%Y-%m-%dT%H%M%S.%f}".removesuffix(".000000") + "Z"
+
+
+def _unused_name(name: str, taken: set[str]) -> str:
+    """Number a correction as `Revisions` does: NAME.r2, NAME.r3 and so on."""
+    stem = re.sub(r"\.r\d+$", "", name)
+    number = 1
+    while name in taken:
+        number += 1
+        name = f"{stem}.r{number}"
+    return name
+
+
+def _status_times(state: State) -> dict[str, dict[str, int]]:
+    """Return the times of the statuses that are older than a state, as `FactTimes.statuses`.
+
+    If such a status counted as taken at the state's start, it would undo the channel events in
+    between.
+    """
+    polls = [poll for poll in state.holding if poll.table in STATUS_TABLES]
+    polls.sort(key=lambda poll: poll.time)
+    if not polls:
+        return {}
+    # The newest poll also shows that a queue manager without rows had no status.
+    times = {capture.qmgr: polls[-1].time for capture in state.log}
+    times |= {qmgr: poll.time for poll in polls for qmgr in state.holding[poll]}
+    # OTHER_CHANNELS stands for all channels of a queue manager.
+    return {
+        qmgr: {OTHER_CHANNELS: to_epoch_micros(time)}
+        for qmgr, time in times.items()
+        if time < state.start
+    }

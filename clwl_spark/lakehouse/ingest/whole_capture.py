@@ -1,0 +1,655 @@
+"""Store a capture of the whole estate, in which a queue manager that is missing was not deleted.
+
+A queue manager whose dump is missing or unusable keeps its last known definitions (see `gaps`). A
+capture that is stored again becomes a new revision of its snapshot (see `revisions`).
+"""
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import IngestError, LakeStateError, first_names
+from clwl_spark.lakehouse.ingest import ingest
+from clwl_spark.lakehouse.ingest.gaps import GapPolicy, GapSearch
+from clwl_spark.lakehouse.ingest.last_known import last_known_rows, last_known_scripts
+from clwl_spark.lakehouse.ingest.last_outages import (
+    TimedTables,
+    senders_with_kept_status,
+    with_last_outages,
+)
+from clwl_spark.lakehouse.ingest.revisions import Revisions, disputed_snapshots, start_of
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.capture_log import (
+    CaptureState,
+    QmgrCapture,
+    read_log,
+    write_log,
+)
+from clwl_spark.lakehouse.stored_snapshots.capture_time import Start, files_time, usable_start
+from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
+from clwl_spark.lakehouse.stored_snapshots.write import (
+    SnapshotRow,
+    commit_snapshots,
+    snapshot_frame,
+)
+from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.mq.read.captures import DUMP, SCRIPT
+from clwl_spark.mq.read.records import DISPUTES, Reject
+from clwl_spark.mq.read.texts import FileReading, parse_file
+from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
+from clwl_spark.snapshots.capture_files import CaptureFiles
+from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.definitions import DEFINING_TABLES
+from clwl_spark.snapshots.input_files import Sources, read_with_notes
+from clwl_spark.snapshots.inspection import Inspection, inspect_parsed
+from clwl_spark.snapshots.qmgr_rows import row_key
+from clwl_spark.snapshots.reading import (
+    ON_DEMAND,
+    SnapshotContent,
+    Tables,
+    as_table,
+    read_snapshot,
+    reject_rows,
+)
+from clwl_spark.tables import CAPTURES, DEFINITIONS, INGEST_REJECTS, MESSAGES, SNAPSHOTS
+from clwl_spark.tables import columns as c
+from clwl_spark.time_options import TimeSpan
+
+STATEMENT: Final = re.compile(r"[A-Z]\(|^(?i:DEF|DEFINE|ALT|ALTER|DELETE|SUSPEND|RESUME)\s")
+"""Tells the text of a rejected command or attribute from that of a stray line."""
+
+
+class StoredCapture(NamedTuple):
+    """The snapshot that has a capture, and the queue managers that were not complete."""
+
+    snapshot_id: str
+    inspection: Inspection
+    captures: tuple[QmgrCapture, ...]
+
+
+class _ParsedCapture(NamedTuple):
+    """A capture that is ready to be stored.
+
+    Attributes:
+        content: its rows, including the last known definitions that fill its gaps.
+        captures: the rows of its capture log, one for each queue manager.
+        notes: what was assumed in reading its files.
+    """
+
+    content: SnapshotContent
+    start: Start
+    captures: Sequence[QmgrCapture]
+    notes: Sequence[str]
+
+
+def ingest_capture(
+    lake: Lake,
+    sources: Sources,
+    name: str,
+    options: ingest.IngestSettings,
+    policy: GapPolicy,
+    on_progress: OnProgress = ignore_progress,
+) -> ingest.IngestSummary:
+    """Ingest files, and keep the last known definitions of the queue managers that they lack.
+
+    Args:
+        name: the snapshot's name. A revision gets a suffix.
+        policy: what the user and the archive say about missing queue managers.
+
+    Raises:
+        IngestError: as for `ingest`, or no queue manager was captured at all.
+    """
+    # If the capture only repeats a stored one, the plain ingest is faster. That shortcut is not for
+    # standard input (`text`), nor for ambiguous files, whose doubts have to be stored.
+    revisions = Revisions(lake, name)
+    if _may_merge(revisions, options) and sources.text is None and not _disputes(sources):
+        with suppress(LakeStateError):  # The snapshot is in use and would change, so revise it.
+            return ingest.ingest(lake, sources, name, options, on_progress)
+    if lake.in_catalog:  # It may reject new tables, so find out before reading all files.
+        lake.create([SNAPSHOTS])
+
+    parsed = _read_capture(revisions, sources, options, policy, on_progress)
+    summary = _summarize(name, sources, parsed.content)
+    if not summary.written:
+        return summary
+
+    on_progress("writing", 0, 1)
+    stored = _store_parsed(revisions, sources, parsed, options, policy)
+    on_progress("writing", 1, 1)
+    notes = (
+        *parsed.notes,
+        parsed.start.note,
+        *ingest.replacement_notes(lake, stored.snapshot_id),
+        *gap_notes(parsed.captures, parsed.start.time, policy),
+    )
+    return replace(summary, snapshot_id=stored.snapshot_id, notes=notes, captures=stored.captures)
+
+
+def _disputes(sources: Sources) -> list[Reject]:
+    """Return the rejects which say that the files are ambiguous, as an undated dump can be."""
+    return [reject for reject in sources.doubts if reject.text in DISPUTES]
+
+
+def _read_capture(
+    revisions: Revisions,
+    sources: Sources,
+    options: ingest.IngestSettings,
+    policy: GapPolicy,
+    on_progress: OnProgress,
+) -> _ParsedCapture:
+    """Parse a capture's files, fill its gaps, and raise `IngestError` if it is unusable."""
+    # Parse the files, together with any status that only this capture's earlier snapshot has.
+    readings, notes = read_with_notes(sources, on_progress)
+    files = CaptureFiles.of(sources, readings, options.zone)
+    start = _choose_start(revisions, sources, files, options, policy)
+    if options.kept_status:
+        readings = [*options.kept_status.readings, *readings]
+    content = read_snapshot(readings, revisions.name)
+    if options.is_named_by_content and not options.valid_from:
+        start = _start_of_repeat(revisions, sources, content, options, start, policy)
+
+    # Find the queue managers that are missing, and read again with their last known definitions.
+    search = _gap_search(revisions, content.tables, files, start.time, policy)
+    search = replace(search, rejected=_qmgrs_with_rejects(readings, content.rejects))
+    captures = search.captures()
+    # Fail only for the newest capture, which can be taken again. A past one keeps its gaps.
+    if not options.has_later_capture:
+        _require_some_capture(search, captures, sources)
+    rejects_of_files = content.rejects
+    if any(capture.is_gap or capture.state == CaptureState.ACCEPTED for capture in captures):
+        content = read_snapshot(_with_last_known(readings, search, captures), revisions.name)
+    content = ingest.with_empty_captures(content, sources)
+
+    # Only the files' own rejects count for --strict, and not those of last known definitions.
+    to_check = replace(content, rejects=rejects_of_files)
+    ingest.require_usable(to_check, sources, earlier_id=None, strict=options.strict)
+    return _ParsedCapture(content, start, captures, notes)
+
+
+def _qmgrs_with_rejects(readings: Sequence[FileReading], rejects: Sequence[Reject]) -> set[str]:
+    """Return the queue managers about which a statement was rejected.
+
+    A reject has only its file. If that describes several queue managers, and parsing it did not
+    show which is concerned, all of them are.
+    """
+    statements = {
+        reject
+        for reject in rejects
+        if STATEMENT.search(reject.text) and reject.text not in DISPUTES
+    }
+    states = [state for reading in readings for state in reading.states if state.qmgr]
+    qmgrs = {state.qmgr for state in states if not statements.isdisjoint(state.rejects)}
+    unattributed = statements.difference(*(state.rejects for state in states))
+    files = {reject.file for reject in unattributed}
+    return qmgrs | {state.qmgr for state in states if state.source in files}
+
+
+def _start_of_repeat(
+    revisions: Revisions,
+    sources: Sources,
+    content: SnapshotContent,
+    options: ingest.IngestSettings,
+    start: Start,
+    policy: GapPolicy,
+) -> Start:
+    """Return the files' own time if a snapshot of another name has it, with the same content.
+
+    Otherwise return `start`. A repeat that started now would put the old configuration in place of
+    all later captures.
+    """
+    captured = files_time(sources, options.zone)
+    if captured is None or captured.time >= start.time:
+        return start
+    twin = revisions.valid_from(captured.time)
+    if twin is None:
+        return start
+    capture = TimedTables(ingest.with_empty_captures(content, sources).tables, FactTimes())
+    tables = with_last_outages(revisions, capture, captured.time, policy).tables
+    is_changed = inspect_tables(revisions.lake, twin.snapshot_id, tables).changed_content
+    return start if is_changed else captured
+
+
+def _store_parsed(
+    revisions: Revisions,
+    sources: Sources,
+    parsed: _ParsedCapture,
+    options: ingest.IngestSettings,
+    policy: GapPolicy,
+) -> StoredCapture:
+    """Store a parsed capture with its rejects, unless the lake has the same snapshot already."""
+    start = parsed.start.time
+    rejects = reject_rows(revisions.name, [*parsed.content.rejects, *_disputes(sources)])
+    tables = {**parsed.content.tables, INGEST_REJECTS.name: rejects}
+    times = _fact_times(options, sources, tables, start)
+    capture = with_last_outages(revisions, TimedTables(tables, times), start, policy)
+    if options.is_archived and options.is_named_by_content:
+        revisions = _revisions_at(revisions, start)
+    return _store(
+        revisions, capture.tables, parsed.captures, start, sources.named, times=capture.times
+    )
+
+
+def _fact_times(
+    options: ingest.IngestSettings, sources: Sources, tables: Tables, start: datetime
+) -> FactTimes:
+    """Return the times of the files' facts, and of any status that an earlier snapshot supplies."""
+    times = options.fact_times(sources, tables, start)
+    return options.kept_status.added_to(times, start) if options.kept_status else times
+
+
+def _summarize(name: str, sources: Sources, content: SnapshotContent) -> ingest.IngestSummary:
+    """Report what the files contain. A capture is a new snapshot, so it replaces no rows."""
+    return ingest.IngestSummary(
+        snapshot_id=name,
+        files=sources.count,
+        rows=content.given,
+        replaced=dict.fromkeys(CONTENT, 0),
+        rejects=tuple(content.rejects),
+        passed=(*sources.passed, *sources.skipped, *content.passed),
+        written=ingest.describes_cluster(content),
+        for_everybody=content.shown,
+        disagreements=content.disagreements,
+    )
+
+
+def gap_notes(captures: Sequence[QmgrCapture], start: datetime, policy: GapPolicy) -> list[str]:
+    """Describe each incomplete capture, and each option that had no effect."""
+    # A decision is reported only by the job whose options state it.
+    decided_now = {*policy.accepted, *policy.retired}
+    notes = [
+        capture.describe(start)
+        for capture in incomplete_captures(captures)
+        if capture.state != CaptureState.ACCEPTED or capture.qmgr in decided_now
+    ]
+    return [*notes, *_notes_on_idle_options(captures, policy)]
+
+
+def _notes_on_idle_options(captures: Sequence[QmgrCapture], policy: GapPolicy) -> Iterator[str]:
+    """Yield a note for each --accept and --retire that had no effect."""
+    states = {capture.qmgr: capture.state for capture in captures}
+    for qmgr in sorted(set(policy.accepted) - states.keys()):
+        yield f"--accept {qmgr} has no effect, because no queue manager has that name"
+    for qmgr in sorted(policy.retired):
+        if qmgr not in states:
+            yield f"--retire {qmgr} has no effect, because no queue manager has that name"
+        elif states[qmgr] == CaptureState.COMPLETE:
+            yield f"--retire {qmgr} has no effect, because that queue manager has a new dump"
+
+
+def _revisions_at(revisions: Revisions, start: datetime) -> Revisions:
+    """Return the revisions under which to store a capture of an archive that begins at `start`.
+
+    A nightly job may have stored the same capture under another name, such as OLD. It is then
+    stored as OLD.r2, unless the name of `revisions` has a snapshot already.
+    """
+    nightly = revisions.valid_from(start)
+    if nightly is None or revisions.latest:
+        return revisions
+    return Revisions(revisions.lake, nightly.snapshot_id)
+
+
+def supplied_dumps(
+    lake: Lake, sources: Sources, name: str, options: ingest.IngestSettings, policy: GapPolicy
+) -> dict[str, QmgrCapture]:
+    """Return the queue managers that some files define completely, if a snapshot lacks any."""
+    if not incomplete_captures(read_log(lake, name).values()):
+        return {}
+    revisions = Revisions(lake, name)
+    readings, _ = read_with_notes(sources, ignore_progress)
+    files = CaptureFiles.of(sources, readings, options.zone)
+    tables = read_snapshot(readings, name).tables
+    search = _gap_search(revisions, tables, files, _default_start(revisions).time, policy)
+    return {new.qmgr: new for new in search.captures() if new.state == CaptureState.COMPLETE}
+
+
+def drop_last_known(lake: Lake, name: str, qmgrs: Collection[str]) -> None:
+    """Remove what fills the gaps of some queue managers, before their own dumps are merged in.
+
+    A merge deletes nothing, so it would keep the objects that they no longer have.
+    """
+    gaps = [gap.qmgr for gap in read_log(lake, name).values() if gap.is_gap and gap.qmgr in qmgrs]
+    if not gaps:
+        return
+    tables = ingest.snapshot_tables(lake, name, merging=True)
+    is_of_gap = pc.field(c.QMGR).isin(gaps)
+    for table in {*DEFINING_TABLES, DEFINITIONS.name}:
+        has_displays = c.OBSERVER in tables[table].column_names
+        is_kept = (
+            is_of_gap & (pc.field(c.OBSERVER) == DEFAULT_OBSERVER) if has_displays else is_of_gap
+        )
+        tables[table] = tables[table].filter(~is_kept)
+    is_about_dump = pc.field(c.SUBJECT).isin([DUMP, SCRIPT])
+    tables[CAPTURES.name] = tables[CAPTURES.name].filter(~(is_of_gap & is_about_dump))
+    head = lake.read(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])
+    commit_snapshots(lake, inspect_tables(lake, name, tables), head)
+
+
+def incomplete_captures(captures: Iterable[QmgrCapture]) -> tuple[QmgrCapture, ...]:
+    """Select the gaps, and the queue managers that are accepted or retired."""
+    return tuple(capture for capture in captures if capture.state != CaptureState.COMPLETE)
+
+
+def store_tables(
+    lake: Lake, captured: Tables, name: str, start: datetime | None, source: str, policy: GapPolicy
+) -> StoredCapture | None:
+    """Store a capture that is given as validated topology tables, and not as files.
+
+    As in `ingest_capture`, a queue manager that is missing keeps its last known definitions.
+    Return None, and store nothing, if the tables can simply replace the rows of a snapshot of that
+    name, because neither lacks a queue manager or keeps an earlier status.
+    """
+    revisions = Revisions(lake, name)
+    # A stated start is also the time of the changes. Otherwise they were made at some earlier time.
+    times = FactTimes() if start or revisions.latest else FactTimes.of_undated_tables(None)
+    start = start or _default_start(revisions).time
+    tables = {table: as_table(table, ()) for table in CONTENT}
+    for table, rows in captured.items():
+        schema = as_table(table, ()).schema
+        tables[table] = rows.select(schema.names).cast(schema)
+    search = _gap_search(revisions, dict(tables), CaptureFiles(), start, policy)
+    captures = search.captures()
+    for capture in captures:
+        # `kept_from` names the earlier snapshot whose definitions fill this queue manager's gap.
+        if capture.kept_from:
+            _add_last_known_rows(tables, search, capture.qmgr)
+    filled, times = with_last_outages(revisions, TimedTables(tables, times), start, policy)
+    if revisions.latest is not None and revisions.latest.snapshot_id == name:
+        incomplete = incomplete_captures([*captures, *read_log(lake, name).values()])
+        if not (incomplete or times.statuses or _kept_senders(lake, name)):
+            return None
+    return _store(revisions, filled, captures, start, source, times=times)
+
+
+def _kept_senders(lake: Lake, snapshot_id: str) -> set[str]:
+    """Return the senders whose status a stored snapshot keeps from an earlier one."""
+    return senders_with_kept_status(
+        lambda table: lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])
+    )
+
+
+def _add_last_known_rows(tables: dict[str, pa.Table], search: GapSearch, qmgr: str) -> None:
+    """Add those of a queue manager's earlier definitions that `tables` lack."""
+    for table, earlier_rows in last_known_rows(search.previous, qmgr, search.tables).items():
+        present_rows = tables[table].filter(pc.field(c.QMGR) == qmgr).to_pylist()
+        present_keys = {row_key(table, row) for row in present_rows}
+        kept_rows = [row for row in earlier_rows if row_key(table, row) not in present_keys]
+        tables[table] = pa.concat_tables([tables[table], as_table(table, kept_rows)])
+
+
+def has_puts_of_retired(lake: Lake, summary: ingest.IngestSummary) -> bool:
+    """Return whether a queue manager that an ingest has retired has puts since that snapshot.
+
+    Such puts show that it still exists. They may have been loaded only after the ingest.
+    """
+    retired = [
+        capture.qmgr
+        for capture in summary.captures
+        if capture.state == CaptureState.RETIRED or capture.is_retired_by_user
+    ]
+    head = Revisions(lake, summary.snapshot_id).latest if retired else None
+    return bool(head and _still_putting(lake, start_of(head), retired))
+
+
+def _still_putting(lake: Lake, start: datetime, qmgrs: Collection[str]) -> set[str]:
+    """Return those of some queue managers that have puts from `start` on."""
+    if not lake.exists(MESSAGES.name):
+        return set()
+    puts = lake.during(TimeSpan(start)).read(MESSAGES.name).where(F.col(c.QMGR).isin(*qmgrs))
+    return {qmgr for (qmgr,) in puts.select(c.QMGR).distinct().collect()}
+
+
+def _may_merge(revisions: Revisions, options: ingest.IngestSettings) -> bool:
+    """Return whether the capture may be handed to a plain `ingest` into its existing snapshot.
+
+    That is faster, because it skips unchanged files. It also recognizes the snapshots that have
+    no capture log.
+    """
+    head = revisions.latest
+    # A plain ingest writes to the snapshot that has exactly this name. So that must be the latest
+    # revision, and no less complete snapshot may have replaced it.
+    if head is None or head.snapshot_id != revisions.name or revisions.is_displaced(head):
+        return False
+    if options.is_archived:  # Such a snapshot would merge the whole archive.
+        return False
+    # A snapshot without a log is from a plain ingest. One with a log must be from the same files,
+    # as a name made from their content shows. It must also have no gaps, because those have to be
+    # searched again.
+    log = read_log(revisions.lake, head.snapshot_id).values()
+    is_complete = all(capture.state == CaptureState.COMPLETE for capture in log)
+    return not log or (is_complete and options.is_named_by_content)
+
+
+def _default_start(revisions: Revisions) -> Start:
+    """Return the start of the last snapshot under this name, or now if there is none."""
+    if revisions.latest:
+        return Start(start_of(revisions.latest), "as before")
+    return Start(datetime.now(UTC), "which is now")
+
+
+def _choose_start(
+    revisions: Revisions,
+    sources: Sources,
+    files: CaptureFiles,
+    options: ingest.IngestSettings,
+    policy: GapPolicy,
+) -> Start:
+    """Return when the snapshot starts. A repeat or a correction keeps the earlier start."""
+    if options.valid_from:
+        return Start(options.valid_from, "as specified")
+    default = _default_start(revisions)
+    # `from_capture` asks for the time at which the files were captured.
+    captured = files_time(sources, options.zone) if options.from_capture else None
+    if captured is None:
+        return default
+    # If a snapshot has this name already, keep its start for the same files, or for files of about
+    # the same time. If the user reuses the name on a later day, that day gets its own start.
+    is_same_day = captured.time - default.time <= policy.max_lag
+    if revisions.latest and (options.is_named_by_content or is_same_day):
+        return default
+    repaired = revisions.repaired(files, captured.time, policy.max_lag)
+    if repaired:
+        return Start(start_of(repaired), f"because it corrects snapshot {repaired.snapshot_id}")
+    # A capture of an archive replaces any snapshot of its time, so other starts are no conflict.
+    if options.is_archived:
+        return usable_start(captured, earlier={}, base=None)
+    other_starts = ingest.starts_from(revisions.lake, sources, revisions.name)
+    return usable_start(captured, other_starts, base=None)
+
+
+def _gap_search(
+    revisions: Revisions, tables: Tables, files: CaptureFiles, start: datetime, policy: GapPolicy
+) -> GapSearch:
+    """Prepare the comparison of a capture with the snapshot before it.
+
+    The user's decisions in other attempts at the same capture are added to the policy.
+    """
+    return GapSearch(
+        tables,
+        files,
+        start,
+        revisions.previous(start),
+        replace(policy, remembered=policy.remembered | revisions.decisions_at(start)),
+        still_putting=partial(_still_putting, revisions.lake, start),
+    )
+
+
+def _require_some_capture(
+    search: GapSearch, captures: Sequence[QmgrCapture], sources: Sources
+) -> None:
+    """Raise `IngestError` if the capture has gaps, and no usable definitions of any queue manager.
+
+    Such a capture has no dump that could give it a time. `collect` fails in the same case.
+    """
+    gaps = [capture for capture in captures if capture.is_gap]
+    # A gap is unknown if no earlier definitions fill it.
+    usable = search.defined - {gap.qmgr for gap in gaps if gap.is_unknown}
+    # If neither this capture nor the previous one defines anything, `require_usable` decides.
+    has_only_failures = gaps and not usable and (search.defined or search.previous.defined)
+    if has_only_failures:
+        raise IngestError(
+            f"{sources.named} has no usable dump of any queue manager "
+            f"({first_names([gap.qmgr for gap in gaps])}); nothing was written. Capture them again"
+        )
+
+
+def _with_last_known(
+    readings: Sequence[FileReading], search: GapSearch, captures: Sequence[QmgrCapture]
+) -> list[FileReading]:
+    """Return the parsed files, preceded by scripts that fill each gap from the previous snapshot.
+
+    Definitions that must not be used are removed from the files: those from a faulty dump, and
+    those of a queue manager that the user has retired.
+    """
+    last_known = list(_last_known_readings(search, captures))
+    untrusted = {(capture.file, capture.qmgr) for capture in captures if _has_bad_file(capture)}
+    retired = {capture.qmgr for capture in captures if capture.is_retired_by_user}
+    return [*last_known, *(_without_definitions(file, untrusted, retired) for file in readings)]
+
+
+def _last_known_readings(
+    search: GapSearch, captures: Sequence[QmgrCapture]
+) -> Iterator[FileReading]:
+    """Yield the definitions that fill the gaps from the previous snapshot, as parsed scripts."""
+    for capture in captures:
+        if capture.kept_from:
+            scripts = last_known_scripts(search.previous, capture.qmgr, search.tables, capture.qmgr)
+            for name, text in scripts.items():
+                yield parse_file(text, name)
+
+
+def _has_bad_file(capture: QmgrCapture) -> bool:
+    """Return whether the definitions in a queue manager's own file have to be discarded.
+
+    That is so if the file is faulty, for example cut short, and the search for gaps has decided
+    against using it.
+    """
+    # The search has then chosen an earlier snapshot's definitions, or none at all.
+    is_replaced = bool(capture.kept_from) or capture.is_unknown
+    # MISSING has no faulty file, and with ACCEPTED the user vouches for the files.
+    return is_replaced and capture.state not in (CaptureState.MISSING, CaptureState.ACCEPTED)
+
+
+def _without_definitions(
+    reading: FileReading, untrusted: Collection[tuple[str, str]], retired: Collection[str]
+) -> FileReading:
+    """Return a parsed file without the definitions that must not be used.
+
+    Those are all of the `retired` queue managers', and those of the `untrusted` pairs of file name
+    and queue manager.
+    """
+    kept = []
+    # A file has a state for each of its queue managers. One without definitions is always kept,
+    # because it can still supply status.
+    for state in reading.states:
+        is_discarded = state.qmgr in retired or (reading.source, state.qmgr) in untrusted
+        if not (state.objects and is_discarded):
+            kept.append(state)
+    return replace(reading, states=tuple(kept))
+
+
+def _store(
+    revisions: Revisions,
+    tables: Tables,
+    captures: Sequence[QmgrCapture],
+    start: datetime,
+    source: str,
+    *,
+    times: FactTimes,
+) -> StoredCapture:
+    """Write a snapshot and its log, unless the latest revision has the same.
+
+    Args:
+        captures: the rows of its capture log, one for each queue manager.
+        source: the paths or tables that it was read from, for its row in `snapshots`.
+        times: when its statuses were taken, and the zones of its local times.
+    """
+    lake = revisions.lake
+    incomplete = incomplete_captures(captures)
+    tables = _with_failed_dumps(tables, captures)
+
+    # If the latest revision has the same start and content, only its time zone is updated. But if a
+    # less complete snapshot has replaced it (`is_displaced`), it is stored again, so that it comes
+    # back into force.
+    latest = revisions.latest
+    if latest and start_of(latest) == start and not revisions.is_displaced(latest):
+        inspection = inspect_tables(lake, latest.snapshot_id, tables)
+        has_same_doubts = _has_same_doubts(lake, latest.snapshot_id, captures, tables)
+        if has_same_doubts and not inspection.changed_content:
+            times.correct(lake, latest.snapshot_id)
+            return StoredCapture(latest.snapshot_id, inspection, incomplete)
+
+    return write_revision(revisions, TimedTables(tables, times), captures, start, source)
+
+
+def write_revision(
+    revisions: Revisions,
+    capture: TimedTables,
+    log: Sequence[QmgrCapture],
+    start: datetime,
+    source: str,
+) -> StoredCapture:
+    """Write a capture under the next unused name. It replaces any snapshot with the same start."""
+    lake = revisions.lake
+    name = revisions.unused_name
+    inspection = inspect_tables(lake, name, capture.tables)
+    write_log(lake, name, log)
+    capture.times.write(lake, name)
+    commit_snapshots(lake, inspection, snapshot_frame(lake, SnapshotRow(name, start, source)))
+    return StoredCapture(name, inspection, incomplete_captures(log))
+
+
+def _with_failed_dumps(tables: Tables, captures: Sequence[QmgrCapture]) -> Tables:
+    """Return the tables, with a row in `captures` for each queue manager of unknown definitions.
+
+    The row records that its dump failed. A put to a name that could be on that queue manager then
+    gets the verdict unknown, instead of failing.
+    """
+    unknown = [capture.qmgr for capture in captures if capture.is_unknown]
+    marks = [{c.QMGR: qmgr, c.SUBJECT: DUMP, c.WHOLE: False} for qmgr in unknown]
+    with_marks = pa.concat_tables([tables[CAPTURES.name], as_table(CAPTURES.name, marks)])
+    return {**tables, CAPTURES.name: with_marks}
+
+
+def _has_same_doubts(
+    lake: Lake, snapshot_id: str, captures: Sequence[QmgrCapture], tables: Tables
+) -> bool:
+    """Return whether a stored snapshot gives rise to the same doubts as a new capture.
+
+    They must have the same gaps, also in their status. Either both or neither must have files with
+    two interpretations.
+    """
+    if _kept_senders(lake, snapshot_id) != senders_with_kept_status(tables.__getitem__):
+        return False
+    logged = read_log(lake, snapshot_id).values()
+    was_disputed = snapshot_id in disputed_snapshots(lake)
+    return _gap_states(logged) == _gap_states(captures) and was_disputed == _is_disputed(tables)
+
+
+def _is_disputed(tables: Tables) -> bool:
+    """Return whether a capture's rejects say that its files can be interpreted in two ways."""
+    rejects = tables.get(INGEST_REJECTS.name)
+    return rejects is not None and not set(DISPUTES).isdisjoint(rejects["text"].to_pylist())
+
+
+def _gap_states(captures: Collection[QmgrCapture]) -> dict[str, CaptureState]:
+    return {capture.qmgr: capture.state for capture in captures if capture.is_gap}
+
+
+def inspect_tables(lake: Lake, snapshot_id: str, tables: Tables) -> Inspection:
+    """Set the `snapshot_id` in some tables, and compare them with that snapshot's stored rows."""
+    named = {}
+    for table, rows in tables.items():
+        # A table that is created on demand is left out while it is neither needed nor in the lake.
+        if rows.num_rows or table not in ON_DEMAND or lake.exists(table):
+            position = rows.column_names.index(c.SNAPSHOT_ID)
+            ids = pa.repeat(snapshot_id, rows.num_rows)
+            named[table] = rows.set_column(position, rows.field(position), ids)
+    return inspect_parsed(lake, snapshot_id, named, {})

@@ -1,0 +1,42 @@
+"""The step `validate outcomes` of the daily job: choose the puts that its gates check."""
+
+from dataclasses import replace
+
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.job.load import LoadResult
+from clwl_spark.lakehouse.job.settings import JobSettings
+from clwl_spark.lakehouse.job.validate import validate
+from clwl_spark.lakehouse.validate.results import ValidationReport
+from clwl_spark.time_options import TimeSpan
+
+
+def validate_job_outcomes(
+    context: Context, settings: JobSettings, load: LoadResult | None
+) -> ValidationReport:
+    """Run the gates on the context's puts, and on the job's own puts if it has others too.
+
+    It has other days if the job has corrected them. Their messages
+    would dilute a share that the user's gate demands, and hide a bad day.
+    """
+    request = replace(settings.gates, outcomes=True, span=context.lake.span)
+    report = validate(context, request)
+    has_stated_period = bool(settings.scope.span) or not settings.scope.includes_changes
+    if report.failed or report.broken or has_stated_period or not request.project.suites:
+        return report
+
+    own_period = _period_of_puts(load)
+    checked = report.period and TimeSpan.including(report.period.first_put, report.period.last_put)
+    if not (own_period and checked) or checked & own_period == checked:
+        return report
+    own_report = validate(context, replace(request, span=own_period))
+    return own_report if own_report.failed or own_report.broken else report
+
+
+def _period_of_puts(load: LoadResult | None) -> TimeSpan | None:
+    """Return the period of the puts that the job was given; None if it had none."""
+    if load is None:
+        return None
+    loaded = load.summary
+    if loaded.feed:
+        return TimeSpan(loaded.feed.period.start, loaded.feed.period.end)
+    return TimeSpan.including(loaded.first, loaded.last) if loaded.first else None

@@ -1,0 +1,226 @@
+"""The step `summary`: the account of the puts that the job judges, and its causes.
+
+The account's `dispositions` are the counts, and None if no path was followed to its end. `Changes`
+are the results that have changed since the last job's verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.derived import Derived, DoubtCheck, Inputs, refresh
+from clwl_spark.lakehouse.events.periods import snapshot_periods
+from clwl_spark.lakehouse.job.failures import Failure, list_failures
+from clwl_spark.lakehouse.job.judged_puts import JudgedPuts
+from clwl_spark.lakehouse.job.recorded_failures import failures_of_other_jobs
+from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
+from clwl_spark.lakehouse.questions.asking import QueryAnswer, answer_from_account
+from clwl_spark.lakehouse.runs.journal import Changes
+from clwl_spark.lakehouse.store.sizing import sized_for_counts
+from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, by_urgency
+from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.lakehouse.summary.missing_puts import check_volumes
+from clwl_spark.lakehouse.summary.model import Account
+from clwl_spark.lakehouse.summary.reading import LAKE_FINDERS, find_doubts, read_account
+from clwl_spark.lakehouse.summary.tolerance import store_first_causes
+from clwl_spark.lakehouse.summary.unplaced import open_changes
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.tables import OBSERVED_ROUTES
+from clwl_spark.tables.loading import FEED_LABEL
+from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.time_options import TimeSpan
+
+_MAX_CAUSES: Final = 1_000
+
+
+class Summary(NamedTuple):
+    """An account, with the answers of the queries that explain it, where they are needed."""
+
+    account: Account
+    causes: QueryAnswer | None
+    outages: QueryAnswer | None
+    failures: Sequence[Failure]
+
+    @property
+    def has_problems(self) -> bool:
+        """Whether any message is late, or is not simply delivered."""
+        counts = self.account.dispositions
+        if counts is None:
+            return False
+        has_others = counts.totals.keys() - {Disposition.DELIVERED}
+        return bool(has_others or counts.problems or counts.delays.messages)
+
+
+def summarize(
+    context: Context, judged: JudgedPuts, changes: Changes, ingested: str | None
+) -> Summary:
+    """Read the account of the `judged` puts, and store its doubts.
+
+    Args:
+        ingested: the name of the snapshot that the job has stored.
+    """
+    # Without a routed put there is no period. `only_runs` then limits the account to the job's own
+    # runs, whose rejects are all that is left to report.
+    inquiry = Inquiry(judged.select(context), changes.runs, only_runs=not judged.times)
+    # Compare the number of puts with earlier weeks, to notice missing ones.
+    inquiry = check_volumes(inquiry, expects_puts=True)
+    # Spark is tuned for the size of the tables that the account reads.
+    with sized_for_counts(inquiry.lake, OBSERVED_ROUTES):
+        account = _account_of_job(inquiry, judged, changes, ingested)
+        failed = inquiry.failures if account.dispositions else []
+        # A name that is new in --accept covers only the causes that it has in this job.
+        store_first_causes(inquiry.lake, failed, _accepted_opens(account))
+        # These are the causes of the previous verdict. If they are unknown, none counts as new.
+        if changes.known_causes is not None:
+            account = replace(account, new_causes=account.open_causes - set(changes.known_causes))
+        answers = _explain(inquiry, account, has_failures=bool(failed))
+    failures = list_failures(failed, account)
+    return Summary(account, answers.get("causes"), answers.get("outages"), failures)
+
+
+def _accepted_opens(account: Account) -> list[Put]:
+    """Return the opens that MQ has recorded as failed, and that a name in --accept covers."""
+    # The verdict leaves out the `tolerated` doubts. For this kind, the subject is the opened name.
+    return [
+        Put(doubt.qmgr, doubt.subject)
+        for doubt in account.tolerated
+        if doubt.kind == DoubtKind.RECORDED_FAILURES
+    ]
+
+
+def _explain(inquiry: Inquiry, account: Account, *, has_failures: bool) -> dict[str, QueryAnswer]:
+    """Run the queries that explain failed or delayed messages, and return their answers by name."""
+    if has_failures:
+        questions = ["causes", "outages"]
+    elif account.dispositions and account.dispositions.delays.messages:
+        # All messages arrive, but some had to wait.
+        questions = ["outages"]
+    else:
+        return {}
+    return answer_from_account(inquiry, account, questions, _MAX_CAUSES)
+
+
+def _account_of_job(
+    inquiry: Inquiry, judged: JudgedPuts, changes: Changes, ingested: str | None
+) -> Account:
+    """Return the account of the job's puts, and store the doubts about all that it has changed.
+
+    Doubts about other times are added if they have appeared since the previous job, so that some
+    verdict reports them. `ingested` is the name of the snapshot that the job has stored.
+    """
+    # No put was routed, so there is nothing to count. Only doubts about the input are found.
+    if inquiry.only_runs:
+        account = read_account(inquiry, LAKE_FINDERS, counts=False)
+    else:
+        account = read_account(inquiry)
+
+    earlier = inquiry.stored_doubts
+    wider = _inquiry_of_changes(inquiry, changes)
+    doubts = account.doubts if wider is inquiry else find_doubts(wider, is_stored=True)
+    # Storing the doubts returns all of the lake's, each with the time when it was first found.
+    check = DoubtCheck(wider, doubts, _unjudged_before(wider, ingested))
+    found_at = refresh(Inputs(inquiry.whole_lake, doubts=check), Derived.DOUBTS).doubts
+
+    feed = FeedPeriod.of_load(changes.delivery)
+    own_doubts = [
+        doubt
+        for doubt in account.doubts
+        if inquiry.only_runs or TimeRanges.during(doubt.span) & judged.times
+    ]
+    own_keys = {doubt.key for doubt in own_doubts}
+    unseen = [doubt for doubt, time in found_at.items() if _is_new(doubt, time, earlier, changes)]
+    new_doubts = [
+        doubt
+        for doubt in unseen
+        if doubt.key not in own_keys and not TimeRanges.during(doubt.span) & judged.times
+    ]
+    doubts = [doubt for doubt in (*own_doubts, *new_doubts) if _concerns(doubt, feed, changes)]
+    of_others = failures_of_other_jobs(inquiry.whole_lake, doubts, changes, unseen)
+    doubts = [doubt for doubt in doubts if doubt not in of_others]
+    newer = judged.newer
+    if newer and all(doubt.kind != DoubtKind.FEED_STOPPED for doubt in doubts):
+        doubts += [doubt for doubt in newer.doubts if TimeRanges.during(doubt.span) & judged.times]
+    return replace(account, doubts=by_urgency(doubts))
+
+
+def _inquiry_of_changes(inquiry: Inquiry, changes: Changes) -> Inquiry:
+    """Return an inquiry about all puts that may have other doubts now; `inquiry` if it has them."""
+    judged = inquiry.span
+    span = judged
+    if changes.changed_since and not inquiry.only_runs:
+        changed = TimeRanges.during(judged) | TimeRanges.during(changes.span)
+        has_later_puts = judged.until and (changes.newest_put or judged.until) >= judged.until
+        span = TimeSpan(changed.hull.since, None if has_later_puts else judged.until)
+    if span == judged and not inquiry.lake.leaves_out_puts:
+        return inquiry
+    context = inquiry.context.for_all_time().during(span)
+    return Inquiry(context, inquiry.runs, volume_doubts=inquiry.volume_doubts)
+
+
+def _is_new(
+    doubt: Doubt, found_at: datetime, earlier: Mapping[Doubt, datetime], changes: Changes
+) -> bool:
+    """Return whether no verdict has reported a doubt. `earlier` are those from before this job."""
+    # Other feeds' jobs do not report a doubt about this one. A lake's first job has no such time.
+    last_job = changes.feed_found_after if _feed_of(doubt) else changes.found_after
+    if last_job is None or found_at <= last_job:
+        return False
+    # A doubt's start depends on the period in which it was looked for, and moves as a hole fills.
+    return not any(
+        time <= last_job and old.key[:3] == doubt.key[:3] and doubt.span & old.span == doubt.span
+        for old, time in earlier.items()
+    )
+
+
+def _concerns(doubt: Doubt, feed: FeedPeriod | None, changes: Changes) -> bool:
+    """Return whether a doubt belongs in the verdict of a feed's job, or in that of another job."""
+    owner = _feed_of(doubt)
+    if not (feed and owner):
+        return True
+    deliveries = filter(None, map(FeedPeriod.of_load, changes.known_deliveries))
+    if owner == feed.feed:
+        # A backfill can take its days in any order, so the other days' holes are not its fault.
+        is_later = doubt.since is not None and doubt.since >= feed.end
+        is_earlier = doubt.since is not None and doubt.since < feed.start
+        is_backfill = any(other.feed == owner and other.end > feed.end for other in deliveries)
+        is_other_gap = is_later or (is_earlier and is_backfill and doubt.subject == owner)
+        return not (doubt.kind == DoubtKind.FEED_GAP and is_other_gap)
+    # A feed that has no jobs of its own is only loaded, so no other verdict would report it.
+    return all(delivery.feed != owner for delivery in deliveries)
+
+
+def _feed_of(doubt: Doubt) -> str:
+    """Return the name of the feed whose input a doubt is about; blank if it is not about one."""
+    if doubt.kind == DoubtKind.FEED_GAP:
+        return doubt.subject.partition("@")[0]
+    return doubt.subject.removeprefix(FEED_LABEL) if doubt.subject.startswith(FEED_LABEL) else ""
+
+
+def _unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:
+    """Return an earlier period whose doubts have to be found again; None if there is none.
+
+    The job's capture, `ingested`, may show a change without saying when it was made. That puts the
+    results since the previous capture in doubt. The result is the part of that time before the
+    period of the verdict.
+    """
+    periods = snapshot_periods(inquiry.whole_lake).values()
+    period_by_next_snapshot = {period.next.snapshot_id: period for period in periods if period.next}
+    if not (period_by_next_snapshot and inquiry.span.since):
+        return None
+    # Take the period that the job's snapshot ends, or else the last one that has ended.
+    period = (
+        period_by_next_snapshot.get(ingested or "") or list(period_by_next_snapshot.values())[-1]
+    )
+    since = from_epoch_micros(period.start)
+    until = min(from_epoch_micros(period.end), inquiry.span.since)
+    # With a status in between, the previous definitions are older than the previous snapshot.
+    open_since = min((gap.since for gap in open_changes(inquiry)), default=since)
+    if open_since < min(since, inquiry.span.since):
+        return TimeSpan(open_since, inquiry.span.since)
+    return TimeSpan(since, until) if since < until else None

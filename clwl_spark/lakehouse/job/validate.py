@@ -1,0 +1,136 @@
+"""The steps `validate` and `validate outcomes`: run the quality gates, and deliver the results.
+
+A gate has *failed* if it found a fault of severity error, and is *broken* if it could not be
+evaluated. A report's *subject* is the snapshot that it is about, and its `others` are the reports
+of further snapshots that were checked with it.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import cache
+
+import structlog
+
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.derived import Derived, DoubtCheck, Inputs, refresh
+from clwl_spark.lakehouse.ingest.ingest import IngestSummary
+from clwl_spark.lakehouse.job.alert import alert_of_validation
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.lakehouse.validate.evaluate import require_evaluated
+from clwl_spark.lakehouse.validate.gx_project import GxProject
+from clwl_spark.lakehouse.validate.results import ValidationReport
+from clwl_spark.lakehouse.validate.validate import (
+    ValidationSettings,
+    validate_outcomes,
+    validate_snapshot,
+    validate_unchecked,
+)
+from clwl_spark.time_options import ALL_TIME, TimeSpan
+
+
+@dataclass(frozen=True, slots=True)
+class GateRequest:
+    """What to check, and where the results go. The default is the unchecked snapshots.
+
+    Attributes:
+        project: the user's suites, and the Great Expectations project that gets the results.
+        with_unchecked: check those too, although `snapshot` names one.
+        span: the puts to check, with `outcomes` or `observed`.
+        on_failure: the command to run if a gate fails.
+        is_daily: the same gates are given for both the snapshots and the outcomes.
+        observed: the gates on MQ's own records, if those are to be checked.
+        add_intent: adds the user's assertions, and their standbys, for the period of a context.
+        write_page: writes the --html page.
+    """
+
+    project: GxProject
+    snapshot: str | None = None
+    outcomes: bool = False
+    observed: Callable[[Lake, ValidationSettings], ValidationReport] | None = None
+    span: TimeSpan = ALL_TIME
+    suite_table: str | None = None
+    on_failure: str | None = None
+    is_daily: bool = False
+    with_unchecked: bool = False
+    add_intent: Callable[[ValidationSettings, Context], ValidationSettings] | None = None
+    write_page: Callable[[ValidationReport], None] | None = None
+
+
+def validate_new_snapshots(
+    context: Context, request: GateRequest, ingested: IngestSummary | None
+) -> ValidationReport:
+    """Check the job's snapshot and any other new ones, and quarantine those that are broken.
+
+    `ingested` is the summary of the job's ingest; None if the job had no configuration.
+    """
+    report = validate(context, request)
+    checked = {validation.subject for validation in (report, *report.others)}
+    if ingested and ingested.snapshot_id not in checked and not (report.failed or report.broken):
+        # The job's snapshot was not among those checked, so an earlier day is being repeated. Check
+        # that one, because it may be in quarantine.
+        note = f"These files were ingested before, and snapshot {report.subject} is newer."
+        report = validate(context, replace(request, snapshot=ingested.snapshot_id))
+        report = replace(report, notes=(*report.notes, note))
+    # A broken gate that might have quarantined the snapshot stops the job. Any other fails it at
+    # its end, so that the user still learns what became of the day's puts.
+    if not report.quarantines:
+        require_evaluated([result for result in report.results if result.quarantine])
+    return report
+
+
+def validate(context: Context, request: GateRequest) -> ValidationReport:
+    """Run the gates, log their notes, and deliver their report."""
+    report = run_gates(context, request)
+    for why in report.notes:
+        structlog.get_logger().warning("gates not evaluated", why=why)
+    deliver_report(context, request, report)
+    return report
+
+
+def run_gates(context: Context, request: GateRequest) -> ValidationReport:
+    """Run the quality gates on snapshots, outcomes or observed routes, and store the results."""
+    settings = ValidationSettings(
+        request.project.suites,
+        project=request.project,
+        least_agreement=context.settings.least_agreement,
+        suite_table=request.suite_table,
+        # The rules are loaded only if a gate needs them, and then only once.
+        rule_set=cache(context.routed_rule_set),
+        is_daily=request.is_daily,
+    )
+    context.progress("gates", 0, 1)
+    period = context.during(request.span)
+    if request.add_intent:
+        settings = request.add_intent(settings, period)
+    if request.outcomes:
+        # The gates read the stored doubts, which only the daily job has just brought up to date.
+        if not request.is_daily:
+            refresh(Inputs(context.lake, doubts=DoubtCheck(Inquiry(period))), Derived.DOUBTS)
+        report = validate_outcomes(period.lake, settings)
+    elif request.observed:
+        report = request.observed(period.lake, settings)
+    else:
+        if request.snapshot is None or request.with_unchecked:
+            report = validate_unchecked(context.lake, settings, request.snapshot)
+        else:
+            report = validate_snapshot(context.lake, request.snapshot, settings)
+        # The events after a quarantined snapshot apply to the one before it, so the snapshots that
+        # come from events are brought up to date.
+        refresh(Inputs.of(context), Derived.TIMELINES)
+    context.progress("gates", 1, 1)
+    structlog.get_logger().info(
+        "validated", subject=report.subject, status=report.status, seconds=report.seconds
+    )
+    return report
+
+
+def deliver_report(context: Context, request: GateRequest, report: ValidationReport) -> None:
+    """Write the --html page, run --on-failure if needed, and publish to Great Expectations."""
+    if request.write_page:
+        request.write_page(report)
+    # The report is the worst of its validation, so the others have passed if it has.
+    if request.on_failure and (report.failed or report.broken):
+        alert_of_validation(request.on_failure, context.source.root, report)
+    for validation in sorted((report, *report.others), key=lambda other: other.judged_at):
+        request.project.publish(validation)

@@ -1,0 +1,147 @@
+"""Move the bookkeeping tables of the formats 1 to 10 into the ledger."""
+
+import json
+import shutil
+from collections.abc import Container
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from pyspark.errors import PySparkException
+
+from clwl_spark.errors import LakeStateError
+from clwl_spark.lakehouse.migrations.upgrade import UNNUMBERED, Upgrade, require_row_count
+from clwl_spark.lakehouse.store.creation import LOG
+from clwl_spark.lakehouse.store.format import FORMAT_PROPERTY
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.views.stored import create_ledger_views
+from clwl_spark.spark.filesystem.files import write_new
+from clwl_spark.spark.filesystem.locations import is_uri, join_path
+from clwl_spark.spark.frames import to_arrow
+from clwl_spark.spark.java_errors import Py4JJavaError
+from clwl_spark.tables import (
+    IN_LEDGER,
+    INTERNAL,
+    LEDGER,
+    LOADS,
+    MESSAGES,
+    ROUTER_MEMORY,
+    RUNS,
+    TABLES,
+    Table,
+)
+from clwl_spark.tables.ledger import PLAIN_NAMES
+from clwl_spark.tables.loading import LOAD_ID
+
+_MOVED: Final = "moved_tables"
+"""The lake's property with a `_Copy` for each table whose rows were copied."""
+_SIGNPOST: Final = "MOVED.txt"
+
+
+class _Copy(NamedTuple):
+    """The Delta ID of the table that was copied first, and the ID and version of the last copy."""
+
+    first_id: str
+    table_id: str
+    version: int
+
+
+def copy_rows(upgrade: Upgrade) -> None:
+    """Copy all rows in one commit. The other internal tables keep their names and Delta logs.
+
+    An earlier release can still write to a lake whose migration was killed. A table that has
+    changed since is copied again.
+    """
+    lake = upgrade.lake
+    old = lake.delta_tables
+    present = [name for name in sorted(IN_LEDGER | INTERNAL) if old.owns(TABLES[name])]
+    if lake.read_property(FORMAT_PROPERTY) is None:
+        _require_no_lost_ledger(lake, present)
+    copies = _copies(lake)
+    with lake.deferring_commits():
+        for name in filter(IN_LEDGER.__contains__, present):
+            copies[name] = _copy_table(lake, TABLES[name], copies.get(name))
+        lake.write_property(_MOVED, json.dumps(copies))
+        lake.write_property(FORMAT_PROPERTY, str(UNNUMBERED))
+        if present:
+            lake.write_property(PLAIN_NAMES, "true")
+
+
+def _copy_table(lake: Lake, table: Table, earlier: _Copy | None) -> _Copy:
+    old = lake.delta_tables
+    table_id, version = old.backend.identity(table.name) or ("", old.version(table.name))
+    copy = _Copy(earlier.first_id if earlier else table_id, table_id, version)
+    if copy == earlier:
+        return copy
+    rows = to_arrow(old.read(table.name))
+    if copy.first_id == table_id:
+        lake.overwrite(table.name, rows)
+        require_row_count(lake, table, lake.count(table.name), old.count(table.name))
+    else:
+        # The table was dropped, and an earlier release has begun a new one with only later rows.
+        add = lake.merge if table.keys else lake.append
+        add(table.name, rows)
+    return copy
+
+
+def _require_no_lost_ledger(lake: Lake, present: Container[str]) -> None:
+    """Raise if puts were routed or loaded, and no table records it. That would happen twice."""
+    old = lake.delta_tables
+    is_routed = lake.count(ROUTER_MEMORY.name) or old.count(ROUTER_MEMORY.name)
+    has_lost_runs = is_routed and RUNS.name not in present
+    has_lost_loads = (
+        not (LOADS.name in present or lake.exists(LEDGER.name))
+        and not old.read_or_empty(MESSAGES.name).dropna(subset=[LOAD_ID]).isEmpty()
+    )
+    if has_lost_runs or has_lost_loads:
+        raise LakeStateError(
+            f"lake {lake.root} has lost the record of what is loaded and routed: its table "
+            f"{LEDGER.name}, or before release 2.0 {LOADS.name} and {RUNS.name}. Restore all its "
+            "tables from the same backup, or start again in a new lake"
+        )
+
+
+def drop_copied_tables(upgrade: Upgrade) -> None:
+    """Drop the old tables, whose readers would get old rows. In a catalog, views replace them.
+
+    Raises:
+        LakeStateError: one cannot be dropped. A view such as `doubts` would never change again.
+    """
+    lake = upgrade.lake
+    # The earlier steps have deleted rows that can quote a user's data.
+    lake.commit_ledger(rewrites=True)
+    remaining = []
+    for name in _copies(lake):
+        try:
+            _drop(lake, name)
+        except (PySparkException, Py4JJavaError):  # A job that writes a table need not own it.
+            remaining.append(name)
+    if remaining:
+        raise LakeStateError(
+            f"the upgrade of lake {lake.root} could not drop these tables, whose rows it has "
+            f"copied to {LEDGER.name}: {', '.join(remaining)}. Run "
+            f"`{upgrade.context.command_line('upgrade')}` as their owner"
+        )
+    create_ledger_views(lake)
+
+
+def _drop(lake: Lake, name: str) -> None:
+    old = lake.delta_tables
+    if name == RUNS.name and not (lake.in_catalog or is_uri(lake.root)):
+        # This folder is the lock that the migration holds, so only its content goes.
+        folder = Path(old.path(name))
+        shutil.rmtree(folder / LOG, ignore_errors=True)
+        for file in folder.glob("*.parquet*"):
+            file.unlink()
+    elif not lake.in_catalog or old.backend.copy(name):  # A view has no copy.
+        old.drop(name)
+    if name not in INTERNAL and lake.backend.shows_files:
+        # This also keeps an earlier release from creating the table, and loading every file again.
+        text = (
+            f"The rows of this table are in {LEDGER.name}. Read them with lake.table('{name}').\n"
+        )
+        write_new(join_path(old.path(name), _SIGNPOST), text)
+
+
+def _copies(lake: Lake) -> dict[str, _Copy]:
+    copies = json.loads(lake.read_property(_MOVED) or "{}")
+    return {name: _Copy(*cells) for name, cells in copies.items() if name in IN_LEDGER}

@@ -1,0 +1,1 @@
+"""The step `restate`: route past messages again, after late or removed input."""

@@ -1,0 +1,452 @@
+"""The commit sequence of every batch: routed, resumed, restated or repaired, on any engine.
+
+The order is plans, endings, outcomes, rejected messages, hops, counts, saved states,
+balancing history, routing state, and last the run's row. Every write is idempotent, so a batch that
+is killed anywhere is routed and committed again.
+
+A restatement replaces its period in one commit per table, where other batches append.
+
+A *walk* is a run that follows all hops, and not only the first.
+
+A run's `restates` is the period that it routes again, and None for new messages. `run.once(table)`
+is the transaction of its write to a table. A *block* is a part of a batch's routed messages.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Final, Protocol, TypeAlias
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyarrow.dataset import Dataset
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.lakehouse.counts.walked import PathCounter
+from clwl_spark.lakehouse.counts.writing import COUNT_TABLES, CountUpdate
+from clwl_spark.lakehouse.route.output import PARQUET_SETTINGS
+from clwl_spark.lakehouse.route.stored_plans import store_batch_plans
+from clwl_spark.lakehouse.runs.horizon import first_put_time
+from clwl_spark.lakehouse.runs.progress import ends_before, may_have_expired
+from clwl_spark.lakehouse.runs.run_record import Run, RunSummary
+from clwl_spark.lakehouse.runs.runs import finish
+from clwl_spark.lakehouse.runs.staleness import record_stale
+from clwl_spark.lakehouse.runs.state import history_rows, starting_states, state_rows
+from clwl_spark.lakehouse.store.commits import DataFile
+from clwl_spark.lakehouse.store.delta_log import repeat_application
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.periods import Period
+from clwl_spark.lakehouse.store.protocol import Transaction
+from clwl_spark.lakehouse.store.time_ranges import END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.routing.links.transitions import WalkPlan
+from clwl_spark.routing.results.hop_rows import CUT_OFF, ENDINGS
+from clwl_spark.routing.results.output import TIMES, parse_statistics
+from clwl_spark.routing.state import NO_PUT_SEQ, read_state_position
+from clwl_spark.rows import Row
+from clwl_spark.spark.conf import tuned_for, with_settings
+from clwl_spark.tables import (
+    BALANCE_HISTORY,
+    HOP_ENDINGS,
+    HOPS,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    ROUTER_MEMORY,
+    SAVED_STATES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import ENDING_ID, HOP, ORDINAL
+from clwl_spark.tables.timestamps import FIRST, LAST
+
+DELETED_FROM_BATCH: Final = "messages of an interrupted run were deleted before it was resumed"
+_RESULTS: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
+_STATE: Final = (SAVED_STATES.name, BALANCE_HISTORY.name, ROUTER_MEMORY.name)
+Results: TypeAlias = DataFrame | Dataset | list[DataFile]
+"""Rows, or files that are in the table's folder but not yet in its log."""
+
+
+class RoutedBatch(Protocol):
+    """What an engine supplies. Rows are requested only if they have to be written."""
+
+    @property
+    def summary(self) -> RunSummary:
+        """The numbers of messages routed and rejected in this batch, and its duration so far."""
+
+    def members(self) -> DataFrame | None:
+        """Return the puts that shared the plan of a name pattern, such as AMQ.*; None if none."""
+
+    def endings(self) -> Sequence[Row]:
+        """Return the rows of `hop_endings` that the batch's hops refer to."""
+
+    @property
+    def walk(self) -> WalkPlan | None:
+        """The plan of the batch's later hops; None if only first hops were routed."""
+
+    def counted(self, counter: PathCounter) -> DataFrame | pa.Table:
+        """Count the batch's messages by the path that they took, with `counter.count`."""
+
+    def results(self, table: str, *, missing_only: bool) -> Results:
+        """Return the rows for `outcomes` or `hops`; with `missing_only`, those not yet stored."""
+
+    def rejected(self, *, missing_only: bool) -> Results:
+        """Return a row per rejected message; with `missing_only`, those not yet stored."""
+
+    def saved_states(self) -> DataFrame | Dataset | pa.Table | None:
+        """Return the senders' end-of-day routing states; None if none began a new day."""
+
+    def history(self) -> DataFrame | pa.Table:
+        """Return the senders' round-robin counters, as rows for `balance_history`."""
+
+    def states(self) -> DataFrame | pa.Table:
+        """Return the senders' new routing states, as rows for `router_memory`."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Write:
+    """A table's transaction, and whether the table may already have some of the rows."""
+
+    once: Transaction
+    missing_only: bool
+
+
+def commit_batch(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False) -> RunSummary:
+    """Store a batch of routed messages and the new round-robin state; mark the run DONE.
+
+    Return its message counts. `may_grow` means that a killed attempt may have committed fewer
+    messages under the same Delta transactions.
+    """
+    run, summary = write_batch(lake, run, batch, may_grow=may_grow)
+    if run.resumed:
+        # A killed attempt may have stored outcomes of messages that were deleted before it was
+        # resumed. Those took turns in the round robin which the new state lacks, so the results are
+        # stale.
+        stored_outcomes = lake.read(OUTCOMES.name).where(F.col(c.RUN_ID) == run.run_id)
+        if stored_outcomes.count() > summary.outcomes:
+            record_stale(lake, [first_put_time(stored_outcomes)], DELETED_FROM_BATCH)
+    finish(lake, run, summary)
+    return summary
+
+
+def write_batch(
+    lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False
+) -> tuple[Run, RunSummary]:
+    """Store a batch of routed messages and the new round-robin state in their Delta tables.
+
+    Return the run, which is not marked DONE yet, and its message counts.
+
+    `may_grow` means that a killed attempt may have committed fewer messages under the same
+    transactions. The batch then writes under new ones, and only the rows that are missing.
+    """
+    _check_writable(lake, run, batch)
+
+    counted = None
+    if batch.walk is not None and batch.summary.outcomes:
+        counter = PathCounter(batch.walk.legs, run.run_id, lake_zone(lake))
+        counted = counter.combine(batch.counted(counter))
+
+    # First store what the results refer to.
+    _write_plans(lake, batch, _later_plan_ids(counted[0]) if counted else [])
+    write_endings(lake, batch.endings())
+    store_counts = _prepare_counts(lake, run, counted)
+
+    _write_all_results(lake, run, batch, may_grow=may_grow)
+    store_counts()
+
+    run = _write_state(lake, run, batch, is_repeated=may_grow)
+    return run, batch.summary
+
+
+def _check_writable(lake: Lake, run: Run, batch: RoutedBatch) -> None:
+    """Fail a batch before its first write, if any of its tables cannot be written."""
+    rejected_tables = [REJECTED_MESSAGES.name] if batch.summary.rejected else []
+    lake.check_writable([*_STATE, *rejected_tables])
+    walk_tables = (HOPS, HOP_ENDINGS, *COUNT_TABLES) if run.hop_limit else ()
+    lake.check_writable([table.name for table in walk_tables])
+
+
+def _write_all_results(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool) -> None:
+    """Store a batch's outcomes, rejected messages and hops. See `write_batch` for `may_grow`."""
+    tables = (*_RESULTS, HOPS.name) if run.hop_limit else _RESULTS
+    for table in tables:
+        transaction = _unused_transaction(lake, run, table) if may_grow else run.once(table)
+        # An expired transaction no longer stops a repeated write, so the keys are compared then.
+        missing_only = may_grow or may_have_expired(lake, run, table)
+        _write_results(lake, run, batch, table, _Write(transaction, missing_only))
+
+
+def _later_plan_ids(paths: pa.Table) -> list[int]:
+    """Return the plans to store for the later hops of some paths. A local delivery needs none."""
+    # A reason code of 0 means that the put succeeds.
+    fails_or_sends_on = (pc.field(c.REASON) != 0) | ~pc.field(c.IS_LOCAL)
+    later_hops = paths.filter((pc.field(HOP) > 1) & fails_or_sends_on)
+    plan_ids: list[int] = later_hops[c.PLAN_ID].unique().to_pylist()
+    return plan_ids
+
+
+def _write_plans(lake: Lake, batch: RoutedBatch, later_ids: Sequence[int]) -> None:
+    """Store the plans of a batch's first hops, and of some later ones."""
+    members = batch.members()
+    outcomes = batch.summary.outcomes
+    planned = batch.walk.plans if batch.walk else None
+    with tuned_for(lake.spark if members is None else members.sparkSession, outcomes):
+        store_batch_plans(lake, planned, later_ids, members, outcomes)
+
+
+def _prepare_counts(
+    lake: Lake, run: Run, counted: tuple[pa.Table, DataFrame | pa.Table] | None
+) -> Callable[[], object]:
+    """Return a function that stores a batch's paths and their counts.
+
+    The caller calls it once the outcomes and hops are written. It does nothing if the batch has no
+    hops, or if its counts might not match those tables. Readers then count from the tables
+    themselves.
+    """
+    period = run.restates
+    # Counts are replaced by put time only. `stragglers` and `kept` add or exclude some senders'
+    # puts by put_seq, so counts cannot replace such a period.
+    is_irregular_period = period and (period.stragglers or period.kept)
+    # A killed attempt may have stored rows already.
+    if counted is None or run.resumed or is_irregular_period:
+        return lambda: None  # Only a recount shows what the tables have afterwards.
+    update = CountUpdate.begin(lake)
+    changed_tables = (OUTCOMES.name, HOPS.name)
+    return partial(update.store, changed_tables, counted, _replaced_times(period))
+
+
+def _replaced_times(restated: Period | None) -> TimeRanges:
+    """Return the put times whose counts a run replaces. A run of new messages replaces none."""
+    if not restated:
+        return NEVER
+    start = FIRST if restated.since is None else restated.since
+    return TimeRanges.of([(start, END)])
+
+
+def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
+    """Store the endings that `hop_endings` does not have yet.
+
+    An ending says where a hop's messages end up, and why. Rows of `hops` refer to it by its ID.
+    """
+    if not rows:
+        return
+    table = HOP_ENDINGS.name
+    stored_ids = set(lake.in_memory(table, names=[ENDING_ID])[ENDING_ID].to_pylist())
+    # An ending can have several rows, which ORDINAL numbers. This also removes repeated rows.
+    new_rows = {
+        (row[ENDING_ID], row[ORDINAL]): row for row in rows if row[ENDING_ID] not in stored_ids
+    }
+    if not new_rows:
+        return
+
+    # A MERGE of delta-rs would store string views, which Arrow's readers cannot filter.
+    added = pa.Table.from_pylist(list(new_rows.values()), lake.arrow_schema(table))
+    new_ids = {ending_id for ending_id, _ in new_rows}
+    lake.replace(table, added, ENDING_ID, new_ids)
+
+
+def used_endings(walk: WalkPlan | None, statistics_of_blocks: Iterable[str]) -> list[Row]:
+    """Return the rows of `hop_endings` that the batch's hops refer to.
+
+    The walk has prepared every ending that a message could have, and only the used ones are stored.
+    Each block's statistics are a JSON text, which lists the IDs that it used.
+    """
+    if walk is None:
+        return []
+    used_ids: set[int] = set()
+    for statistics in statistics_of_blocks:
+        used_ids.update(parse_statistics(statistics).get(ENDINGS, ()))
+    return [ending for ending in walk.endings if ending[ENDING_ID] in used_ids]
+
+
+def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) -> None:
+    """Repair the tables named in `lost`, which have lost the rows of a finished batch.
+
+    `batch` has that batch's results, which the caller has routed again.
+    """
+    _write_plans(lake, batch, later_ids=[])
+    for table in _RESULTS:
+        if table not in lost:
+            continue
+        transaction = _unused_transaction(lake, run, table)
+        # A table without any row of this batch gets all of them. Finding the missing rows by key is
+        # the fallback, because it would also drop a message that was really put twice.
+        missing_only = not ends_before(lake, run, table)
+        _write_results(lake, run, batch, table, _Write(transaction, missing_only))
+    if ROUTER_MEMORY.name in lost:
+        _write_state(lake, run, batch, is_repeated=True)
+
+
+def _unused_transaction(lake: Lake, run: Run, table: str) -> Transaction:
+    """Return a transaction ID under which a batch can write to a table once more.
+
+    Delta would skip a write with the batch's own ID if the table has seen that, so the result is
+    then a new one.
+    """
+    transaction = run.once(table)
+    if not lake.has_transaction(table, transaction):
+        return transaction
+    new_application = repeat_application(transaction.application, lake.version(table))
+    return replace(transaction, application=new_application)
+
+
+def _write_results(lake: Lake, run: Run, batch: RoutedBatch, table: str, write: _Write) -> None:
+    """Store a batch's routing results or rejected messages, unless already committed."""
+    is_rejected = table == REJECTED_MESSAGES.name
+    count = batch.summary.rejected if is_rejected else batch.summary.outcomes
+    if not count:
+        # A restatement without any rows must still remove the period's old ones.
+        if run.restates is not None:
+            lake.delete_period(table, run.restates)
+        return
+    if lake.has_transaction(table, write.once):
+        return
+
+    # A restatement replaces its whole period, and so needs all rows.
+    missing_only = write.missing_only and run.restates is None
+    if is_rejected:
+        rows = batch.rejected(missing_only=missing_only)
+    else:
+        rows = batch.results(table, missing_only=missing_only)
+    if isinstance(rows, list):  # The engine has written files, which only need committing.
+        lake.add_files(table, rows, write.once, run.restates)
+    else:
+        _write_rows(lake, run, table, rows, write.once, count)
+
+
+def _write_rows(
+    lake: Lake, run: Run, table: str, rows: DataFrame | Dataset, once: Transaction, count: int
+) -> None:
+    """Append up to `count` rows of results, or replace the run's restated period with them."""
+    is_rejected = table == REJECTED_MESSAGES.name
+    # A micro-batch has a session of its own, whose settings are those that the writer reads.
+    spark = rows.sparkSession if isinstance(rows, DataFrame) else lake.spark
+    # PARQUET_SETTINGS spare Spark's writer the statistics that no reader of results uses.
+    settings = {} if is_rejected else PARQUET_SETTINGS
+    # Rejected messages are usually few. With an upper bound of their number, delta-rs writes them.
+    max_rows = count if is_rejected else None
+    with with_settings(spark, settings):
+        if run.restates is None:
+            lake.append(table, rows, once, max_rows)
+        else:
+            lake.replace_period(table, rows, run.restates, once)
+
+
+def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool) -> Run:
+    """Write a batch's saved states, balancing history and routing state; return the run.
+
+    Doing so twice is harmless. `is_repeated` means that the tables may have seen this batch's
+    transactions without having its rows. A restatement also changes the run's put times
+    (`_rewind`).
+    """
+    if run.restates is not None:
+        run = _rewind(lake, run, run.restates, starting_states(lake, run))
+    # The transaction outlives a rewind or a RESTORE, and would make Delta skip the write.
+    uses_transaction = not is_repeated and run.restates is None
+
+    def write(table: str) -> None:
+        transaction = run.once(table) if uses_transaction else None
+        _write_state_table(lake, batch, table, transaction)
+
+    # Without outcomes, no choice was made, so the history and the current state stay the same.
+    tables = _STATE if batch.summary.outcomes else (SAVED_STATES.name,)
+    # Each write is then a Spark job that takes seconds, so they run in parallel.
+    if lake.backend.needs_jobs and run.restates is None:
+        # A resumed batch starts from the version that it claimed, so the order does not matter.
+        lake.side_by_side(write, tables)
+    else:
+        for table in tables:
+            write(table)
+    return run
+
+
+def _write_state_table(
+    lake: Lake, batch: RoutedBatch, table: str, transaction: Transaction | None
+) -> None:
+    """Write a batch's rows to `balance_history`, `router_memory` or `saved_states`."""
+    if table == BALANCE_HISTORY.name:
+        lake.merge(table, batch.history())
+    elif table == ROUTER_MEMORY.name:
+        lake.merge(table, batch.states(), transaction)
+    else:
+        saved = batch.saved_states()
+        if saved is not None:
+            lake.append(table, saved, transaction)
+
+
+def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -> Run:
+    """Reset the stored routing state to the start of a period that is being routed again.
+
+    The batch's own states are not enough, because some senders may have no puts left in that
+    period. Return the run, with its newest put time extended to the outcomes before the period.
+
+    `states` has each queue manager's state at that start.
+    """
+    is_whole_lake = period.since is None
+    lake.delete_period(SAVED_STATES.name, None if is_whole_lake else period)
+    if states:
+        lake.replace(BALANCE_HISTORY.name, history_rows(lake, states), c.QMGR, states)
+        lake.merge(ROUTER_MEMORY.name, state_rows(lake, run.batch_id, states))
+
+    # `runs.staleness` ignores the runs before a restatement, so this run's newest put time must
+    # cover the outcomes before the period too.
+    newest = max([run.newest_put_time, *_newest_puts_before(period, states.values())])
+    # A `stale_from` of LAST says that nothing is stale any more.
+    return replace(run, newest_put_time=newest, stale_from=LAST)
+
+
+def _newest_puts_before(period: Period, states: Iterable[bytes]) -> Iterator[int]:
+    """Yield the time of each queue manager's last put before a period.
+
+    `states` are their routing states at its start. If a state records no time, the last microsecond
+    before the period stands in.
+    """
+    latest_possible = FIRST if period.since is None else period.since - 1
+    for put_seq, span in map(read_state_position, states):
+        # NO_PUT_SEQ means that the queue manager has no put before the period.
+        if put_seq != NO_PUT_SEQ:
+            is_time_known = span.newest != FIRST
+            yield span.newest if is_time_known else latest_possible
+
+
+def summarize_blocks(run: Run, statistics_of_blocks: Iterable[str]) -> RunSummary:
+    """Add up the counts of a run's routed blocks, each of which is given as a JSON text."""
+    reasons: Counter[str] = Counter()
+    totals: Counter[str] = Counter()
+    peak = 0.0
+    for text in statistics_of_blocks:
+        counts = parse_statistics(text)
+        reasons.update(counts.get("by_reason", {}))
+        totals["outcomes"] += counts.get("outcomes", 0)
+        totals["out_of_order"] += counts.get("out_of_order", 0)
+        totals["own_opens"] += counts.get("own_opens", 0)
+        peak = max(peak, counts.get("peak_mib", 0.0))
+    return RunSummary(
+        run.run_id,
+        outcomes=totals["outcomes"],
+        out_of_order=totals["out_of_order"],
+        own_opens=totals["own_opens"],
+        by_reason=dict(sorted(reasons.items())),
+        snapshots=[snapshot.snapshot_id for snapshot in run.refs],
+        worker_peak_mib=round(peak, 1),
+        batch_id=run.batch_id,
+    )
+
+
+def with_put_times(run: Run, statistics_of_blocks: Iterable[str]) -> Run:
+    """Return a copy of a routing run with its messages' oldest and newest put times.
+
+    Its `stale_from` is the earliest put time of the messages that arrived late. This also
+    counts its `cut_off` paths.
+    """
+    blocks = list(map(parse_statistics, statistics_of_blocks))
+    run = replace(run, cut_off=sum(block.get(CUT_OFF, 0) for block in blocks))
+    # Each bucket of senders reports three put times: its newest, the earliest that a late message
+    # has made stale, and its oldest.
+    times_by_bucket = [block[TIMES] for block in blocks if TIMES in block]
+    if not times_by_bucket:
+        return run
+    newest, stale_from, oldest = zip(*times_by_bucket, strict=True)
+    return replace(
+        run, oldest_put_time=min(oldest), newest_put_time=max(newest), stale_from=min(stale_from)
+    )

@@ -1,0 +1,341 @@
+"""Why a lake's outcomes differ from those of a fresh lake with the same inputs, and since when.
+
+Every `route` asks, so the answer comes from the small tables. `data_changes` has the changes to
+past data that routing cannot see in the other tables.
+
+A put outside the credible times comes from a wrong clock. It is routed or rejected like any other,
+but it does not make other puts late or stale.
+
+A change in `data_changes` is STALE if the results from its put time on are out of date, and
+RESTATING if their hops are incomplete. EXPIRED records that older messages were deleted, and EARLY
+a change that is dated before the credible times. In `runs`, STALE_FROM is the earliest put time of
+a run's late messages, and RESTATES is set for a restatement. Integer times are in microseconds.
+FIRST is before all times, and LAST after all.
+"""
+
+import time
+import uuid
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from itertools import accumulate
+from typing import Final, NamedTuple
+
+import pyarrow.compute as pc
+from pyspark.sql import functions as F
+
+from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
+from clwl_spark.lakehouse.runs.progress import BATCH
+from clwl_spark.lakehouse.runs.runs import DONE
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.listing import KnownSnapshots, known_snapshots
+from clwl_spark.mq.vocabulary import RejectError
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import DATA_CHANGES, MESSAGES, REJECTED_MESSAGES, RUNS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.runs import CHANGE_ID, NEWEST_PUT_TIME, RESTATES, STALE_FROM, ChangeKind
+from clwl_spark.tables.timestamps import (
+    DAY,
+    FIRST,
+    SECOND,
+    WRONG_CLOCK,
+    format_timestamp,
+    from_epoch_micros,
+    to_epoch_micros,
+)
+
+
+def credible_from(lake: Lake, horizon: datetime | None) -> int:
+    """Return the put time before which a message's timestamp is blamed on a wrong clock.
+
+    It is the start of the first snapshot's day or, if later, a year before `horizon`, the time up
+    to which messages were deleted.
+    """
+    snapshots = snapshot_catalog(lake, or_empty=True).refs
+    first_day = snapshots[0].valid_from // DAY * DAY if snapshots else FIRST
+    return first_day if horizon is None else max(first_day, to_epoch_micros(horizon) - WRONG_CLOCK)
+
+
+def credible_until(lake: Lake) -> int:
+    """Return the put time after which a message's timestamp is blamed on a wrong clock.
+
+    It is a year after now, or after the newest routed put if that is later.
+    """
+    newest = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[NEWEST_PUT_TIME]).as_py()
+    newest_put = FIRST if newest is None else to_epoch_micros(newest)
+    now = int(time.time()) * SECOND
+    return max(now, newest_put) + WRONG_CLOCK
+
+
+class Change(NamedTuple):
+    """A row of `data_changes`."""
+
+    change_id: str
+    kind: str
+    put_time: datetime
+    reason: str
+    recorded_at: datetime
+
+
+def recorded_changes(lake: Lake, *kinds: ChangeKind) -> list[Change]:
+    """Return the logged changes of these kinds to past data, such as deletions of old messages.
+
+    A change that was dated before all snapshots (EARLY) counts as STALE once one covers its time.
+    """
+    changes = [Change(**row) for row in lake.in_memory(DATA_CHANGES.name).to_pylist()]
+    if any(change.kind == ChangeKind.EARLY for change in changes):
+        credible = _credible_from(lake, changes)
+        for index, change in enumerate(changes):
+            if change.kind == ChangeKind.EARLY and to_epoch_micros(change.put_time) >= credible:
+                changes[index] = change._replace(kind=ChangeKind.STALE.value)
+    return [change for change in changes if change.kind in kinds]
+
+
+def _credible_from(lake: Lake, rows: Sequence[Change]) -> int:
+    """Return the put time before which a timestamp is blamed on a wrong clock.
+
+    `rows` are from `data_changes`. The latest expiry among them is taken as the horizon.
+    """
+    horizons = (change.put_time for change in rows if change.kind == ChangeKind.EXPIRED)
+    return credible_from(lake, max(horizons, default=None))
+
+
+def record_stale(lake: Lake, times: Collection[int], reason: str) -> None:
+    """Log in `data_changes` that the messages from the earliest of `times` on are stale.
+
+    A time that is too early to be credible is logged separately as EARLY. It makes nothing stale
+    unless a snapshot covers it later.
+    """
+    credible = _credible_from(lake, recorded_changes(lake, ChangeKind.EXPIRED))
+    marks = [
+        (ChangeKind.EARLY, from_epoch_micros(put_time)) for put_time in times if put_time < credible
+    ]
+    credible_times = [put_time for put_time in times if put_time >= credible]
+    if credible_times:
+        marks.append((ChangeKind.STALE, from_epoch_micros(min(credible_times))))
+    _append_changes(lake, marks, reason)
+
+
+def record_change(lake: Lake, kind: ChangeKind, put_time: datetime, reason: str) -> None:
+    """Log in `data_changes` that already routed data changes from a put time on.
+
+    Call it before making the change, so that a kill cannot hide it.
+    """
+    _append_changes(lake, [(kind, put_time)], reason)
+
+
+def _append_changes(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], reason: str) -> None:
+    """Append a row to `data_changes`, the log of changes to past data, per (kind, put time)."""
+    rows = [
+        Change(uuid.uuid4().hex, kind.value, put_time, reason, datetime.now(UTC))
+        for kind, put_time in marks
+    ]
+    lake.append(DATA_CHANGES.name, lake.arrow_rows(DATA_CHANGES.name, rows))
+
+
+def delete_changes(lake: Lake, changes: Sequence[Change]) -> None:
+    """Delete entries from `data_changes`, the log of changes to past data."""
+    if changes:
+        lake.delete(DATA_CHANGES.name, CHANGE_ID, *(change.change_id for change in changes))
+
+
+@contextmanager
+def changing_messages(lake: Lake, since: datetime, reason: str) -> Iterator[None]:
+    """Lock out routing while a `with` block deletes or updates messages.
+
+    It also logs that their stored routing results are out of date.
+
+    Args:
+        since: the earliest put_time that the block changes.
+        reason: shown to the user, for example "bad.csv was unloaded".
+    """
+    with exclusively(lake, PATIENCE):
+        # A lake that was never routed has no results that could become stale.
+        if lake.count(RUNS.name):
+            record_change(lake, ChangeKind.STALE, since, reason)
+        yield
+
+
+_COLUMNS: Final = (BATCH, c.STATUS, NEWEST_PUT_TIME, STALE_FROM, RESTATES)
+ROUTED_LATE: Final = "messages or snapshots arrived after later puts were routed"
+"""The reason of the causes that a run itself has found."""
+
+
+class StaleCause(NamedTuple):
+    """A reason to restate the puts from a time on."""
+
+    since: datetime
+    reason: str
+
+    def to_json(self) -> dict[str, str]:
+        """Return since when and why stored routing results are out of date, for `--json`."""
+        return {"since": format_timestamp(self.since), "reason": self.reason}
+
+
+def stale_causes(lake: Lake) -> list[StaleCause]:
+    """Return why, and from which put time, stored routing results are out of date.
+
+    The earliest comes first.
+    """
+    changes = recorded_changes(lake, ChangeKind.STALE, ChangeKind.RESTATING)
+    causes = {StaleCause(change.put_time, change.reason) for change in changes}
+
+    # Further causes follow from comparing the runs with today's snapshots.
+    runs = _runs_since_restatement(lake)
+    if runs:
+        causes.update(_late_causes(runs), _changed_snapshots(lake, runs), _covered_rejects(lake))
+
+    time_by_reason = {change.reason: change.put_time for change in changes}
+    causes.update(_ingested_again(lake, time_by_reason))
+    return sorted(_from_horizon_on(lake, causes))
+
+
+def _from_horizon_on(lake: Lake, causes: set[StaleCause]) -> set[StaleCause]:
+    """Let a correction of the capture that is in force at the horizon apply to the remaining puts.
+
+    Its own start is too early for a restatement, and so are the steps of its timeline.
+    """
+    expiries = recorded_changes(lake, ChangeKind.EXPIRED)
+    if not (causes and expiries):
+        return causes
+    kept_from = to_epoch_micros(max(change.put_time for change in expiries))
+    ordered = snapshot_catalog(lake, or_empty=True).ordered
+    heads = [head for head in ordered if head.changed_tables is None]
+    starts = [head.valid_from for head in heads if head.valid_from and head.valid_from < kept_from]
+    if not starts or starts.count(max(starts)) == 1:
+        return causes
+    start = from_epoch_micros(max(starts))
+    if all(cause.since != start for cause in causes):
+        return causes
+    # Routing states are saved by day, so a restatement begins at a midnight.
+    first_day = from_epoch_micros((kept_from + DAY - 1) // DAY * DAY)
+    return {
+        cause._replace(since=first_day) if start <= cause.since < first_day else cause
+        for cause in causes
+    }
+
+
+def dropped_reason(snapshot_id: str) -> str:
+    """Return the text "snapshot X was dropped", logged as why routing results are out of date."""
+    return f"snapshot {snapshot_id} was dropped"
+
+
+def _ingested_again(lake: Lake, time_by_reason: Mapping[str, datetime]) -> Iterator[StaleCause]:
+    """Yield a cause for each snapshot that was dropped, and ingested again with an earlier start.
+
+    The drop has marked the results as stale only from the old start on, so the time before that
+    needs a cause of its own. `time_by_reason` has the put time of each row of `data_changes`, which
+    for a drop is that old start.
+    """
+    if not time_by_reason:
+        return
+    for snapshot in snapshot_catalog(lake).refs:
+        dropped_from = time_by_reason.get(dropped_reason(snapshot.snapshot_id))
+        if dropped_from is not None and snapshot.valid_from < to_epoch_micros(dropped_from):
+            reason = f"snapshot {snapshot.snapshot_id} was ingested again with an earlier start"
+            yield StaleCause(from_epoch_micros(snapshot.valid_from), reason)
+
+
+def _runs_since_restatement(lake: Lake) -> list[Row]:
+    """Return the finished runs from the last restatement on, or all if there was none, in order.
+
+    A restatement answers for all earlier results, so the runs before it no longer matter.
+    """
+    rows = lake.in_memory(RUNS.name, names=_COLUMNS).sort_by(BATCH).to_pylist()
+    finished = [run for run in rows if run[c.STATUS] == DONE]
+    restatements = [index for index, run in enumerate(finished) if run[RESTATES]]
+    return finished[max(restatements, default=0) :]
+
+
+def _late_causes(runs: Sequence[Row]) -> list[StaleCause]:
+    """Return a cause for each day that has late puts, starting at that day's earliest one.
+
+    Each of the `runs` supplies only its earliest late put.
+    """
+    newest_first = sorted((run[STALE_FROM] for run in runs if run[STALE_FROM]), reverse=True)
+    # Each day's earliest time comes last, and so is the one that the dict keeps.
+    earliest_by_day = {since.date(): since for since in newest_first}
+    return [StaleCause(since, ROUTED_LATE) for since in earliest_by_day.values()]
+
+
+def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
+    """Yield a cause for each snapshot that was added or withdrawn after its puts were routed.
+
+    Results are stale if a run lacked a snapshot that is valid now, or used one that no longer is.
+    Either matters only if that run routed puts from the snapshot's `valid_from` on.
+    """
+    catalog = snapshot_catalog(lake)
+    newest_by_batch = {
+        run[BATCH]: to_epoch_micros(run[NEWEST_PUT_TIME]) for run in runs if run[NEWEST_PUT_TIME]
+    }
+    for group in known_snapshots(lake, runs[0][BATCH]):
+        newest_puts = _NewestPuts(group, newest_by_batch)
+        for head in catalog.ordered:
+            if head.is_valid:
+                change = "arrived"
+                newest_put = newest_puts.routed_without(head.snapshot_id)
+            else:
+                change = "was withdrawn"
+                newest_put = newest_puts.routed_with(head.snapshot_id)
+            if head.valid_from is not None and newest_put > FIRST and head.valid_from <= newest_put:
+                reason = f"snapshot {head.snapshot_id} {change} after later puts were routed"
+                yield StaleCause(from_epoch_micros(head.valid_from), reason)
+
+
+class _NewestPuts:
+    """Finds the newest put that was routed with a snapshot, or without it; FIRST if there is none.
+
+    It covers a group of runs between which snapshots were only added at the end. So each run knew
+    the first n of the group's snapshot names, for some n.
+    """
+
+    def __init__(self, group: KnownSnapshots, newest_by_batch: Mapping[int, int]) -> None:
+        self._name_count = len(group.names)
+        self._positions = {name: position for position, name in enumerate(group.names)}
+        # Item n is the newest put of the runs that knew exactly n names.
+        self._by_count = [FIRST] * (self._name_count + 1)
+        for batch_id, count in group.counts.items():
+            self._by_count[count] = max(self._by_count[count], newest_by_batch.get(batch_id, FIRST))
+        # Item n is that of the runs that knew at most n.
+        self._up_to_count = list(accumulate(self._by_count, max))
+
+    def routed_without(self, snapshot_id: str) -> int:
+        """Return the newest put time of the runs that did not know a snapshot."""
+        return self._up_to_count[self._names_before(snapshot_id)]
+
+    def routed_with(self, snapshot_id: str) -> int:
+        """Return the newest put time of the runs that knew a snapshot."""
+        return max(self._by_count[self._names_before(snapshot_id) + 1 :], default=FIRST)
+
+    def _names_before(self, snapshot_id: str) -> int:
+        """Return a snapshot's index among the group's names; their number if it is not listed.
+
+        A run knew the snapshot only if it knew more names than that.
+        """
+        return self._positions.get(snapshot_id, self._name_count)
+
+
+def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:
+    """Yield a reason to reroute messages rejected for lack of a snapshot, if one now exists."""
+    snapshots = snapshot_catalog(lake).refs
+    if not snapshots or not _has_rejected_any(lake):
+        return
+    put_time = F.unix_micros(c.PUT_TIME)
+    covered_from = snapshots[0].valid_from
+    is_covered = (F.col(c.ERROR) == RejectError.NO_SNAPSHOT.value) & (put_time >= covered_from)
+    covered = lake.read_from(REJECTED_MESSAGES.name, {c.PUT_TIME: covered_from}).where(is_covered)
+    if covered.isEmpty():
+        return
+
+    # No restatement could clear the rejection of a message that the user has deleted since.
+    covered = covered.join(lake.read(MESSAGES.name), [c.QMGR, c.PUT_SEQ, c.PUT_TIME], "left_semi")
+    ((first_put,),) = covered.agg(F.min(put_time)).collect()
+    if first_put is not None:
+        reason = "a snapshot now covers messages that were rejected"
+        yield StaleCause(from_epoch_micros(first_put), reason)
+
+
+def _has_rejected_any(lake: Lake) -> bool:
+    runs = lake.in_memory(RUNS.name, names=["rejected"])
+    return any(runs["rejected"].to_pylist())

@@ -1,0 +1,69 @@
+"""Remember what the user has stated about puts without an open_id: the setting `null_open_id`.
+
+Until it is stated, each such put is routed as a separate open, as with `own`.
+"""
+
+from dataclasses import replace
+from typing import Final
+
+import pyarrow.compute as pc
+
+from clwl_spark.lakehouse.runs.horizon import horizon
+from clwl_spark.lakehouse.runs.runs import imported_before, imported_semantics
+from clwl_spark.lakehouse.runs.staleness import credible_from, record_stale
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.algorithm.rules import SemanticsOptions
+from clwl_spark.mq.vocabulary import NullOpenId
+from clwl_spark.snapshots.catalog import lake_semantics
+from clwl_spark.tables import RUNS
+from clwl_spark.tables.runs import OLDEST_PUT_TIME
+from clwl_spark.tables.timestamps import DAY, to_epoch_micros
+
+_PROPERTY: Final = "null_open_id"
+
+
+def are_handles_stated(lake: Lake) -> bool:
+    """Return whether the user has stated `null_open_id` for a lake."""
+    return bool(lake.read_property(_PROPERTY)) or lake_semantics(lake).shares_null_opens
+
+
+def with_stated_handles(lake: Lake, wanted: SemanticsOptions) -> SemanticsOptions:
+    """Store a first statement of `null_open_id`, and return the options with the lake's value.
+
+    A statement that contradicts the lake is not stored, and `begin_run` rejects it. The caller
+    holds the lock.
+    """
+    stored = lake.read_property(_PROPERTY)
+    stated = wanted.null_open_id
+    if stated is None:
+        return replace(wanted, null_open_id=NullOpenId(stored)) if stored else wanted
+    if stated == stored:
+        return wanted
+
+    if not lake.count(RUNS.name):
+        imported = imported_semantics(lake)
+        if imported and imported.null_open_id != stated:
+            return wanted
+    elif are_handles_stated(lake):
+        return wanted
+    elif stated == NullOpenId.SHARED:
+        if imported_before(lake):  # The puts before the import cannot be routed again.
+            return wanted
+        # This comes first, so that a kill cannot leave the statement with the old results.
+        _mark_all_stale(lake)
+    lake.write_property(_PROPERTY, stated.value)
+    return wanted
+
+
+def _mark_all_stale(lake: Lake) -> None:
+    """Mark the results of all puts that can still be routed again as stale."""
+    first_puts = lake.in_memory(RUNS.name, names=[OLDEST_PUT_TIME])[OLDEST_PUT_TIME]
+    first_put = pc.min(first_puts).as_py()
+    if first_put is None:
+        return
+    oldest_kept = horizon(lake)
+    starts = [to_epoch_micros(first_put), credible_from(lake, oldest_kept)]
+    if oldest_kept:
+        # A restatement begins at a midnight, and needs all puts from then on.
+        starts.append((to_epoch_micros(oldest_kept) + DAY - 1) // DAY * DAY)
+    record_stale(lake, [max(starts)], "null_open_id was set to shared")

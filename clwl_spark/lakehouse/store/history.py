@@ -1,0 +1,172 @@
+"""The versions and commits of a lake's tables: from their logs, or else from Spark's history."""
+
+from collections.abc import Iterable, Sequence
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from deltalake.exceptions import DeltaError
+from pyspark.errors import PySparkException
+from pyspark.sql import Row, SparkSession
+
+from clwl_spark.lakehouse.store.backends import identity_of
+from clwl_spark.lakehouse.store.creation import LOG
+from clwl_spark.lakehouse.store.delta_log import (
+    Commit,
+    classify_actions,
+    classify_history_row,
+    parse_commit,
+)
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.local_reads import commit_actions
+from clwl_spark.lakehouse.store.protocol import log_state
+from clwl_spark.lakehouse.store.table_copies import table_detail, table_history
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.files import read_small_files
+from clwl_spark.spark.java_errors import Py4JJavaError
+from clwl_spark.tables.timestamps import MILLISECOND, from_epoch_micros
+
+_FIRST_LOOK: Final = 16
+"""How many recent commits are searched first for a version."""
+
+
+def commits_after(
+    lake: Lake, table: str, version: int, upto: int | None = None
+) -> list[Commit] | None:
+    """Summarize a table's commits after `version`, up to `upto` or else the newest.
+
+    They come in no particular order. The result is None if the log no longer has all of them.
+    """
+    first = version + 1
+    last = lake.version(table) if upto is None else upto
+    # There is a folder if this process can read the log. Otherwise Spark's history has to serve.
+    folder = lake.backend.log_folder(table, first)
+    if folder:
+        try:
+            return list(map(classify_actions, commit_actions(folder, first, last)))
+        except (OSError, ValueError):
+            return None
+
+    versions = range(first, last + 1)
+    rows = history_rows(lake.spark, lake.sql_name(table), versions, limit=len(versions))
+    if len(rows) < len(versions):
+        return None
+    return [classify_history_row(row.asDict()) for row in rows]
+
+
+def has_changes_after(lake: Lake, table: str, version: int, upto: int | None = None) -> bool | None:
+    """Return whether a Delta commit after a version changed rows; None if some have expired."""
+    commits = commits_after(lake, table, version, upto)
+    return None if commits is None else any(commit.changes_rows for commit in commits)
+
+
+def may_add_rows_after(lake: Lake, table: str, version: int) -> bool | None:
+    """Return whether a commit after a version may have added rows; None if the log lost some."""
+    commits = commits_after(lake, table, version)
+    # `new_rows` is None if the number is unknown, and such a commit counts too.
+    return None if commits is None else any(commit.new_rows != 0 for commit in commits)
+
+
+def is_committed_after(lake: Lake, table: str, version: int, time: datetime) -> bool:
+    """Return whether a Delta table's version was committed after `time`; False if unknown."""
+    try:
+        # There is a folder if this process can read the log. Otherwise Spark fetches the commit.
+        folder = lake.backend.log_folder(table, version)
+        if folder:
+            (actions,) = commit_actions(folder, version, version)
+        else:
+            actions = _actions_if_newer(lake, table, version, time)
+        commit_info = next(action["commitInfo"] for action in actions if "commitInfo" in action)
+        commit_micros = int(commit_info["timestamp"]) * MILLISECOND
+        return from_epoch_micros(commit_micros) > time
+    except (OSError, ValueError, KeyError, TypeError, StopIteration):
+        return False
+
+
+def _actions_if_newer(lake: Lake, table: str, version: int, time: datetime) -> list[dict[str, Any]]:
+    """Return a commit's actions if it may be newer than `time`; otherwise an empty list.
+
+    DESCRIBE HISTORY shows when the log file was written, which in a copy of the table is later than
+    the commit. So it can only rule a commit out, and the caller needs the timestamp in the actions.
+    The list is also empty if the file cannot be read.
+    """
+    name = lake.sql_name(table)
+    rows = history_rows(lake.spark, name, range(version, version + 1), limit=_FIRST_LOOK)
+    if not rows or rows[0].timestamp.astimezone(UTC) <= time:
+        return []
+    location = table_detail(lake.spark, name).location
+    commit_file = f"{location}/{LOG}/{version:020}.json"
+    try:
+        texts = read_small_files(lake.spark, commit_file, "content")
+    except (PySparkException, Py4JJavaError):  # A catalog denies access to its managed files.
+        return []
+    return [action for text in texts for action in parse_commit(text)]
+
+
+def history_rows(spark: SparkSession, name: str, versions: range, limit: int) -> list[Row]:
+    """Return a table's DESCRIBE HISTORY rows for these versions, even while commits arrive.
+
+    Spark only lists the newest `limit` commits, so the limit is doubled until it is enough.
+    """
+    while limit > 0:
+        rows = table_history(spark, name, limit)
+        is_whole_history = len(rows) < limit
+        if is_whole_history or min(row.version for row in rows) <= versions.start:
+            return [row for row in rows if row.version in versions]
+        limit *= 2
+    return []
+
+
+Versions = tuple[tuple[str, int] | None, ...]
+"""(Delta's ID, version) of each table; None = no such table.
+
+The ID distinguishes a table from another one that was created at the same location.
+"""
+
+States = tuple[tuple[object, ...] | None, ...]
+"""As `Versions`, with a fingerprint that distinguishes the logs of two copies of a table."""
+
+
+def table_versions(lake: TableSource, tables: Iterable[str]) -> Versions | None:
+    """Return each Delta table's ID and newest version; None if that would need Spark."""
+    # A `Snapshot` is a view of another source of tables, whose versions apply.
+    if isinstance(lake, Snapshot):
+        return table_versions(lake.source, tables)
+    if not isinstance(lake, Lake) or lake.memory is not None:  # Tables in memory never change.
+        return tuple(None for _ in tables)
+    if not lake.uses_delta_rs:
+        return None
+    try:
+        return tuple(identity_of(lake.path(lake.holder_of(table))) for table in tables)
+    except (DeltaError, OSError):
+        return None
+
+
+def table_states(lake: TableSource, tables: Sequence[str]) -> States | None:
+    """Return each Delta table's ID, version and log fingerprint; None if that needs Spark.
+
+    Caches need the fingerprint: copies of a table have its ID, and can reach the same version by
+    other commits.
+    """
+    if isinstance(lake, Snapshot):
+        return table_states(lake.source, tables)
+    versions = table_versions(lake, tables)
+    # Tables that are only in memory have no log to take a fingerprint of.
+    if versions is None or not isinstance(lake, Lake):
+        return versions
+    return tuple(
+        _table_state(lake, table, identity)
+        for table, identity in zip(tables, versions, strict=True)
+    )
+
+
+def _table_state(
+    lake: Lake, table: str, identity: tuple[str, int] | None
+) -> tuple[object, ...] | None:
+    """Add the log's fingerprint to a table's ID and version. A missing table stays None."""
+    if identity is None:
+        return None
+    if lake.is_in_ledger(table):
+        return lake.ledger_state(table)
+    table_id, version = identity
+    return (table_id, version, *log_state(lake.path(table), version))

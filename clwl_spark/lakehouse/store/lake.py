@@ -1,0 +1,304 @@
+"""The lake: its Delta tables, and the bookkeeping tables whose rows are in its ledger.
+
+Callers read and write both kinds by the same methods. A job defers the ledger's commits, and the
+lake makes one before the next write to a Delta table. So a killed job leaves its writes up to some
+point, in their order, just as if each had been a commit of its own. A write that leaves a
+bookkeeping table as it was makes no commit, so callers need not compare the rows first.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyarrow.dataset import Dataset
+from pyspark.sql import DataFrame
+
+from clwl_spark.lakehouse.store.delta_tables import Creation, DeltaTables
+from clwl_spark.lakehouse.store.format import FORMAT, FORMAT_PROPERTY, HISTORY
+from clwl_spark.lakehouse.store.ledger import Change, Ledger
+from clwl_spark.lakehouse.store.ledger_rows import decode, encode
+from clwl_spark.lakehouse.store.local_reads import AtLeast
+from clwl_spark.lakehouse.store.protocol import Transaction
+from clwl_spark.snapshots.table_source import TableSource, Values, column_tuples, select_rows
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.tables import (
+    GATE_FAILURES,
+    GATE_RESULTS,
+    IN_LEDGER,
+    INTERNAL,
+    LAKE_PROPERTIES,
+    LEDGER,
+    ROUTER_MEMORY,
+    SAVED_STATES,
+    TABLES,
+    Table,
+)
+
+_IN_MEMORY: Final = "memory://files"
+_NOT_AFTER_LEDGER: Final = frozenset(
+    table.name for table in (LEDGER, GATE_RESULTS, GATE_FAILURES, SAVED_STATES, ROUTER_MEMORY)
+)
+"""Writes to these need no commit of the ledger first. A gate's result holds whatever the ledger
+lacks. The state follows a batch's results, and a retry repeats what came between the two."""
+
+
+@dataclass(frozen=True)
+class Lake(DeltaTables):
+    """The declared tables in one folder or catalog schema; see `DeltaTables` for the attributes."""
+
+    _ledger: Ledger = field(default_factory=Ledger, kw_only=True, repr=False, compare=False)
+
+    @staticmethod
+    def of(source: TableSource) -> "Lake":
+        """Return a source of tables as a `Lake`, wrapping in-memory tables in a read-only one."""
+        if isinstance(source, Lake):
+            return source
+        return Lake(source.spark, _IN_MEMORY, memory=source)
+
+    def is_in_ledger(self, table: str) -> bool:
+        return table in IN_LEDGER and self.memory is None
+
+    def holder_of(self, table: str) -> str:
+        """Return the Delta table that has a table's rows: the ledger, or the table itself."""
+        return LEDGER.name if self.is_in_ledger(table) else table
+
+    def name_of(self, table: str) -> str:
+        """Return the name under which this lake stores a table, or a view of it."""
+        if table not in INTERNAL or self.memory is not None:
+            return table
+        with self._ledger.lock:
+            # Only a migration changes the names, and each command begins by checking for one.
+            self._ledger.read_once(self)
+            return self._ledger.stored_name(table)
+
+    @cached_property
+    def delta_tables(self) -> DeltaTables:
+        """The folder or schema as it is, with no ledger and no prefix to any name."""
+        return DeltaTables(self.spark, self.root, self.in_catalog, self.checkpoints)
+
+    def has_history(self) -> bool:
+        """Return whether clwl has stored anything outside the ledger. No user's table counts.
+
+        Even an empty table counts if it belongs in the ledger, because stored views may read it.
+        """
+        return self.is_stored and any(
+            self.delta_tables.owns(table)
+            and (table.name in IN_LEDGER or self.delta_tables.count(table.name))
+            for table in HISTORY
+        )
+
+    # Reading.
+
+    @contextmanager
+    def _newest_ledger(self) -> Iterator[Ledger]:
+        with self._ledger.lock:
+            self._ledger.refresh(self)
+            yield self._ledger
+
+    def _ledger_rows(self, table: str) -> pa.Table:
+        with self._newest_ledger() as ledger:
+            return ledger.rows(table)
+
+    def read_property(self, name: str, *, is_fresh: bool = False) -> str | None:
+        """Return a fact about the whole lake, such as its time zone; None if it has none.
+
+        Facts are asked for all the time and rarely change. So one that this object has seen is not
+        looked up again, unless `is_fresh`.
+        """
+        if self.memory is not None:
+            return None
+        with self._ledger.lock:
+            if is_fresh or self._ledger.property(name) is None:
+                self._ledger.refresh(self)
+            return self._ledger.property(name)
+
+    def write_property(self, name: str, value: str) -> None:
+        self.merge(LAKE_PROPERTIES.name, self.arrow_rows(LAKE_PROPERTIES.name, [(name, value)]))
+
+    def ledger_state(self, table: str) -> tuple[int, int]:
+        """Return a value that changes with the rows of a table in the ledger."""
+        with self._newest_ledger() as ledger:
+            return ledger.state(table)
+
+    def exists(self, table: str) -> bool:
+        """Return whether the lake has this table. With the ledger, it has all of those in it."""
+        return super().exists(self.holder_of(table))
+
+    def _is_absent(self, table: str) -> bool:
+        return not self.is_in_ledger(table) and super()._is_absent(table)
+
+    def few_in_memory(
+        self,
+        table: str,
+        column: str = "",
+        values: Values = (),
+        most: int | None = None,
+        *,
+        names: Sequence[str] = (),
+    ) -> pa.Table | None:
+        if not self.is_in_ledger(table):
+            return super().few_in_memory(table, column, values, most, names=names)
+        rows = select_rows(self._ledger_rows(table), column, values)
+        rows = rows.select(self.declared_schema(table, names).names)
+        return rows if most is None or rows.num_rows <= most else None
+
+    def dataset(
+        self,
+        table: str,
+        column: str = "",
+        values: Values = (),
+        *,
+        version: int | None = None,
+        without: Transaction | None = None,
+    ) -> Dataset | None:
+        if self.is_in_ledger(table):  # It has no folder, and so would seem to be empty.
+            return None
+        return super().dataset(table, column, values, version=version, without=without)
+
+    def _load_cached(self, table: str, column: str = "", values: Values = ()) -> DataFrame | None:
+        if not self.is_in_ledger(table):
+            return super()._load_cached(table, column, values)
+        return frame_from_arrow(self.spark, select_rows(self._ledger_rows(table), column, values))
+
+    def _load_in_span(self, table: str, at_least: AtLeast) -> DataFrame | None:
+        if self.is_in_ledger(table):
+            return self._load_cached(table)
+        return super()._load_in_span(table, at_least)
+
+    def count(self, table: str) -> int:
+        return len(self._ledger_rows(table)) if self.is_in_ledger(table) else super().count(table)
+
+    # Writing.
+
+    @contextmanager
+    def deferring_commits(self) -> Iterator[None]:
+        """Commit the block's changes to the ledger together, as far as their order allows."""
+        with self._ledger.lock:
+            self._ledger.deferring += 1
+        try:
+            yield
+        finally:
+            with self._ledger.lock:
+                self._ledger.deferring -= 1
+                self.commit_ledger()
+
+    def commit_ledger(self, *, rewrites: bool = False) -> None:
+        """Let other processes see the deferred changes. `rewrites` also purges deleted rows."""
+        with self._ledger.lock:
+            self._ledger.commit(self, rewrites=rewrites)
+
+    def _before_write(self, table: str) -> None:
+        if table not in _NOT_AFTER_LEDGER:
+            self.commit_ledger()
+        super()._before_write(table)
+
+    def change_ledger(self, table: str, change: Change) -> None:
+        """Change the rows of a table in the ledger by a function, which may be called again."""
+        self.path(table)  # This raises if the lake is only in memory.
+        with self._newest_ledger() as ledger:
+            ledger.change(table, change)
+            if not ledger.deferring:
+                self.commit_ledger()
+
+    def _as_entries(self, table: str, rows: DataFrame | pa.Table) -> pa.Table:
+        """Return new rows as the ledger holds them, so they read the same before their commit."""
+        if isinstance(rows, DataFrame):
+            rows = self._collect(table, rows, ())
+        return decode(TABLES[table], encode(TABLES[table], rows))
+
+    def append(
+        self,
+        table: str,
+        rows: DataFrame | pa.Table | Dataset,
+        transaction: Transaction | None = None,
+        most: int | None = None,
+    ) -> None:
+        if not self.is_in_ledger(table):
+            super().append(table, rows, transaction, most)
+            return
+        new = self._as_entries(table, rows)
+        self.change_ledger(table, lambda old: pa.concat_tables([old, new]))
+
+    def append_if_new(self, table: str, rows: pa.Table, column: str) -> None:
+        """Commit those rows to the ledger whose value in a column no other row has by then."""
+        new = self._as_entries(table, rows)
+        self.change_ledger(
+            table, lambda old: pa.concat_tables([old, _without(new, column, old[column])])
+        )
+        self.commit_ledger()
+
+    def replace(
+        self,
+        table: str,
+        rows: DataFrame | pa.Table,
+        column: str,
+        values: Iterable[str | int],
+        most: int | None = None,
+    ) -> None:
+        if not self.is_in_ledger(table):
+            super().replace(table, rows, column, values, most)
+            return
+        new = self._as_entries(table, rows)
+        replaced = pa.array(list(values), new[column].type)
+        self.change_ledger(
+            table, lambda old: pa.concat_tables([_without(old, column, replaced), new])
+        )
+
+    def overwrite(self, table: str, rows: pa.Table, transaction: Transaction | None = None) -> None:
+        if not self.is_in_ledger(table):
+            super().overwrite(table, rows, transaction)
+            return
+        new = self._as_entries(table, rows)
+        self.change_ledger(table, lambda _: new)
+
+    def merge(
+        self, table: str, rows: DataFrame | pa.Table, transaction: Transaction | None = None
+    ) -> None:
+        if not self.is_in_ledger(table):
+            super().merge(table, rows, transaction)
+            return
+        new = self._as_entries(table, rows)
+        keys = TABLES[table].keys
+        self.change_ledger(table, lambda old: pa.concat_tables([_unmatched(old, new, keys), new]))
+
+    def delete(self, table: str, column: str, *values: str | int) -> None:
+        if self.is_in_ledger(table):
+            self.replace(table, self.declared_schema(table).empty_table(), column, values)
+        else:
+            super().delete(table, column, *values)
+
+    def create(self, tables: Iterable[Table]) -> list[Creation]:
+        """Create the missing tables, and give the others the optional columns that they lack."""
+        tables = list(tables)
+        holders = {LEDGER if self.is_in_ledger(table.name) else table: None for table in tables}
+        creations = super().create(holders)
+        # The format must be stored before any row, or the lake would seem to need a migration.
+        if any(table in HISTORY for table in tables):
+            self._store_format_if_new()
+        return creations
+
+    def _store_format_if_new(self) -> None:
+        if self.read_property(FORMAT_PROPERTY) is None and not self.has_history():
+            row = self.arrow_rows(LAKE_PROPERTIES.name, [(FORMAT_PROPERTY, str(FORMAT))])
+            self.append_if_new(LAKE_PROPERTIES.name, row, "name")
+
+    def check_writable(self, tables: Iterable[str], *, deletes: bool = False) -> None:
+        super().check_writable(dict.fromkeys(map(self.holder_of, tables)), deletes=deletes)
+
+    def check_deletable(self, tables: Iterable[str]) -> None:
+        super().check_deletable(dict.fromkeys(map(self.holder_of, tables)))
+
+
+def _without(rows: pa.Table, column: str, values: pa.Array | pa.ChunkedArray) -> pa.Table:
+    return rows.filter(pc.invert(pc.is_in(rows[column], values)))
+
+
+def _unmatched(rows: pa.Table, others: pa.Table, keys: Sequence[str]) -> pa.Table:
+    """Return the rows whose key is not in `others`. Null equals null."""
+    matched = set(column_tuples(others, *keys))
+    own_keys = column_tuples(rows, *keys)
+    return rows.filter(pa.array([key not in matched for key in own_keys], pa.bool_()))

@@ -1,0 +1,624 @@
+"""Write Delta tables with delta-rs, and retry commits safely.
+
+delta-rs writes few rows far sooner than Spark. Each writer here first checks that the table has
+exactly the declared columns, constraints and properties, and no other features. If not, it writes
+nothing and returns False, and Spark has to write. delta-rs enforces CHECK and NOT NULL, and rejects
+a commit that conflicts with another writer's. `once` is a transaction's (application, version).
+
+An object store can lose the answer to a put that succeeded, and its listing can lag. delta-rs then
+takes its own commit for another writer's, or cannot find the version that it just wrote. Each
+commit therefore carries a token, and in doubt the log is searched for it, file by file. A put that
+timed out may still arrive, but only as the version that it was for. The next attempt either
+competes for the same version, so that one of them is rejected, or finds the token there.
+"""
+
+import json
+import random
+import re
+import time
+import uuid
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final, TypedDict
+
+import pyarrow as pa
+from deltalake import (
+    CommitProperties,
+    DeltaTable,
+    PostCommitHookProperties,
+    QueryBuilder,
+    Schema,
+    Transaction,
+    write_deltalake,
+)
+from deltalake.exceptions import CommitFailedError, DeltaError
+from deltalake.table import TableAlterer
+from pyarrow.dataset import Dataset
+
+from clwl_spark.errors import InputError, LakeStateError, OtherWriterError
+from clwl_spark.lakehouse.store.creation import (
+    CONSTRAINT,
+    INTERIM_SUFFIX,
+    LOG,
+    delta_table,
+    has_declared_properties,
+    outdated_checks,
+)
+from clwl_spark.lakehouse.store.looks import look_again
+from clwl_spark.lakehouse.store.protocol import (
+    cache_table,
+    has_transaction,
+    has_unsafe_name,
+    open_table,
+    open_to_write,
+    unknown_features,
+    unwritable_features,
+)
+from clwl_spark.lakehouse.store.retention import LOG_RETENTION, cleans_log
+from clwl_spark.lakehouse.store.table_access import note_written
+from clwl_spark.spark.filesystem import access
+from clwl_spark.spark.filesystem.files import (
+    as_store_error,
+    is_file,
+    is_put_timeout,
+    read_text,
+    store_error,
+)
+from clwl_spark.spark.filesystem.locations import base_name, is_store, join_path
+from clwl_spark.tables import Table
+
+_WAIT_SECONDS: Final = 0.025
+"""The longest wait before another attempt. It doubles after each conflict."""
+_COMMIT_ID_FIELD: Final = "clwlCommit"
+"""The field of commitInfo that has a commit's token."""
+_CHECKPOINT_INTERVAL: Final = 100
+"""delta-rs' default: it writes a checkpoint with versions 99, 199 and so on."""
+_EXTRA_CHECKPOINT_INTERVAL: Final = 20
+"""Every reader replays the commits since the last checkpoint, in a store with two requests each."""
+_RETENTION_THAT_DELTA_RS_PARSES: Final = re.compile(r"interval \d+ (week|day|hour|minute|second)s?")
+
+
+class CommitOptions(TypedDict):
+    """Keywords that all of delta-rs' writers take."""
+
+    commit_properties: CommitProperties
+    post_commithook_properties: PostCommitHookProperties
+
+
+@dataclass(slots=True)
+class _Attempts:
+    """The attempts so far to make one commit.
+
+    Attributes:
+        token: identifies the commit in the log; blank in a local folder.
+        base_version: the version on which the last attempt was built; None before the first.
+    """
+
+    folder: str
+    token: str
+    max_conflicts: int
+    base_version: int | None = None
+    conflicts: int = 0
+    timeouts: int = 0
+
+    def has_arrived(self) -> bool:
+        """Return whether the last attempt is in the log, although it reported an error."""
+        return _has_commit(self.folder, self.base_version, self.token)
+
+    def require_none_in_flight(self) -> None:
+        """Raise if an earlier attempt timed out, because its commit may still arrive.
+
+        This is called before the write is left to Spark, which could then write the rows twice.
+        """
+        if self.timeouts:
+            timeout = TimeoutError("a Delta commit timed out and may still complete")
+            raise store_error(self.folder, timeout)
+
+    def wait_or_raise(self, error: DeltaError | OSError) -> None:
+        """Count a failed attempt, and wait before the next. Raise if another one cannot help."""
+        self.conflicts += isinstance(error, CommitFailedError)
+        self.timeouts += is_put_timeout(error)
+        conflicts_left = self.max_conflicts - self.conflicts
+        _raise_unless_retryable(
+            self.folder, error, conflicts_left=conflicts_left, timeouts=self.timeouts
+        )
+        _wait(self.conflicts)
+
+
+def commit(
+    folder: str,
+    newest: Callable[[], DeltaTable | None],
+    change: Callable[[DeltaTable, CommitOptions], object],
+    once: tuple[str, int] | None = None,
+    conflicts: int = 5,
+) -> bool:
+    """Change a Delta table in one delta-rs commit, and retry after a conflict or a timeout.
+
+    Args:
+        newest: opens the newest version; if it returns None, the result is False.
+        change: writes and commits, with the keywords that it is given.
+        once: a table that has this transaction is not changed.
+        conflicts: how many conflicts with other writers are retried.
+
+    Raises:
+        OtherWriterError: there were more conflicts than that.
+        StorageError: the store rejects the write, or timed out more often than `retries` allows.
+    """
+    # Only an object store can leave it in doubt whether a commit was made.
+    token = uuid.uuid4().hex if is_store(folder) else ""
+    attempts = _Attempts(folder, token, max_conflicts=conflicts)
+    while True:
+        # Forget what was seen of the logs, so that each attempt builds on the newest version.
+        look_again()
+        table = newest()
+        if attempts.has_arrived():  # An attempt that timed out can arrive late.
+            return True
+        if table is None:
+            attempts.require_none_in_flight()
+            return False
+        if once and has_transaction(folder, table, *once):
+            return True
+
+        base_version = table.version()
+        attempts.base_version = base_version
+        note_written(folder)
+        try:
+            change(table, _commit_options(table, token, once))
+        except (DeltaError, OSError) as error:
+            look_again()  # The commit may exist all the same.
+            if attempts.has_arrived():
+                return True
+            _require_commit_file(folder, base_version, error)
+            attempts.wait_or_raise(error)
+            continue
+
+        _shorten_later_reads(folder, table, base_version)
+        cache_table(folder, table)
+        return True
+
+
+def _shorten_later_reads(folder: str, table: DeltaTable, base_version: int) -> None:
+    """After a commit, checkpoint the log if that is due, and keep the table object current.
+
+    Failures are ignored, because the commit is made and this only saves time.
+
+    `base_version` is the version that the commit followed. delta-rs writes a checkpoint with every
+    100th commit, and this adds one with every 20th, so that readers replay fewer commits.
+    """
+    commits = _commit_count_after(base_version)
+    has_checkpoint = commits % _CHECKPOINT_INTERVAL == 0  # delta-rs wrote it with the commit.
+    needs_checkpoint = commits % _EXTRA_CHECKPOINT_INTERVAL == 0 and not has_checkpoint
+    with suppress(DeltaError, OSError):
+        # A commit of ready-made files leaves the object at its old version. In a store, updating
+        # it takes fewer requests than opening the table again.
+        is_stale = table.version() == base_version
+        if is_stale and (needs_checkpoint or is_store(folder)):
+            table.update_incremental()
+        if needs_checkpoint:
+            table.create_checkpoint()
+
+
+def _commit_count_after(base_version: int) -> int:
+    """Return how many commits a table has once another follows `base_version`."""
+    new_version = base_version + 1
+    return new_version + 1  # Versions start at 0.
+
+
+def _commit_options(table: DeltaTable, token: str, once: tuple[str, int] | None) -> CommitOptions:
+    """Return delta-rs' options for a commit: unique token, idempotency ID and log clean-up."""
+    cleans_up = _should_clean_log(table)
+    # Where transactions expire, Spark drops one without this timestamp at once.
+    last_updated = time.time_ns() // 1_000_000
+    return {
+        "commit_properties": CommitProperties(
+            custom_metadata={_COMMIT_ID_FIELD: token} if token else None,
+            app_transactions=[Transaction(*once, last_updated)] if once else None,
+            # delta-rs would retry without looking for the token, and might commit twice.
+            max_commit_retries=0 if token else None,
+        ),
+        # None leaves the decision to the table's properties.
+        "post_commithook_properties": PostCommitHookProperties(
+            cleanup_expired_logs=None if cleans_up else False
+        ),
+    }
+
+
+def _should_clean_log(table: DeltaTable) -> bool:
+    """Return whether delta-rs may delete expired log files with the table's next commit.
+
+    It would list the whole log after each commit to find them. As in Spark, only commits that get a
+    checkpoint do that. It is left to Spark if delta-rs would misread the log's retention, and
+    assume 30 days or less.
+    """
+    gets_checkpoint = _commit_count_after(table.version()) % _CHECKPOINT_INTERVAL == 0
+    properties = table.metadata().configuration
+    retention = properties.get(LOG_RETENTION)
+    is_understood = retention is None or bool(_RETENTION_THAT_DELTA_RS_PARSES.fullmatch(retention))
+    return gets_checkpoint and is_understood and cleans_log(properties)
+
+
+def _has_commit(folder: str, after: int | None, token: str) -> bool:
+    """Return whether a Delta commit after a version carries this writer's unique token.
+
+    `after` is the version on which the last attempt was built, and None before the first attempt.
+    `token` is blank in a local folder, where a commit is never in doubt.
+    """
+    if after is None or not token:
+        return False
+    # Ask for each file by name, because the store's listing may lag.
+    version = after + 1
+    while is_file(_commit_file(folder, version)):
+        if token in read_text(_commit_file(folder, version)):
+            return True
+        version += 1
+    return False
+
+
+def _commit_file(folder: str, version: int) -> str:
+    return join_path(folder, LOG, f"{version:020}.json")
+
+
+def _require_commit_file(folder: str, version: int, error: Exception) -> None:
+    """Explain a write that failed because the newest version exists only as a Delta checkpoint."""
+    file = _commit_file(folder, version)
+    if "Invalid table version" in str(error) and not is_file(file):
+        raise LakeStateError(
+            f"cannot write to table {base_name(folder)}, because its newest commit file, {file}, "
+            "is missing. Restore that file. Or, to continue without that commit, move "
+            f"{version:020}.checkpoint* and _last_checkpoint out of that folder. Then retry"
+        ) from error
+
+
+def _raise_unless_retryable(
+    folder: str, error: Exception, conflicts_left: int, timeouts: int
+) -> None:
+    """Raise a failed Delta commit's error, unless it is a conflict or timeout with retries left.
+
+    `conflicts_left` is negative once there were too many conflicts. `timeouts` is the number of the
+    store's timeouts so far. Both include this error.
+    """
+    if isinstance(error, CommitFailedError):
+        if conflicts_left >= 0:
+            return
+        lake_folder, _, _ = folder.rpartition("/")
+        raise OtherWriterError(
+            f"could not write to table {base_name(folder)} of lake {lake_folder}, "
+            "because another process kept writing to it at the same time. Run the command again; "
+            "it resumes where it stopped"
+        ) from error
+
+    storage_error = as_store_error(folder, error) if is_store(folder) else None
+    if storage_error is None:
+        raise error
+    if not is_put_timeout(error) or timeouts > access.current_storage().retries:
+        raise storage_error from None
+
+
+def _wait(conflicts: int) -> None:
+    """Sleep for a random time that doubles with each conflict, so that other writers finish."""
+    time.sleep(_WAIT_SECONDS * 2**conflicts * random.random())  # noqa: S311  (no secret)
+
+
+_READ_AHEAD: Final = 2_000_000
+"""Up to this many rows may all be in memory before the first is written."""
+
+
+def append_rows(
+    folder: str, table: Table, rows: pa.Table | Dataset, once: tuple[str, int] | None = None
+) -> bool:
+    """Append rows with delta-rs, unless already written as `once`; False if Spark must write."""
+
+    def append(delta: DeltaTable, options: CommitOptions) -> None:
+        row_count = _count_rows(rows)
+        if row_count:
+            source = rows if isinstance(rows, pa.Table) else _batch_reader(rows, row_count)
+            write_deltalake(delta, source, mode="append", **options)
+
+    return _commit_if_declared(folder, table, append, once)
+
+
+def _batch_reader(rows: Dataset, count: int) -> pa.RecordBatchReader:
+    """Stream an Arrow dataset as record batches, with little read-ahead if it is large."""
+    if count <= _READ_AHEAD:
+        return rows.scanner().to_reader()
+    return rows.scanner(batch_readahead=1, fragment_readahead=1, use_threads=False).to_reader()
+
+
+def _count_rows(rows: pa.Table | Dataset) -> int:
+    return int(rows.num_rows if isinstance(rows, pa.Table) else rows.count_rows())
+
+
+def merge_rows(
+    folder: str, table: Table, rows: pa.Table, once: tuple[str, int] | None = None
+) -> bool:
+    """Upsert rows into a Delta table by key with delta-rs; return False if Spark must write.
+
+    A repeated key is left to Spark, which rejects it.
+    """
+    if not all(column.required for column in table.columns if column.key):
+        return False  # `=` never matches a null key.
+    distinct_keys = rows.group_by(list(table.keys)).aggregate([])
+    if distinct_keys.num_rows < rows.num_rows:
+        return False
+
+    def merge(delta: DeltaTable, options: CommitOptions) -> None:
+        on = _same_key(table)
+        merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
+        merging.when_matched_update_all().when_not_matched_insert_all().execute()
+
+    return rows.num_rows == 0 or _commit_if_declared(folder, table, merge, once)
+
+
+def _same_key(table: Table) -> str:
+    """Return the SQL condition that a MERGE's target row `t` has the key of its source row `s`."""
+    return " AND ".join(f"t.{key} = s.{key}" for key in table.keys)
+
+
+def replace_rows(
+    folder: str,
+    table: Table,
+    rows: pa.Table | Dataset,
+    condition: str | None,
+    once: tuple[str, int] | None = None,
+) -> bool:
+    """Replace the rows that meet a SQL condition, with delta-rs; False if Spark must write."""
+
+    def replace(delta: DeltaTable, options: CommitOptions) -> None:
+        source = rows if isinstance(rows, pa.Table) else _batch_reader(rows, _count_rows(rows))
+        write_deltalake(delta, source, mode="overwrite", predicate=condition, **options)
+
+    return _commit_if_declared(folder, table, replace, once)
+
+
+def change_rows(folder: str, table: Table, rows: pa.Table, gone: str, condition: str) -> bool:
+    """Upsert rows by key with delta-rs, and delete those whose column `gone` is true.
+
+    Returns False if Spark must write. Keys must be unique and not null. `condition` is true for all
+    target rows `t` that may change.
+    """
+    on = f"{_same_key(table)} AND {condition}"
+    values = {name: f"s.{name}" for name in table.names}
+
+    def change(delta: DeltaTable, options: CommitOptions) -> None:
+        merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
+        merging = merging.when_matched_delete(f"s.{gone}")
+        merging = merging.when_matched_update(values)
+        merging.when_not_matched_insert(values, f"NOT s.{gone}").execute()
+
+    return rows.num_rows == 0 or _commit_if_declared(folder, table, change)
+
+
+def update_rows(
+    folder: str, table: Table, rows: pa.Table, on: str, values: Mapping[str, str]
+) -> bool:
+    """Update matching rows in a delta-rs MERGE of `s` into `t`; False if Spark must write."""
+
+    def update(delta: DeltaTable, options: CommitOptions) -> None:
+        merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
+        merging.when_matched_update(dict(values)).execute()
+
+    return rows.num_rows == 0 or _commit_if_declared(folder, table, update)
+
+
+def delete_matches(folder: str, table: Table, rows: pa.Table, on: str) -> bool:
+    """Delete matching rows in a delta-rs MERGE of `s` into `t`; False if Spark must write."""
+
+    def delete(delta: DeltaTable, options: CommitOptions) -> None:
+        merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
+        merging.when_matched_delete().execute()
+
+    return rows.num_rows == 0 or _commit_if_declared(folder, table, delete)
+
+
+def add_columns(folder: str, table: Table) -> bool:
+    """Add a Delta table's missing optional columns with delta-rs; False if Spark must do it."""
+    delta = open_table(folder)
+    if delta is None or unwritable_features(delta):
+        return False
+
+    missing_names = _missing_optional_columns(delta, table)
+    declared_fields = Schema.from_json(table.schema.json()).fields
+    missing_fields = [field for field in declared_fields if field.name in missing_names]
+    if missing_fields:
+        _alter_table(folder, TableAlterer.add_columns, missing_fields)
+    return True
+
+
+def _missing_optional_columns(delta: DeltaTable, table: Table) -> set[str]:
+    """Return the optional columns that a stored table lacks."""
+    existing = {field.name for field in delta.schema().fields}
+    return {column.name for column in table.columns if column.optional} - existing
+
+
+def renew_checks(folder: str, table: Table) -> bool:
+    """Update a Delta table's outdated CHECK constraints with delta-rs; False if Spark must do it.
+
+    An old CHECK would reject new values, such as a new error. The CHECK is set as a property,
+    because delta-rs' `add_constraint` rewrites its text and cannot replace one, so that a kill
+    could leave the table without.
+
+    Raises:
+        InputError: an existing row breaks the new CHECK. The table keeps the old one.
+    """
+    delta = open_table(folder)
+    if delta is None or has_unsafe_name(folder) or unwritable_features(delta):
+        return False
+    properties = delta.metadata().configuration
+    # Without this argument, delta-rs rejects a property that is not among its standard ones.
+    set_property = partial(TableAlterer.set_table_properties, raise_if_not_exists=False)
+    for name, check in outdated_checks(properties, table).items():
+        _require_rows_meet(delta, table.name, check)
+        _alter_table(folder, set_property, {CONSTRAINT + name: check})
+        interim = name + INTERIM_SUFFIX
+        if CONSTRAINT + interim in properties:  # Spark was interrupted while replacing the CHECK.
+            _alter_table(folder, TableAlterer.drop_constraint, interim)
+    return True
+
+
+def _require_rows_meet(delta: DeltaTable, table: str, check: str) -> None:
+    """Raise `InputError` if an existing row breaks a new CHECK."""
+    if _has_row_that_breaks(delta, check):
+        raise InputError(
+            f"cannot upgrade table '{table}': one of its rows breaks the constraint "
+            f"{check}, which this release of clwl adds. Correct or delete that row, then run "
+            "the command again"
+        )
+
+
+def _has_row_that_breaks(delta: DeltaTable, check: str) -> bool:
+    query = f"SELECT 1 FROM t WHERE ({check}) IS NOT TRUE LIMIT 1"  # noqa: S608  (our own CHECK)
+    breaking_rows = QueryBuilder().register("t", delta).execute(query).read_all()
+    return breaking_rows.num_rows > 0
+
+
+def _alter_table(folder: str, method: Callable[..., None], argument: object) -> None:
+    """Alter a Delta table with a method of delta-rs' `TableAlterer`, retrying on conflicts."""
+
+    def alter(delta: DeltaTable, options: CommitOptions) -> None:
+        method(delta.alter, argument, **options)
+
+    commit(folder, lambda: delta_table(folder), alter)
+
+
+def one_of(column: str, values: Sequence[str | int]) -> str:
+    """Return `column IN (values)` in the SQL of delta-rs."""
+    return f"{column} IN ({', '.join(map(_sql_literal, values))})"
+
+
+def _sql_literal(value: str | int) -> str:
+    if isinstance(value, int):
+        return str(value)
+    escaped = value.replace("'", "''")
+    return f"'{escaped}'"
+
+
+def delete_rows(folder: str, table: Table, condition: str) -> bool:
+    """Delete the rows that meet a SQL condition with delta-rs; False if Spark must do it."""
+
+    def delete(delta: DeltaTable, options: CommitOptions) -> None:
+        delta.delete(condition, **options)
+
+    return _commit_if_declared(folder, table, delete)
+
+
+def expire_rows(folder: str, condition: str) -> bool:
+    """Delete rows by a SQL condition with delta-rs, even from a table that a user altered.
+
+    Returns False if Spark must do it.
+    """
+
+    def delete(delta: DeltaTable, options: CommitOptions) -> None:
+        delta.delete(condition, **options)
+
+    return commit(folder, lambda: _open_if_deletable(folder), delete)
+
+
+def _open_if_deletable(folder: str) -> DeltaTable | None:
+    delta = open_to_write(folder)
+    return delta if can_delete_rows(folder, delta) else None
+
+
+def can_delete_rows(folder: str, delta: DeltaTable | None) -> bool:
+    """Return whether delta-rs can safely delete rows from a table."""
+    # delta-rs misreads some characters in a folder's name, and lacks some of Delta's features.
+    return delta is not None and not has_unsafe_name(folder) and not unknown_features(delta)
+
+
+def clear_rows(folder: str, table: Table, columns: Sequence[str], condition: str) -> bool:
+    """Null out columns in the rows that meet a SQL condition; False if Spark must do it."""
+
+    def clear(delta: DeltaTable, options: CommitOptions) -> None:
+        delta.update(dict.fromkeys(columns, "NULL"), predicate=condition, **options)
+
+    return _commit_if_declared(folder, table, clear)
+
+
+def _commit_if_declared(
+    folder: str,
+    table: Table,
+    change: Callable[[DeltaTable, CommitOptions], None],
+    once: tuple[str, int] | None = None,
+) -> bool:
+    """Commit `change` to a Delta table with delta-rs, and return whether that was possible.
+
+    It is not if the table's schema or properties differ from its declaration.
+    """
+    with _explaining_violations(table):
+        return commit(folder, lambda: _open_if_declared(folder, table), change, once)
+
+
+@contextmanager
+def _explaining_violations(table: Table) -> Iterator[None]:
+    """Turn a violated CHECK or NOT NULL into an `InputError` with its remedy."""
+    try:
+        yield
+    except DeltaError as error:
+        if "failed validation check" in str(error):
+            checked = ", ".join(column.name for column in table.columns if column.check)
+            problem = (
+                f"a row breaks a CHECK constraint on one of the columns {checked}; correct the row"
+            )
+        elif "declared as non-nullable" in str(error):
+            problem = "a row has null in a key column; give it a value"
+        else:
+            raise
+        raise InputError(f"cannot write to table '{table.name}': {problem}") from error
+
+
+def _open_if_declared(folder: str, table: Table) -> DeltaTable | None:
+    """Open a Delta table for writing; None unless its schema and properties are as declared."""
+    delta = open_to_write(folder)
+    # delta-rs misreads some characters in a folder's name, and could write to the wrong place.
+    if delta is None or has_unsafe_name(folder):
+        return None
+    properties = delta.metadata().configuration
+    return delta if _is_as_declared(delta, table, properties) else None
+
+
+def needs_spark_writer(folder: str, table: Table) -> bool:
+    """Return whether a Delta table has custom columns, properties or features that need Spark."""
+    delta = open_table(folder)
+    # A missing table will be created as declared.
+    if delta is None:
+        return False
+
+    # Judge the table as it will be after `renew_checks` and `add_columns`, which need no Spark.
+    properties = delta.metadata().configuration
+    renewed = {name: text for name, text in properties.items() if not name.endswith(INTERIM_SUFFIX)}
+    for name, check in outdated_checks(properties, table).items():
+        renewed[CONSTRAINT + name] = check
+    missing_columns = _missing_optional_columns(delta, table)
+    return not _is_as_declared(delta, table, renewed, ignoring=missing_columns)
+
+
+def _is_as_declared(
+    delta: DeltaTable, table: Table, properties: Mapping[str, str], ignoring: Container[str] = ()
+) -> bool:
+    """Return whether a Delta table has just the declared columns, properties and features.
+
+    The columns in `ignoring` are not compared.
+    """
+    if unknown_features(delta):
+        return False
+    if delta.metadata().partition_columns or not has_declared_properties(properties, table):
+        return False
+    # The order may differ, because columns that a table was given later are its last ones.
+    actual = _column_signatures(delta.schema().to_json(), ignoring)
+    declared = _column_signatures(table.schema.json(), ignoring)
+    return actual == declared
+
+
+def _column_signatures(schema_json: str, ignoring: Container[str]) -> set[tuple[str, ...]]:
+    fields = json.loads(schema_json)["fields"]
+    return {_column_signature(field) for field in fields if field["name"] not in ignoring}
+
+
+def _column_signature(field: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return a column's name, type, nullability and metadata, without its comment."""
+    metadata = dict(field["metadata"])
+    metadata.pop("comment", None)
+    type_json = json.dumps(field["type"], sort_keys=True)
+    metadata_json = json.dumps(metadata, sort_keys=True)
+    return str(field["name"]), type_json, str(field["nullable"]), metadata_json

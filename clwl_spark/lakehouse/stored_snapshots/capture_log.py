@@ -1,0 +1,167 @@
+"""Read and write `capture_log`, which says where each queue manager's definitions came from."""
+
+import json
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass
+from datetime import datetime
+from enum import StrEnum
+from typing import Final, Self, cast
+
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.capture_files import DefiningFile
+from clwl_spark.snapshots.reading import as_table
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import CAPTURE_LOG, TABLE_CAPTURES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import format_timestamp
+
+
+class CaptureState(StrEnum):
+    """What became of one queue manager's capture.
+
+    `GAPS` describes the faults. RETIRED means that it has no dump and nothing refers to it any
+    more. ACCEPTED means that the user has decided to keep or to retire it.
+    """
+
+    COMPLETE = "COMPLETE"
+    MISSING = "MISSING"
+    FAILED = "FAILED"
+    CUT = "CUT"
+    OLD = "OLD"
+    UNANSWERED = "UNANSWERED"
+    REJECTED = "REJECTED"
+    RETIRED = "RETIRED"
+    ACCEPTED = "ACCEPTED"
+
+
+GAPS: Final = {
+    CaptureState.MISSING: "the dump of {qmgr} is missing",
+    CaptureState.FAILED: "the dump of {qmgr} is empty or has only an error",
+    CaptureState.CUT: "the dump of {qmgr} is cut short",
+    CaptureState.OLD: "the dump of {qmgr} is older than the others",
+    CaptureState.UNANSWERED: "{qmgr} did not answer",
+    CaptureState.REJECTED: "a statement about {qmgr} was rejected",
+}
+"""The states that leave the definitions in doubt, with their descriptions."""
+_GAPS_OF_TABLES: Final = {
+    CaptureState.MISSING: "the export has no rows of {qmgr}",
+    CaptureState.CUT: "a table of the export has no rows of {qmgr}",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class QmgrCapture:
+    """One queue manager's part of a capture, which is a row of `capture_log`.
+
+    `captured_at` is the time of the definitions that the snapshot has, and None if it has none.
+    `kept_from` names the earlier snapshot that they come from, if they are not from this capture.
+    `has_footer` is None unless they come from a dump.
+
+    `file` is its main file, `digest` that file's hash, and `files` the number of files that
+    describe it. `is_accepted` means that the job had --accept for it although its dump was
+    complete.
+    """
+
+    qmgr: str
+    state: CaptureState
+    captured_at: datetime | None = None
+    kept_from: str | None = None
+    file: str = ""
+    files: int = 0
+    digest: str = ""
+    has_footer: bool | None = None
+    is_accepted: bool | None = None
+
+    @classmethod
+    def of(cls, row: Row) -> Self:
+        """Convert a stored row."""
+        values = {name: value for name, value in row.items() if name != c.SNAPSHOT_ID}
+        values["state"] = CaptureState(row["state"])
+        return cls(**values)
+
+    @property
+    def is_gap(self) -> bool:
+        return self.state in GAPS
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether it is a gap that no earlier definitions fill."""
+        return self.is_gap and self.captured_at is None
+
+    @property
+    def is_from_tables(self) -> bool:
+        """Whether the definitions that fill a gap are from tables, and not from MQ's output."""
+        return bool(self.kept_from) and not self.file
+
+    @property
+    def is_retired_by_user(self) -> bool:
+        """Whether the user has decided that the snapshot should not define this queue manager."""
+        return self.state == CaptureState.ACCEPTED and self.captured_at is None
+
+    def is_from(self, file: DefiningFile) -> bool:
+        """Return whether it was read from a file, which may since have been renamed or edited."""
+        return self.digest == file.digest or self.file == file.name
+
+    def describe(self, start: datetime) -> str:
+        """Say what is wrong, and what the snapshot that begins at `start` has instead."""
+        if self.state == CaptureState.RETIRED:
+            return f"{self.qmgr} counts as retired: it has no dump, and nothing names it any more"
+        if self.is_retired_by_user:
+            return f"{self.qmgr} counts as retired or left out, so the snapshot does not define it"
+        # A state that is not a gap is ACCEPTED here: the user has kept the queue manager, either
+        # with its own files or with earlier definitions (`kept_from`).
+        problem = GAPS.get(self.state, "{qmgr} has no new dump, and --retire does not name it")
+        if self.is_from_tables:
+            problem = _GAPS_OF_TABLES.get(self.state, problem)
+        problem = problem.format(qmgr=self.qmgr)
+        if self.state == CaptureState.REJECTED and not self.kept_from:
+            return problem
+        if not (self.is_gap or self.kept_from):
+            return f"the files of {self.qmgr} are accepted as they are"
+        if self.captured_at is None:
+            return f"{problem}, and the lake has no earlier definitions of it"
+
+        hours = round((start - self.captured_at).total_seconds() / 3600)
+        age = f"{hours // 24} days" if hours >= 2 * 24 else f"{max(hours, 0)} h"
+        time = format_timestamp(self.captured_at, "seconds")
+        return f"{problem}, so its definitions are those of {time} ({age} old)"
+
+    def to_json(self) -> Row:
+        """Return an item of the key `captures`."""
+        return {
+            "qmgr": self.qmgr,
+            "state": self.state.value,
+            "captured_at": self.captured_at and format_timestamp(self.captured_at),
+            "kept_from": self.kept_from,
+            "file": self.file,
+        }
+
+
+def read_log(source: TableSource, snapshot_id: str) -> dict[str, QmgrCapture]:
+    """Return a snapshot's captures by queue manager. A plain ingest records none."""
+    rows = source.in_memory(CAPTURE_LOG.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    return {row[c.QMGR]: QmgrCapture.of(row) for row in rows}
+
+
+def capture_time(source: TableSource, snapshot_id: str, table: str, qmgr: str) -> datetime | None:
+    """Return when a snapshot's rows of a table and queue manager were captured, if it is known."""
+    rows = source.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    times = [
+        row["captured_at"]
+        for row in rows
+        if row[c.TABLE] == table and qmgr in json.loads(row["parts"])
+    ]
+    if times:
+        return cast("datetime", times[0])
+    capture = read_log(source, snapshot_id).get(qmgr)
+    return capture.captured_at if capture else None
+
+
+def write_log(lake: Lake, snapshot_id: str, captures: Iterable[QmgrCapture]) -> None:
+    """Record a snapshot's captures. Call this before the snapshot is stored.
+
+    Otherwise a kill in between would leave a snapshot without the record that a dump was missing.
+    """
+    rows = [asdict(capture) | {c.SNAPSHOT_ID: snapshot_id} for capture in captures]
+    lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, rows), c.SNAPSHOT_ID, [snapshot_id])

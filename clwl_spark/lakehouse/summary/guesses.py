@@ -1,0 +1,128 @@
+"""Count the undelivered messages that would arrive under another reading of the input.
+
+Where the input can be read in two ways, or a queue manager's capture is missing, clwl makes a guess
+and raises a doubt. Harm that rests only on that guess is unknown.
+The doubts about an assumed binding or zone, and about puts before the
+first capture, count such messages themselves.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import Final
+
+from clwl_spark.lakehouse.counts.dispositions import EndingCount
+from clwl_spark.lakehouse.coverage.periods import SourceKind
+from clwl_spark.lakehouse.events.differences import harmed_shares
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.mq.read.records import UNDATED_DUMP
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.routing.links.hops import paths_by_snapshot
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import INGEST_REJECTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.time_options import TimeSpan
+
+_QUEUE_FULL: Final = 2053
+_UNKNOWN_NAMES: Final = (2085, 2087)
+
+
+def count_guessed_harm(inquiry: Inquiry, doubts: Sequence[Doubt]) -> float:
+    """Return how many of the failures that are not accepted rest on a guess."""
+    if not doubts or not any(ending.is_harm for ending, _ in inquiry.dispositions.endings):
+        return 0.0
+    guessed: dict[EndingCount, float] = defaultdict(float)
+    for count in (
+        *_in_repeated_hours(inquiry, doubts),
+        *_under_undated_dumps(inquiry),
+        *_in_holes(inquiry),
+    ):
+        guessed[count._replace(messages=0)] += count.messages
+    if not guessed:
+        return 0.0
+    # A message can rest on several guesses, which must not outweigh the failures of others.
+    return sum(
+        min(count.messages, guessed[count._replace(messages=0)])
+        for count in _open_failures(inquiry)
+    )
+
+
+def _open_failures(inquiry: Inquiry) -> list[EndingCount]:
+    accepted = set(inquiry.accepted)
+    return [count for count in inquiry.failures if count not in accepted]
+
+
+def _failures_during(inquiry: Inquiry, span: TimeSpan) -> list[EndingCount]:
+    is_whole = inquiry.span & span == inquiry.span
+    return _open_failures(inquiry if is_whole else Inquiry(inquiry.context.during(span)))
+
+
+def _in_repeated_hours(inquiry: Inquiry, doubts: Sequence[Doubt]) -> Iterator[EndingCount]:
+    """Yield the failures that may be those of puts with a local time which occurred twice."""
+    for doubt in doubts:
+        if doubt.kind == DoubtKind.REPEATED_HOUR and doubt.since and doubt.until:
+            # Other puts of those hours may have had their offsets.
+            for count in _depending_on_time(inquiry, doubt.since, doubt.until):
+                yield count._replace(messages=min(count.messages, doubt.size or 0))
+
+
+def _depending_on_time(inquiry: Inquiry, since: datetime, until: datetime) -> list[EndingCount]:
+    """Return the failures of a period whose put would arrive at another time of it."""
+    refs = snapshot_catalog(inquiry.lake).refs
+    earlier = [ref for ref in refs if ref.valid_from <= to_epoch_micros(since)]
+    within = [ref for ref in refs[len(earlier) :] if ref.valid_from < to_epoch_micros(until)]
+    failures = _failures_during(inquiry, TimeSpan(since, until))
+    puts = list({count.put for count in failures if count.put})
+
+    paths_of = paths_by_snapshot(inquiry.lake, inquiry.context.rule_set())
+    shares: dict[Put | None, set[tuple[float, float]]] = {put: set() for put in puts}
+    for ref in (*earlier[-1:], *within):
+        for put, flow in paths_of(ref.snapshot_id).flows(puts).items():
+            shares[put].add(harmed_shares(flow))
+    # A put that is harmed under every snapshot, or for another reason such as its length, is
+    # harmed whenever it was made.
+    timed = {put for put, seen in shares.items() if len(seen) > 1 and (0, 0) in seen}
+    return [count for count in failures if count.put in timed]
+
+
+def _under_undated_dumps(inquiry: Inquiry) -> Iterator[EndingCount]:
+    """Yield the failures under a capture that has merged dumps which cannot be put in order."""
+    rejects = inquiry.whole_lake.in_memory(INGEST_REJECTS.name, "text", [UNDATED_DUMP])
+    disputed = set(rejects[c.SNAPSHOT_ID].to_pylist())
+    if not disputed:
+        return
+    heads = {head.snapshot_id: head for head in snapshot_catalog(inquiry.lake).ordered}
+    for count in _open_failures(inquiry):
+        capture = heads.get(count.snapshot_id)
+        while capture and capture.base in heads:
+            capture = heads[capture.base]
+        # A name that is unknown is missing from all of the dumps.
+        is_certain = count.ending.reason in _UNKNOWN_NAMES
+        if capture and capture.snapshot_id in disputed and not is_certain:
+            yield count
+
+
+def _in_holes(inquiry: Inquiry) -> Iterator[EndingCount]:
+    """Yield the failures on a queue manager that follow from its last known state.
+
+    Messages wait for the status of their sender, and fail for the definitions where they are.
+    """
+    holes = [
+        period
+        for period in inquiry.coverage
+        if period.hole and period.kind != SourceKind.FEED and period.span.overlaps(inquiry.span)
+    ]
+    failing = {ending.qmgr for ending, _ in inquiry.dispositions.endings if ending.is_harm}
+    sources_by_span = defaultdict(set)
+    for hole in holes:
+        if hole.source in failing:
+            sources_by_span[hole.span].add((hole.kind, hole.source))
+    for span, sources in sources_by_span.items():
+        for count in _failures_during(inquiry, span):
+            ending = count.ending
+            waits = ending.disposition == Disposition.WAITING or ending.reason == _QUEUE_FULL
+            if (SourceKind.STATUS if waits else SourceKind.DEFINITIONS, ending.qmgr) in sources:
+                yield count

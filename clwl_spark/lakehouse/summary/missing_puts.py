@@ -1,0 +1,373 @@
+"""Find the puts that never reached the lake: a silent sender, a missing day or a stopped feed.
+
+The comparison needs weeks of counts. So only jobs make it, and other readers use its stored result.
+
+In this module an integer `day` or `hour` is counted from 1970 in the lake's time zone, as in
+`volumes`.
+"""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, date, datetime, timedelta, tzinfo
+from functools import partial
+from typing import Final
+
+import pyarrow.compute as pc
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import first_names
+from clwl_spark.lakehouse.counts.reading import paths_of
+from clwl_spark.lakehouse.counts.stored import stored_counts
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.sizing import sized_for_counts
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.lakehouse.summary.volumes import (
+    HISTORY_DAYS,
+    HOURS,
+    WEEK,
+    PutsByHour,
+    Shortfall,
+    VolumeRule,
+    find_shortfalls,
+    has_stopped,
+)
+from clwl_spark.rows import Row
+from clwl_spark.settings import Settings
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import (
+    CAPTURE_LOG,
+    CLUSTER_CHANNELS,
+    QUEUE_MANAGERS,
+    RUNS,
+    SNAPSHOTS,
+    TABLE_CAPTURES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import PATH_ID, STEP, WEIGHT
+from clwl_spark.tables.days import from_local, local_sql, to_local
+from clwl_spark.tables.runs import NEWEST_PUT_TIME
+from clwl_spark.tables.timestamps import (
+    HOUR,
+    format_timestamp,
+    from_epoch_micros,
+    to_epoch_micros,
+)
+from clwl_spark.time_options import TimeSpan
+
+_KINDS: Final = (DoubtKind.MISSING_PUTS, DoubtKind.FEED_STOPPED)
+_EPOCH: Final = date(1970, 1, 1)
+_STARTED_AT: Final = "started_at"
+_LIVE_FEED: Final = timedelta(days=2)
+"""A feed is live if its puts are routed within this time. Otherwise it is a backfill."""
+
+
+def missing_puts(inquiry: Inquiry) -> list[Doubt]:
+    """Return a doubt for each unusual silence, and each time of far too few puts."""
+    return _of_period(inquiry, DoubtKind.MISSING_PUTS)
+
+
+def stopped_feed(inquiry: Inquiry) -> list[Doubt]:
+    """Return a doubt if new puts are overdue."""
+    return _of_period(inquiry, DoubtKind.FEED_STOPPED)
+
+
+def _of_period(inquiry: Inquiry, kind: DoubtKind) -> list[Doubt]:
+    """Return the doubts of one kind about missing puts that concern the inquiry's period.
+
+    They come from `check_volumes` if that has run, and otherwise from the stored doubts.
+    """
+    # `volume_doubts` is None until `check_volumes` has run for this inquiry.
+    doubts = inquiry.stored_doubts if inquiry.volume_doubts is None else inquiry.volume_doubts
+    of_kind = [doubt for doubt in doubts if doubt.kind == kind]
+    return [
+        doubt
+        for doubt in of_kind
+        if doubt.span.overlaps(inquiry.span) or _is_found_by_run(doubt, inquiry)
+    ]
+
+
+def _is_found_by_run(doubt: Doubt, inquiry: Inquiry) -> bool:
+    """Return whether a job that reports only its own runs has newly found a doubt.
+
+    The job must then report it even outside its period. That period starts with the runs' first
+    put, which can be later than the missing puts.
+    """
+    return inquiry.only_runs and all(doubt.key != known.key for known in inquiry.stored_doubts)
+
+
+def recheck_volumes(inquiry: Inquiry) -> Inquiry:
+    """Run `check_volumes` only if the period has a doubt that its new puts may have resolved."""
+    return check_volumes(inquiry) if missing_puts(inquiry) or stopped_feed(inquiry) else inquiry
+
+
+def check_volumes(inquiry: Inquiry, *, expects_puts: bool = False) -> Inquiry:
+    """Compare the number of puts with earlier weeks, and return the inquiry with the result.
+
+    The result is in `volume_doubts`. The check starts a week before the inquiry's period, and
+    stored doubts from before that are kept. If it cannot run, the inquiry is returned unchanged.
+
+    Args:
+        expects_puts: the caller is the daily job. Other lakes need not have a feed at all.
+    """
+    lake = inquiry.whole_lake
+    settings = inquiry.context.settings
+    # Files in memory have no earlier weeks to compare with.
+    if lake.memory is not None:
+        return inquiry
+    # A share of 0 turns the check off.
+    if not settings.volume_min_share:
+        return replace(inquiry, volume_doubts=())
+    newest_run = _run_of_newest_put(lake)
+    if newest_run is None:
+        return inquiry
+    doubts = _volume_doubts(inquiry, newest_run, expects_puts=expects_puts)
+    return inquiry if doubts is None else replace(inquiry, volume_doubts=doubts)
+
+
+def _volume_doubts(inquiry: Inquiry, newest_run: Row, *, expects_puts: bool) -> list[Doubt] | None:
+    """Find the doubts about missing puts and a stopped feed; None if no volumes can be read.
+
+    `newest_run` is the run of the newest put, and `expects_puts` is as in `check_volumes`.
+    """
+    stored = [doubt for doubt in inquiry.stored_doubts if doubt.kind in _KINDS]
+    feed_stop_times = [doubt.since for doubt in stored if doubt.kind == DoubtKind.FEED_STOPPED]
+    # The check must cover the period, the newest put and any stored stop of the feed.
+    times_to_check = (inquiry.span.since, newest_run[NEWEST_PUT_TIME], *feed_stop_times)
+    zone = inquiry.context.zone
+    first_day = _first_day_to_check(min(filter(None, times_to_check)), stored, zone)
+    # The weeks before that are read too, to compare with.
+    puts_by_sender = _read_volumes(inquiry.whole_lake, first_day - HISTORY_DAYS - 1)
+    if not puts_by_sender:
+        return None
+
+    doubts = _renew_shortfalls(inquiry, stored, puts_by_sender, first_day)
+    # A stop that a job has stored shows that this lake has a feed, whoever the caller is.
+    has_feed = expects_puts or feed_stop_times
+    if has_feed and _is_feed_overdue(inquiry, newest_run, puts_by_sender):
+        doubts.append(_stop_doubt(puts_by_sender, zone))
+    return doubts
+
+
+def _renew_shortfalls(
+    inquiry: Inquiry,
+    stored: Sequence[Doubt],
+    puts_by_sender: Mapping[str, PutsByHour],
+    first_day: int,
+) -> list[Doubt]:
+    """Keep the stored doubts that begin before `first_day`, and find later shortfalls afresh."""
+    zone = inquiry.context.zone
+    start = _midnight(first_day, zone)
+    kept = [doubt for doubt in stored if doubt.since and doubt.since < start]
+    shortfalls = _shortfalls_of_expected(
+        inquiry, puts_by_sender, first_day, _reported_until(kept, zone)
+    )
+    return kept + [_shortfall_doubt(shortfall, puts_by_sender, zone) for shortfall in shortfalls]
+
+
+def _is_feed_overdue(
+    inquiry: Inquiry, newest_run: Row, puts_by_sender: Mapping[str, PutsByHour]
+) -> bool:
+    """Return whether a whole day's puts should have come since the run of the newest put."""
+    now = _expected_feed_time(inquiry.whole_lake, newest_run)
+    rule = volume_rule(inquiry.context.settings)
+    return has_stopped(puts_by_sender, _hour(now, inquiry.context.zone), rule)
+
+
+def _first_day_to_check(start: datetime, stored: Sequence[Doubt], zone: tzinfo) -> int:
+    """Return the day on which the check begins, which is normally a week before `start`.
+
+    It begins earlier if a stored doubt from before then is still open at `start`.
+    """
+    # New puts can end a stored doubt, however long ago it began.
+    open_since = [doubt.since for doubt in stored if doubt.span.overlaps(TimeSpan(start))]
+    week_before = start - timedelta(days=WEEK)
+    checked_from = min(filter(None, (week_before, *open_since)))
+    return max(_hour(checked_from, zone) // HOURS, 0)
+
+
+def _shortfalls_of_expected(
+    inquiry: Inquiry,
+    senders: Mapping[str, PutsByHour],
+    first_day: int,
+    known_until: Mapping[str, int],
+) -> list[Shortfall]:
+    """Return the times with too few puts from `first_day` on, for the senders that should put.
+
+    Retired senders and those of the setting `volume_ignored_senders` are left out. `known_until`
+    has the hour up to which each sender's missing puts are reported already.
+    """
+    settings = inquiry.context.settings
+    rule = volume_rule(settings)
+    find = partial(find_shortfalls, senders, first_day * HOURS, rule, known_until=known_until)
+    shortfalls = find()
+    if not shortfalls:  # A healthy night need not read the snapshot.
+        return []
+    # Search again without the senders that need not put, because one shortfall can name several.
+    expected = _current_qmgrs(inquiry.whole_lake) - set(settings.volume_ignored_senders)
+    ignored = senders.keys() - expected
+    return find(ignored=ignored) if ignored else shortfalls
+
+
+@dataclass(frozen=True, slots=True)
+class _QuietDays:
+    """The days since 1970 that the setting `volume_quiet_days` lists by date or by weekday."""
+
+    settings: Settings
+
+    def __bool__(self) -> bool:
+        return bool(self.settings.volume_quiet_days)
+
+    def __contains__(self, day: object) -> bool:
+        return isinstance(day, int) and self.settings.is_quiet_day(_EPOCH + timedelta(days=day))
+
+
+def volume_rule(settings: Settings) -> VolumeRule:
+    """Convert the settings to whole hours, and to days since 1970."""
+    hour = timedelta(hours=1)
+    return VolumeRule(
+        min_share=settings.volume_min_share,
+        min_puts=settings.volume_min_puts,
+        delay_hours=settings.feed_delay // hour,
+        max_silence_hours=settings.feed_max_silence // hour,
+        quiet_days=_QuietDays(settings),
+    )
+
+
+def _hour(time: datetime, zone: tzinfo) -> int:
+    return to_local(to_epoch_micros(time), zone) // HOUR
+
+
+def _start_of(hour: int, zone: tzinfo) -> datetime:
+    return from_epoch_micros(from_local(hour * HOUR, zone))
+
+
+def _midnight(day: int, zone: tzinfo) -> datetime:
+    return _start_of(day * HOURS, zone)
+
+
+def _reported_until(doubts: Sequence[Doubt], zone: tzinfo) -> dict[str, int]:
+    """Return, by sender, the hour at which its last doubt ends, so no hour is reported twice."""
+    ends = sorted((doubt.until, doubt.qmgr) for doubt in doubts if doubt.until)
+    return {qmgr: _hour(until, zone) for until, qmgr in ends}
+
+
+def _run_of_newest_put(lake: Lake) -> Row | None:
+    """Return the first run that routed the lake's newest put; None if no run has put times.
+
+    A put that is dated days after its own run suggests a wrong clock. Such a run counts only if
+    there is no other.
+    """
+    runs = lake.in_memory(RUNS.name, names=[_STARTED_AT, NEWEST_PUT_TIME]).drop_null()
+    in_order = runs.sort_by(_STARTED_AT).to_pylist()
+    credible = [run for run in in_order if run[NEWEST_PUT_TIME] < run[_STARTED_AT] + _LIVE_FEED]
+    return max(credible or in_order, key=lambda run: run[NEWEST_PUT_TIME], default=None)
+
+
+def _read_volumes(lake: Lake, first_day: int) -> Mapping[str, PutsByHour]:
+    """Return the number of puts from a day on, as {sender: {hour: puts}}.
+
+    The result is empty if the stored counts are missing or out of date.
+    """
+    # One put with a wrong clock must not make the days up to it look missing.
+    zone = lake_zone(lake)
+    end = _midnight(_hour(datetime.now(UTC) + _LIVE_FEED, zone) // HOURS, zone)
+    period = lake.during(TimeSpan(_midnight(first_day, zone), end))
+    stored = stored_counts(period)
+    # `outdated` has the put times whose results have changed since they were counted.
+    if stored is None or stored.outdated:
+        return {}
+    # The counts are by path. A path's first row names the queue manager on which its puts are made.
+    first_steps = paths_of(period, stored.counts).where(F.col(STEP) == 1)
+    paths = first_steps.select(PATH_ID, c.QMGR).distinct()
+    hours = F.floor(F.expr(local_sql(c.PUT_TIME, zone)) / HOUR).alias("hour")
+    sums = stored.counts.join(paths, PATH_ID).groupBy(c.QMGR, hours).agg(F.sum(WEIGHT))
+    with sized_for_counts(period):
+        volumes = sums.collect()
+    senders: dict[str, dict[int, int]] = defaultdict(dict)
+    for qmgr, hour, puts in volumes:
+        senders[qmgr][int(hour)] = puts
+    return senders
+
+
+def _current_qmgrs(lake: Lake) -> set[str]:
+    """Return the queue managers of the newest snapshot. The others have been retired."""
+    newest = [ref.snapshot_id for ref in snapshot_catalog(lake).refs[-1:]]
+    return {
+        qmgr
+        for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS)
+        for qmgr in lake.in_memory(table.name, c.SNAPSHOT_ID, newest)[c.QMGR].to_pylist()
+    }
+
+
+def _expected_feed_time(lake: Lake, newest_run: Row) -> datetime:
+    """Return the time up to which the lake should have received puts.
+
+    For a live feed that is now. In a backfill of old data, it is the latest time that is shown by a
+    capture that was ingested after the newest put was routed, or else the time of that put.
+
+    `newest_run` is the row of `runs` that routed the lake's newest put.
+    """
+    newest_put: datetime = newest_run[NEWEST_PUT_TIME]
+    routed_at = newest_run[_STARTED_AT]
+    # The feed is live if its newest put was routed within two days.
+    if routed_at - newest_put < _LIVE_FEED:
+        return datetime.now(UTC)
+    snapshots = lake.in_memory(SNAPSHOTS.name).filter(pc.field(c.LOADED_AT) > routed_at).to_pylist()
+    times = [newest_put, *_stated_times(lake, [row[c.SNAPSHOT_ID] for row in snapshots])]
+    for snapshot in snapshots:
+        start = snapshot[c.VALID_FROM]
+        if start and start < routed_at:
+            times.append(start)
+        # A later start may only be the time of the ingest, which says nothing about the data's
+        # time. For a full capture, add the time that has passed since the last put was routed.
+        elif start and start <= snapshot[c.LOADED_AT] and not snapshot[c.BASE]:
+            times.append(newest_put + (start - routed_at))
+    return min(max(times), datetime.now(UTC))
+
+
+def _stated_times(lake: Lake, snapshot_ids: Sequence[str]) -> list[datetime]:
+    """Return the times that some snapshots' dumps state in a header, or tables in a column."""
+    log = lake.in_memory(CAPTURE_LOG.name, c.SNAPSHOT_ID, snapshot_ids)
+    dumps = log.filter(pc.field("has_footer").is_valid())
+    tables = lake.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, snapshot_ids)
+    histories = tables.filter(pc.field("fingerprint") != "")
+    times = dumps["captured_at"].to_pylist() + histories["captured_at"].to_pylist()
+    return list(filter(None, times))
+
+
+def _shortfall_doubt(
+    shortfall: Shortfall, senders: Mapping[str, PutsByHour], zone: tzinfo
+) -> Doubt:
+    """Build the doubt about a period with too few puts. `senders` has every sender's puts."""
+    # A shortfall without senders was found only in the sum of them all.
+    names = shortfall.senders or sorted(senders)
+    since = _start_of(shortfall.since, zone).astimezone(zone)
+    until = _start_of(shortfall.until, zone).astimezone(zone)
+    end = f"{until:%R}" if until.date() == since.date() else f"{until:%A %F %R}"
+    count = f"only {shortfall.puts:,}" if shortfall.puts else "none"
+    return Doubt(
+        DoubtKind.MISSING_PUTS,
+        f"the lake has {count} of the usual {shortfall.usual:,} puts of {first_names(names)} "
+        f"from {since:%A %F %R} to {end} {zone}",
+        "Load the missing records. If there are none, use the setting volume_quiet_days or "
+        "volume_ignored_senders",
+        since.astimezone(UTC),
+        until.astimezone(UTC),
+        qmgr=names[0] if len(names) == 1 else "",
+        size=shortfall.usual - shortfall.puts,
+    )
+
+
+def _stop_doubt(senders: Mapping[str, PutsByHour], zone: tzinfo) -> Doubt:
+    """Build the doubt that the feed has stopped. It starts at the midnight after the last put."""
+    newest_hour = max(max(by_hour) for by_hour in senders.values())
+    last_seen = format_timestamp(_start_of(newest_hour + 1, zone), "seconds")
+    return Doubt(
+        DoubtKind.FEED_STOPPED,
+        f"no puts have come from {first_names(sorted(senders))} since {last_seen}",
+        "Check the export of the records, and load the missing days",
+        _midnight(newest_hour // HOURS + 1, zone),
+    )

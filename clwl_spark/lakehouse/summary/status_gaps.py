@@ -1,0 +1,75 @@
+"""Find the messages that a queue manager has sent while its channel status was not covered."""
+
+from collections.abc import Iterator
+from typing import Final
+
+import pyarrow as pa
+from pyspark.sql import functions as F
+
+from clwl_spark.lakehouse.backlogs.corrections.trust import undecided_hops
+from clwl_spark.lakehouse.counts.reading import read_counts
+from clwl_spark.lakehouse.coverage.periods import HoleKind
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.tables import HOPS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import DELAYED_UNTIL
+from clwl_spark.tables.counts import BUCKET, LAST_PUT, WEIGHT
+from clwl_spark.tables.hops import AT_QMGR, HAPPENS
+from clwl_spark.tables.timestamps import LAST, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import TimeSpan
+
+_HOLE: Final = "hole"
+
+
+def needed_status_holes(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each hole in a sender's status during which it had messages to send.
+
+    An idle channel has no status, so a hole that no message needs is no doubt.
+    """
+    # A message that waits can need a status after the end of the period in which it was put.
+    from_period_on = TimeSpan(inquiry.span.since, None)
+    holes = [
+        (period, period.hole)
+        for period in inquiry.coverage
+        if period.hole
+        and period.hole.kind == HoleKind.STATUS_GAP
+        and period.span.overlaps(from_period_on)
+    ]
+    if not (holes and inquiry.lake.exists(HOPS.name)):
+        return
+    rows = [
+        {
+            _HOLE: number,
+            AT_QMGR: period.source,
+            "since": to_epoch_micros(period.since),
+            "until": to_epoch_micros(period.until) if period.until else LAST,
+        }
+        for number, (period, _) in enumerate(holes)
+    ]
+    periods = frame_from_arrow(inquiry.lake.spark, pa.Table.from_pylist(rows))
+
+    # A row stands for WEIGHT messages, which were put from `put_time` to LAST_PUT. DELAYED_UNTIL is
+    # when the hop took place if they have waited.
+    hops = undecided_hops(read_counts(inquiry.lake, grain=BUCKET), after_waits=True)
+    sent = hops.where(F.col(HAPPENS) & (F.col(c.CHANNEL) != ""))
+    first_use = F.unix_micros(F.coalesce(DELAYED_UNTIL, c.PUT_TIME))
+    last_use = F.unix_micros(F.coalesce(DELAYED_UNTIL, LAST_PUT))
+    totals = (
+        sent.join(F.broadcast(periods), AT_QMGR)
+        .where((last_use >= F.col("since")) & (first_use < F.col("until")))
+        .groupBy(_HOLE)
+        .agg(F.min(F.unix_micros(c.PUT_TIME)), F.max(F.unix_micros(LAST_PUT)), F.sum(WEIGHT))
+    )
+    for number, first_put, last_put, messages in totals.collect():
+        period, hole = holes[number]
+        yield Doubt(
+            DoubtKind.STATUS_GAP,
+            f"{hole.reason}, so it is unknown whether its messages ({messages:,}) were sent",
+            hole.remedy,
+            from_epoch_micros(first_put),
+            from_epoch_micros(last_put + 1),
+            period.source,
+            size=messages,
+        )

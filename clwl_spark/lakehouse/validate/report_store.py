@@ -1,0 +1,161 @@
+"""Record validation reports in the lake, and reuse them for snapshots with the same content."""
+
+import hashlib
+import json
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+from pyarrow import csv
+from pydantic import TypeAdapter, ValidationError
+
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.validate.library import gx
+from clwl_spark.lakehouse.validate.results import ValidationReport
+from clwl_spark.lakehouse.validate.suites import Gates
+from clwl_spark.lakehouse.validate.views import SnapshotRows
+from clwl_spark.snapshots.catalog import lake_semantics
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import GATE_FAILURES, GATE_RESULTS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.gates import DIGEST, REPORT
+from clwl_spark.version import __version__
+
+_REPORTS: Final = TypeAdapter(ValidationReport)
+
+
+class ValidatedSnapshot(NamedTuple):
+    """What `gate_results` records about a validated snapshot.
+
+    `digest` and `report`, which is JSON, are set only if the report can be reused.
+    """
+
+    snapshot_id: str | None = None
+    loaded_at: datetime | None = None
+    digest: str | None = None
+    report: str | None = None
+
+
+def record_report(lake: Lake, report: ValidationReport) -> ValidationReport:
+    """Store the report of a validation that is not about a snapshot, and return it."""
+    record_reports(lake, [(report, ValidatedSnapshot())])
+    return report
+
+
+def record_reports(
+    lake: Lake, validations: Sequence[tuple[ValidationReport, ValidatedSnapshot]]
+) -> None:
+    """Append reports to `gate_results` and `gate_failures`, with at most one commit to each."""
+    lake.create([GATE_RESULTS, GATE_FAILURES])
+    # The failures go first, so that a kill leaves no failed gate without its rows.
+    for table, to_rows in ((GATE_FAILURES, _gate_failure_rows), (GATE_RESULTS, _gate_result_rows)):
+        parts = [to_rows(lake, report, snapshot) for report, snapshot in validations]
+        lake.append(table.name, pa.concat_tables(parts).combine_chunks())
+
+
+def _gate_result_rows(
+    lake: Lake, report: ValidationReport, snapshot: ValidatedSnapshot
+) -> pa.Table:
+    """Convert a validation report to rows of the table `gate_results`, one per quality gate."""
+    rows = []
+    for position, result in enumerate(report.results):
+        # The reusable report is large, so only the first row has it.
+        is_first = position == 0
+        row = (
+            report.validation_id,
+            result.gate,
+            report.scope.value,
+            snapshot.snapshot_id,
+            result.suite,
+            result.severity.value,
+            result.verdict.value,
+            result.found.checked,
+            result.found.failing,
+            result.title,
+            result.why,
+            result.remedy,
+            result.found.error,
+            result.engine,
+            float(result.seconds),
+            report.judged_at,
+            snapshot.loaded_at,
+            snapshot.digest if is_first else None,
+            snapshot.report if is_first else None,
+        )
+        rows.append(row)
+    return lake.arrow_rows(GATE_RESULTS.name, rows)
+
+
+def _gate_failure_rows(
+    lake: Lake, report: ValidationReport, snapshot: ValidatedSnapshot
+) -> pa.Table:
+    """Convert a validation report's sample of failing rows to rows of the table `gate_failures`."""
+    rows = [
+        (
+            report.validation_id,
+            result.gate,
+            number,
+            snapshot.snapshot_id,
+            result.severity.value,
+            str(row.get("detail") or ""),
+            json.dumps(row, ensure_ascii=False, default=str),
+        )
+        for result in report.results
+        for number, row in enumerate(result.found.rows, 1)
+    ]
+    return lake.arrow_rows(GATE_FAILURES.name, rows)
+
+
+def validation_digest(lake: TableSource, rows: SnapshotRows, gates: Gates) -> str | None:
+    """Hash a snapshot's rows, quality gates and versions, as a cache key for its validation.
+
+    It is None if the rows are not in memory, or if the user has added gates. Those can read the
+    clock, the snapshot's name or other tables, so they always run.
+    """
+    if gates.user_gates or not rows.arrow:
+        return None
+    expectations = [(gate.words, gate.severity) for gate in gates.expectations]
+    rules = [(gate.words, gate.severity) for gate in gates.rules]
+    setup = (__version__, gx.__version__, lake_semantics(lake), expectations, rules)
+    digest = hashlib.sha256(repr((setup, rows.paths.standbys)).encode())
+    for name, table in sorted(rows.arrow.items()):
+        # The rows are hashed as CSV, because Arrow's own buffers can differ for equal values.
+        columns = [column for column in table.column_names if column != c.SNAPSHOT_ID]
+        text = pa.BufferOutputStream()
+        csv.write_csv(table.select(columns), text)
+        digest.update(f"{name} {table.num_rows}\n".encode())
+        digest.update(text.getvalue())
+    return digest.hexdigest()
+
+
+def stored_report(lake: TableSource, digest: str) -> ValidationReport | None:
+    """Return the validation report cached in `gate_results` under a content hash, if any."""
+    rows = lake.in_memory(GATE_RESULTS.name, DIGEST, [digest], names=[REPORT])
+    for text in rows[REPORT].to_pylist():
+        report = _parse_report(text or "")
+        if report is not None:
+            return report
+    return None
+
+
+def serialize_reusable_report(report: ValidationReport) -> str | None:
+    """Serialize a validation report for reuse on identical snapshots; None if not reusable."""
+    anonymous = replace(report, subject="", status=None, used=None)
+    text = _REPORTS.dump_json(anonymous).decode()
+
+    # A report that quotes the name of its snapshot would be wrong for another one.
+    name_in_json = json.dumps(report.subject, ensure_ascii=False)[1:-1]
+    if report.broken or name_in_json in text:
+        return None
+    survives_round_trip = _parse_report(text) == anonymous
+    return text if survives_round_trip else None
+
+
+def _parse_report(text: str) -> ValidationReport | None:
+    """Parse a cached validation report from JSON; None if it is not valid."""
+    try:
+        return _REPORTS.validate_json(text)
+    except ValidationError:
+        return None

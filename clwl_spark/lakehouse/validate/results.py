@@ -1,0 +1,235 @@
+"""The results of gates, and the report of a validation."""
+
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, field, replace
+from datetime import datetime
+from enum import StrEnum
+from typing import Any, Final
+
+from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
+from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.rows import Row
+from clwl_spark.tables.timestamps import format_timestamp
+
+KEPT_ROWS: Final = 1_000
+"""The most failing rows that a gate keeps. `failing` counts all of them."""
+
+
+class Severity(StrEnum):
+    """Whether a failing gate fails the validation, or only warns."""
+
+    ERROR = "error"
+    WARN = "warn"
+
+
+class GateVerdict(StrEnum):
+    """Whether a gate passed, failed, or could not be evaluated."""
+
+    PASSED = "PASSED"
+    FAILED = "FAILED"
+    ERROR = "ERROR"
+
+
+class GateScope(StrEnum):
+    """The data that a validation checks."""
+
+    TOPOLOGY = "topology"
+    OUTCOMES = "outcomes"
+    OBSERVED = "observed"
+
+
+@dataclass(frozen=True, slots=True)
+class GateFinding:
+    """The rows that fail one gate.
+
+    Attributes:
+        failing: the number of rows, or groups of rows, that fail.
+        rows: the first `KEPT_ROWS` of them; `detail` says what is wrong.
+        checked: the number of rows that were checked; None = not counted.
+        error: why the gate could not be evaluated; blank = it was.
+    """
+
+    failing: int
+    rows: tuple[Row, ...] = ()
+    checked: int | None = None
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class GateResult:
+    """The result of one gate, with its title, reason (`why`) and remedy from the suite.
+
+    Attributes:
+        table: blank for a rule, which can read several.
+        engine: pandas, sqlite or spark.
+        seconds: for an expectation, an equal share of its table's time.
+        quarantine: false for a policy, whose failure leaves the snapshot in use.
+        compares: the gate reads the previous snapshot, so it fails only where a change occurs.
+    """
+
+    gate: str
+    suite: str
+    table: str
+    severity: Severity
+    found: GateFinding
+    engine: str
+    seconds: float
+    title: str
+    why: str
+    remedy: str
+    quarantine: bool = True
+    compares: bool = False
+
+    @property
+    def verdict(self) -> GateVerdict:
+        """Whether the quality gate PASSED or FAILED, or ERROR if it could not be evaluated."""
+        if self.found.error:
+            return GateVerdict.ERROR
+        return GateVerdict.FAILED if self.found.failing else GateVerdict.PASSED
+
+    def to_json(self) -> dict[str, Any]:
+        """Return one quality gate's verdict, severity and failing rows as a dict for `--json`."""
+        fields = asdict(self)
+        finding = fields.pop("found")
+        del fields["compares"]
+        return fields | {
+            "severity": self.severity.value,
+            "verdict": self.verdict.value,
+            "failing": finding["failing"],
+            "checked": finding["checked"],
+            "error": finding["error"],
+            "rows": list(finding["rows"]),
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Arrivals:
+    """The routed messages or copies, and how many of them are harmed or have an unknown end."""
+
+    messages: float
+    not_arrived: float
+    unknown: float
+    is_expected: bool
+    waiting: float = 0.0
+    arrived_late: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class ValidationReport:
+    """The results of all gates in one validation.
+
+    Attributes:
+        validation_id: its key in `gate_results` and `gate_failures`.
+        subject: the snapshot, or whatever else was validated.
+        judged_at: in UTC.
+        status: of the snapshot afterwards; None if the subject is not a snapshot.
+        used: the snapshot that routing uses instead of a quarantined one, if any.
+        causes: what keeps messages from arriving, ranked as in `clwl diagnose`.
+        reused_from: the earlier validation of the same content whose results these are, if any.
+        others: the reports of further snapshots that were checked at the same time.
+        skipped: the gates that lacked an input. They have no result, and `notes` has the reasons.
+        period: the puts that were checked; None for a snapshot.
+        arrivals: how those puts end; None unless the outcomes were checked.
+        doubts: why those endings may be wrong, for a batch without a lake.
+    """
+
+    validation_id: str
+    scope: GateScope
+    subject: str
+    judged_at: datetime
+    results: tuple[GateResult, ...]
+    status: str | None = None
+    used: str | None = None
+    seconds: float = 0.0
+    notes: tuple[str, ...] = field(default=())
+    causes: tuple[Finding, ...] = ()
+    reused_from: str | None = None
+    others: tuple["ValidationReport", ...] = ()
+    skipped: tuple[str, ...] = ()
+    period: CoveredPeriod | None = None
+    arrivals: Arrivals | None = None
+    doubts: tuple[str, ...] = ()
+
+    def without(self, gate: str, why: str) -> "ValidationReport":
+        """Return this report with a gate as not evaluated, if it passed."""
+        kept = tuple(
+            result
+            for result in self.results
+            if result.gate != gate or result.verdict != GateVerdict.PASSED
+        )
+        if kept == self.results:
+            return self
+        notes = (*self.notes, f"Not evaluated: {gate}, because {why}.")
+        return replace(self, results=kept, skipped=(*self.skipped, gate), notes=notes)
+
+    def having(self, verdict: GateVerdict, *severities: Severity) -> list[GateResult]:
+        """Return the quality gate results with this verdict, and these severities if given."""
+        return [
+            result
+            for result in self.results
+            if result.verdict == verdict and (not severities or result.severity in severities)
+        ]
+
+    @property
+    def failed(self) -> bool:
+        """Whether a quality gate of severity error failed."""
+        return bool(self.having(GateVerdict.FAILED, Severity.ERROR))
+
+    @property
+    def quarantines(self) -> bool:
+        """Whether a snapshot failed a gate that quarantines it, and not only a team's policy."""
+        failures = self.having(GateVerdict.FAILED, Severity.ERROR)
+        return self.scope == GateScope.TOPOLOGY and any(gate.quarantine for gate in failures)
+
+    @property
+    def broken(self) -> list[GateResult]:
+        """The results of the quality gates that could not be evaluated, as with invalid SQL."""
+        return self.having(GateVerdict.ERROR)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return all quality gates' results and their totals as a dict for `--json`."""
+        return {
+            "validation_id": self.validation_id,
+            "scope": self.scope.value,
+            "subject": self.subject,
+            "status": self.status,
+            "used": self.used,
+            "judged_at": format_timestamp(self.judged_at),
+            "seconds": self.seconds,
+            "gates": len(self.results),
+            "errors": len(self.having(GateVerdict.FAILED, Severity.ERROR)),
+            "warnings": len(self.having(GateVerdict.FAILED, Severity.WARN)),
+            "not_evaluated": len(self.broken),
+            "skipped": list(self.skipped),
+            "period": self.period and self.period.to_json(),
+            "arrivals": self.arrivals and asdict(self.arrivals),
+            "notes": list(self.notes),
+            "causes": [cause.to_json() for cause in self.causes],
+            "results": [result.to_json() for result in sort_by_urgency(self.results)],
+            "reused_from": self.reused_from,
+            "others": [report.to_json() for report in self.others],
+        }
+
+
+def sort_by_urgency(results: Sequence[GateResult]) -> list[GateResult]:
+    """Sort gate results stably: not evaluated, failed errors, failed warnings, and then passed."""
+
+    def rank(result: GateResult) -> int:
+        if result.verdict == GateVerdict.ERROR:
+            return 0
+        if result.verdict == GateVerdict.FAILED:
+            return 2 if result.severity == Severity.WARN else 1
+        return 3
+
+    return sorted(results, key=rank)
+
+
+def row_text(row: Row) -> str:
+    """Format a row that failed a quality gate on one line: its key columns, then its detail."""
+    location = ", ".join(
+        f"{name} {value}" for name, value in row.items() if name != "detail" and value is not None
+    )
+    detail = row.get("detail")
+    if location and detail:
+        return f"{location}: {detail}"
+    return location or str(detail)

@@ -1,0 +1,173 @@
+"""Run the gates without a lake: on a topology's snapshots, or on a batch that it has routed."""
+
+from collections import deque
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+import structlog
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import UsageError
+from clwl_spark.lakehouse.counts.reading import Counts
+from clwl_spark.lakehouse.ingest.file_gaps import describe_gaps
+from clwl_spark.lakehouse.runs.stated_handles import are_handles_stated
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.summary.handles import handle_doubts, may_have_lost_routes
+from clwl_spark.lakehouse.validate.batch import FOLLOWED_GATE, Batch
+from clwl_spark.lakehouse.validate.gx_project import open_project
+from clwl_spark.lakehouse.validate.results import GateVerdict, ValidationReport
+from clwl_spark.lakehouse.validate.validate import (
+    ValidationSettings,
+    run_gates_on_batch,
+    run_snapshot_gates,
+)
+from clwl_spark.routing.paths.verdicts import Assessment, Verdict
+from clwl_spark.routing.router import Snapshots
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.tables import HOP_RESULTS, HOPS, MESSAGES, OUTCOMES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import AT_QMGR
+from clwl_spark.tables.require import check_column_types
+from clwl_spark.tables.routing import OUTCOME_RESULTS
+
+
+def gate_settings(
+    gates: Sequence[Any], suite_table: str | None, gx_options: Mapping[str, Any]
+) -> ValidationSettings:
+    """Open the user's gates and Great Expectations project."""
+    project = open_project(gates, **gx_options)
+    return ValidationSettings(project.suites, project=project, suite_table=suite_table)
+
+
+def validate_snapshots(
+    snapshots: Snapshots, name: str | None, options: ValidationSettings
+) -> ValidationReport:
+    """Run the gates on one or all snapshots, and return the first failed or the last report."""
+    names = [ref.snapshot_id for ref in snapshots.refs] if name is None else [name]
+    reports = []
+    for snapshot_id in names:
+        with releasing():
+            report = run_snapshot_gates(snapshots.source, snapshot_id, options)
+        options.project.publish(report)
+        reports.append(report)
+        if not (report.quarantines or report.broken):
+            snapshots.checked.add(snapshot_id)
+        if report.failed or report.broken:
+            break
+    _log_unevaluated_gates(reports[-1], options)
+    return reports[-1]
+
+
+def check_outcomes(batch: Batch, options: ValidationSettings) -> ValidationReport:
+    """Run the gates on a batch of outcomes or hops, and return the report."""
+    results = _typed_results(batch.results)
+    if batch.given is not None:
+        if batch.given.isStreaming:
+            raise UsageError("the messages are a stream; pass a batch, such as its source table")
+        check_column_types(dict(batch.given.dtypes), MESSAGES)
+
+    # The plans are shared, but the topology must not list the check's routing as its own.
+    snapshots = replace(batch.router.snapshots, endings={}, members=deque())
+    router = replace(batch.router, snapshots=snapshots)
+    with releasing():
+        # The gates read the outcomes several times, and each read would route them again.
+        batch = replace(batch, router=router, results=checkpoint(results))
+        report = run_gates_on_batch(batch, options)
+        if assess_batch(report).verdict == Verdict.OK:
+            report = replace(report, doubts=_gap_doubts(batch) or _handle_doubts(batch))
+    options.project.publish(report)
+    _log_unevaluated_gates(report, options)
+    return report
+
+
+def _gap_doubts(batch: Batch) -> tuple[str, ...]:
+    """Describe what the snapshots of a batch lack, such as the end of a dump."""
+    source = batch.router.snapshots.source
+    heads = {head.snapshot_id: head for head in snapshot_catalog(source).ordered}
+    used = {request.snapshot_id for request in batch.replanned.requests.values()}
+    captures = set()
+    for head in map(heads.__getitem__, used):
+        # A snapshot that events have derived has the gaps of the capture that it goes back to.
+        origin = head
+        while origin.changed_tables is not None and origin.base in heads:
+            origin = heads[origin.base]
+        captures.add(origin.snapshot_id)
+    dumps = batch.router.snapshots.dumps
+    gaps = (
+        gap for name in sorted(captures) for gap in describe_gaps(source, name, dumps.get(name))
+    )
+    return tuple(f"{gap}. Correct the files" for gap in gaps)
+
+
+def _handle_doubts(batch: Batch) -> tuple[str, ...]:
+    """Describe the messages of a batch that an application's kept handle would strand."""
+    source = batch.router.snapshots.source
+    is_stated = batch.router.options.wanted.null_open_id or are_handles_stated(Lake.of(source))
+    if is_stated or not may_have_lost_routes(source):
+        return ()
+    batch = batch.as_routed()
+    lake = Lake.of(batch.with_later_plans(batch.with_endings(batch.tables())))
+    doubts = handle_doubts(Counts.of_detail(lake), lake, batch.router.plans().rule_set)
+    remedy = 'Add a column `bind` or `open_id`, or pass null_open_id="own" or "shared"'
+    return tuple(f"{doubt.detail}. {remedy}" for doubt in doubts)
+
+
+def assess_batch(report: ValidationReport) -> Assessment:
+    """Return the daily job's verdict on a checked batch: whether its messages arrive."""
+    arrivals = report.arrivals
+    if arrivals and arrivals.not_arrived:
+        amount = f"{arrivals.not_arrived:,.0f} of {arrivals.messages:,.0f}"
+        return Assessment(Verdict.HARM, f"{amount} messages do not arrive.")
+    if report.failed or report.broken or report.doubts:
+        why = report.doubts[0] if report.doubts else "the results did not pass their gates"
+        return Assessment(Verdict.UNKNOWN, f"{why}.")
+    warnings = {result.gate for result in report.having(GateVerdict.FAILED)}
+    if "outcomes.rejected" in warnings:
+        return Assessment(Verdict.UNKNOWN, "some puts are invalid, and were not routed.")
+    if not (arrivals and arrivals.messages):
+        return Assessment(Verdict.UNKNOWN, "no message ends in these results.")
+    if arrivals.unknown or FOLLOWED_GATE in warnings:
+        return Assessment(Verdict.UNKNOWN, "cannot confirm that all messages arrive.")
+    return Assessment(Verdict.OK, f"none of {arrivals.messages:,.0f} messages fails to arrive.")
+
+
+def _typed_results(rows: object) -> DataFrame:
+    """Give stored outcomes or hops the columns and types that routing returns."""
+    if not isinstance(rows, DataFrame) or rows.isStreaming:
+        raise UsageError(
+            "check() takes a batch of outcomes or hops, as route() returns them. For a stream, "
+            "read its sink table"
+        )
+    given_types = dict(rows.dtypes)
+    has_hops = AT_QMGR in given_types
+    table = HOP_RESULTS if has_hops else OUTCOME_RESULTS
+    check_column_types(given_types, table)
+    missing = [name for name in table.names if name not in given_types]
+    if has_hops and missing:
+        raise UsageError(f"the hops have no column {missing[0]!r}; pass what route() returned")
+
+    types = {column.name: column.type for column in table.columns}
+    types |= {c.ERROR: "string", c.ROUTE_SOURCE: "string"}
+
+    # The gates read these rows as a lake's tables, which have more columns than routing returns.
+    # A column with such a name is the user's. It is kept, since it can distinguish two tied puts.
+    lake_columns = {*OUTCOMES.names, *HOPS.names} if has_hops else set(OUTCOMES.names)
+    reserved = lake_columns - types.keys()
+    names = [f"_own_{name}" if name.lower() in reserved else name for name in rows.columns]
+
+    typed_columns = {}
+    for name, column_type in types.items():
+        value = F.col(name) if name in given_types else F.lit(None)
+        typed_columns[name] = value.cast(column_type)
+    return rows.toDF(*names).withColumns(typed_columns)
+
+
+def _log_unevaluated_gates(report: ValidationReport, options: ValidationSettings) -> None:
+    """Log which gates lacked an input. It is a warning only if the user named gates."""
+    logger = structlog.get_logger()
+    log = logger.warning if options.gates else logger.info
+    for note in report.notes:
+        log("gates not evaluated", why=note)

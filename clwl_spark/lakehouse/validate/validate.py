@@ -1,0 +1,632 @@
+"""Validate a snapshot or the outcomes, record the results, and publish or quarantine the snapshot.
+
+The report of an earlier snapshot with the same content, gates and release is reused.
+
+Source: CONTRACT, `clwl validate`; the gates are in `conf/gates`.
+"""
+
+import time
+import uuid
+from collections import defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from functools import cache, partial
+from pathlib import Path
+from typing import Final, NamedTuple, Protocol
+
+import pyarrow as pa
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.checks.standbys import NO_STANDBYS, Standbys
+from clwl_spark.lakehouse.counts.covered_period import covered_period
+from clwl_spark.lakehouse.counts.reading import Counts, read_counts
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.read_ahead import ReadAhead
+from clwl_spark.lakehouse.store.sizing import sized_for, sized_for_counts
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, TimeRanges
+from clwl_spark.lakehouse.stored_snapshots.listing import (
+    automatic_patches,
+    checked_snapshots,
+    unchecked_among,
+)
+from clwl_spark.lakehouse.validate.batch import Batch
+from clwl_spark.lakehouse.validate.batch_differences import BatchComparison
+from clwl_spark.lakehouse.validate.coverage import Coverage
+from clwl_spark.lakehouse.validate.evaluate import (
+    IN_MEMORY_ROWS,
+    GateInput,
+    run_rules,
+    snapshot_gate_input,
+)
+from clwl_spark.lakehouse.validate.expectations import (
+    NativeResults,
+    TableRows,
+    check_expectation_arguments,
+    run_expectations,
+    selects_no_rows,
+    with_parameters,
+)
+from clwl_spark.lakehouse.validate.findings import ranked_causes
+from clwl_spark.lakehouse.validate.gx_project import GxProject
+from clwl_spark.lakehouse.validate.gx_suites import GxSuite
+from clwl_spark.lakehouse.validate.new_rows import match_new_rows
+from clwl_spark.lakehouse.validate.outcomes import (
+    OUTCOME_INDEXES,
+    OUTCOME_VIEWS,
+    outcome_tables,
+    put_tables,
+)
+from clwl_spark.lakehouse.validate.progress import miscounted_messages
+from clwl_spark.lakehouse.validate.reconcile import reconcile_lake, reconcile_messages
+from clwl_spark.lakehouse.validate.replanned import replan_for_gates
+from clwl_spark.lakehouse.validate.report_store import (
+    ValidatedSnapshot,
+    record_report,
+    record_reports,
+    serialize_reusable_report,
+    stored_report,
+    validation_digest,
+)
+from clwl_spark.lakehouse.validate.results import (
+    Arrivals,
+    GateResult,
+    GateScope,
+    GateVerdict,
+    ValidationReport,
+)
+from clwl_spark.lakehouse.validate.scopes import PATH_TABLE_COLUMNS, VALIDATION_VIEWS
+from clwl_spark.lakehouse.validate.suites import Gates, load_gates, reads_paths
+from clwl_spark.lakehouse.validate.traffic import (
+    disposition_counts,
+    reads_detail,
+    reads_summaries,
+    table_reader,
+)
+from clwl_spark.lakehouse.validate.views import (
+    TABLE_KEYS,
+    SnapshotRows,
+    collect_if_small,
+    collect_summaries,
+    ordered_messages_table,
+    read_gate_tables,
+)
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.table_source import TableSource, column_tuples
+from clwl_spark.spark.frames import frame_from_arrow, is_known_empty
+from clwl_spark.spark.materialize import frame_at_hand
+from clwl_spark.tables import (
+    MESSAGES,
+    SNAPSHOTS,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import DAY
+
+_ARRIVED: Final = "outcomes.arrived"
+_GATES_ON_CHOICES: Final = {
+    "outcomes.eliminated",
+    "outcomes.plan",
+    "outcomes.ends",
+    "outcomes.shares",
+}
+_DISPOSITION_COUNTS: Final = "disposition_counts"
+_VIEW_KEYS: Final = (c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.DEST_QMGR)
+"""The columns that identify a failing row of a view, as far as it has them."""
+
+
+class Subject(NamedTuple):
+    """The kind of data that is validated, and its name, such as the ID of a snapshot."""
+
+    scope: GateScope
+    name: str
+
+
+class _SnapshotReport(NamedTuple):
+    """A snapshot's report, and the key under which it can be cached, if any."""
+
+    report: ValidationReport
+    digest: str | None
+
+
+class Assertions(Protocol):
+    """Evaluates the user's files of assertions, each assertion as one gate."""
+
+    def of_snapshot(self, snapshot_id: str, *, is_valid: bool) -> list[GateResult]: ...
+
+    def of_outcomes(self) -> list[GateResult]: ...
+
+
+@dataclass(frozen=True, slots=True)
+class ValidationSettings:
+    """The settings of a validation.
+
+    Attributes:
+        gates: the user's own suites, and files and folders of them.
+        in_memory_rows: a snapshot is validated in memory if no table has more rows than this.
+        project: supplies the suites' parameters, and keeps the results for `publish`.
+        least_agreement: the share of a queue manager's compared records, 0 to 1, that must agree
+            with the outcomes.
+        suite_table: the table that Great Expectations' own suite files check.
+        rule_set: returns the rules for planning later hops; None = do not plan them.
+        is_daily: the same command validates both the snapshots and the outcomes.
+        assertions: evaluates those among `gates`; None = they are reported as not evaluated.
+        standbys: the instances that no gate warns of for being idle.
+    """
+
+    gates: tuple[Path | GxSuite, ...] = ()
+    in_memory_rows: int = IN_MEMORY_ROWS
+    project: GxProject = field(default_factory=GxProject)
+    least_agreement: float = 0.99
+    suite_table: str | None = None
+    rule_set: Callable[[], RuleSet] | None = None
+    is_daily: bool = False
+    assertions: Assertions | None = None
+    standbys: Standbys = NO_STANDBYS
+
+    def load_gates(
+        self, scope: GateScope, *, has_batch: bool = False, has_lake: bool = True
+    ) -> Gates:
+        """Load a validation's gates, and check the arguments of its expectations."""
+        gates = load_gates(
+            scope,
+            self.gates,
+            self.suite_table,
+            has_batch=has_batch,
+            has_lake=has_lake,
+            is_daily=self.is_daily,
+            runs_assertions=self.assertions is not None,
+        )
+        return self.with_checked_arguments(gates)
+
+    def with_checked_arguments(self, gates: Gates) -> Gates:
+        """Fill in the parameters of the user's expectations, and check all arguments."""
+        user_gates = gates.user_gates
+        expectations = tuple(
+            with_parameters(gate, self.project.parameters) if gate in user_gates else gate
+            for gate in gates.expectations
+        )
+        check_expectation_arguments(expectations)
+        return replace(gates, expectations=expectations)
+
+
+def validate_unchecked(
+    lake: Lake, options: ValidationSettings = ValidationSettings(), snapshot_id: str | None = None
+) -> ValidationReport:
+    """Validate one snapshot, by default the newest, and all unchecked ones, with one commit.
+
+    Returns:
+        The newest report that quarantines, or else with a broken gate, or else with a failed
+        policy, or else the newest of all. The remaining reports are its `others`.
+    """
+    catalog = snapshot_catalog(lake)
+    # A snapshot that events created is covered by the validation of the one that it starts from.
+    origins = automatic_patches(lake)
+    newest = catalog.whole(None).snapshot_id
+    requested = snapshot_id or origins.get(newest, newest)
+    checked = checked_snapshots(lake) | origins.keys()
+
+    waiting = [*unchecked_among(catalog, checked), requested]
+    validation = _SnapshotValidation(lake, waiting, options)
+    reports: dict[str, ValidationReport] = {}
+    while waiting:
+        name, *waiting = waiting
+        if name in reports:
+            continue
+        reports[name] = validation.validate(name)
+        checked.add(name)
+        # A quarantine can bring a replaced snapshot back.
+        if validation.new_statuses:
+            waiting = [*unchecked_among(snapshot_catalog(validation.lake), checked), requested]
+    validation.store()
+
+    # The snapshot that stands in for a quarantined one is known only now that all are checked.
+    catalog = snapshot_catalog(validation.lake)
+    in_order = [
+        replace(report, used=catalog.fallback_for(head)) if report.quarantines else report
+        for head in catalog.ordered
+        if (report := reports.get(head.snapshot_id))
+    ]
+    worst = max(
+        reversed(in_order),
+        key=lambda report: (report.quarantines, bool(report.broken), report.failed),
+    )
+    return replace(worst, others=tuple(report for report in in_order if report is not worst))
+
+
+def validate_snapshot(
+    lake: Lake, snapshot_id: str | None = None, options: ValidationSettings = ValidationSettings()
+) -> ValidationReport:
+    """Validate a snapshot, and quarantine or publish it.
+
+    The default is the newest complete snapshot. If a gate could not be evaluated and none failed,
+    the snapshot keeps its status. The results are appended to `gate_results` and `gate_failures`.
+
+    Raises:
+        SettingsError: a suite is wrong, with file and line.
+        InputError: there is no such snapshot, or it is half written.
+        MissingColumnsError: a table lacks columns.
+    """
+    name = snapshot_catalog(lake).whole(snapshot_id).snapshot_id
+    validation = _SnapshotValidation(lake, [name], options)
+    report = validation.validate(name)
+    validation.store()
+    return report
+
+
+class _SnapshotValidation:
+    """Validates snapshots one after another, and then stores all statuses and results at once.
+
+    Attributes:
+        lake: shows each snapshot with its new status, because the next is compared with the last
+            valid one.
+    """
+
+    def __init__(
+        self, lake: Lake, snapshot_ids: Sequence[str], options: ValidationSettings
+    ) -> None:
+        self.lake = ReadAhead.over(lake, snapshot_ids)
+        # This is read before the rows, so that a concurrent ingest leaves a snapshot unchecked.
+        self.lake.held[SNAPSHOTS.name] = lake.in_memory(SNAPSHOTS.name)
+        self.new_statuses: dict[str, str] = {}
+        self._stored = lake
+        self._options = options
+        self._gates = options.load_gates(GateScope.TOPOLOGY)
+        self._ordered_messages = cache(partial(ordered_messages_table, lake))
+        self._reusable: dict[str, ValidationReport | None] = {}
+        self._validations: list[tuple[ValidationReport, ValidatedSnapshot]] = []
+
+    def validate(self, name: str) -> ValidationReport:
+        """Run a snapshot's gates and assertions, and decide on its status."""
+        loaded_at = self.lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])[0][c.LOADED_AT]
+        report, digest = self._run_or_reuse_gates(name)
+        serialized = None
+        if digest and not report.reused_from:
+            serialized = serialize_reusable_report(report)
+            self._reusable[digest] = report if serialized else None
+
+        # Assertions depend on the traffic, so they are not part of a reusable report.
+        if self._options.assertions:
+            checked = self._options.assertions.of_snapshot(name, is_valid=not report.quarantines)
+            report = _with_results(report, checked)
+        report = self._publish_or_quarantine(report)
+        snapshot = ValidatedSnapshot(name, loaded_at, digest if serialized else None, serialized)
+        self._validations.append((report, snapshot))
+        return report
+
+    def _run_or_reuse_gates(self, name: str) -> _SnapshotReport:
+        """Run a snapshot's gates, or reuse the results for a snapshot with the same content."""
+        options = self._options
+        gates = self._gates
+        subject = Subject(GateScope.TOPOLOGY, name)
+        started = time.monotonic()
+        rows = read_gate_tables(
+            self.lake, name, options.in_memory_rows, options.standbys, self._ordered_messages
+        )
+
+        # A cached report lacks the results of Great Expectations, which a project wants to store.
+        digest = (
+            None if options.project.wants_results else validation_digest(self.lake, rows, gates)
+        )
+        if digest and not self._reusable:  # The lake is searched only once.
+            self._reusable[digest] = stored_report(self._stored, digest)
+        earlier = self._reusable.get(digest or "")
+        if earlier is None:
+            report = _evaluate_snapshot(self.lake, subject, gates, rows, options, started)
+            return _SnapshotReport(report, digest)
+        report = build_report(subject, earlier.results, started, gates.notes)
+        report = replace(
+            report, skipped=gates.skipped, reused_from=earlier.validation_id, causes=earlier.causes
+        )
+        return _SnapshotReport(report, digest)
+
+    def _publish_or_quarantine(self, report: ValidationReport) -> ValidationReport:
+        """Give a snapshot its status, and return its report with that.
+
+        A gate that could not be evaluated might have quarantined it, so that publishes nothing.
+        """
+        head = snapshot_catalog(self.lake).whole(report.subject)
+        if report.broken and not report.quarantines:
+            return replace(report, status=head.status)
+        status = SnapshotStatus.QUARANTINED if report.quarantines else SnapshotStatus.VALID
+        if head.status != status.value:
+            change = {head.snapshot_id: status.value}
+            self.new_statuses |= change
+            self.lake.held[SNAPSHOTS.name] = _with_statuses(self.lake.held[SNAPSHOTS.name], change)
+        used = snapshot_catalog(self.lake).fallback_for(head) if report.quarantines else None
+        return replace(report, status=status.value, used=used)
+
+    def store(self) -> None:
+        """Write the statuses before the results, because those mark a snapshot as checked."""
+        lake = self._stored
+        if self.new_statuses:
+            lake.create([SNAPSHOTS])  # Another program may have left out optional columns.
+            heads = lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, list(self.new_statuses))
+            lake.merge(SNAPSHOTS.name, _with_statuses(heads, self.new_statuses))
+        record_reports(lake, self._validations)
+
+
+def _with_statuses(heads: pa.Table, statuses: Mapping[str, str]) -> pa.Table:
+    """Return rows of `snapshots` with new statuses, which are given by snapshot."""
+    stored = column_tuples(heads, c.SNAPSHOT_ID, c.STATUS)
+    column = heads.field(c.STATUS)
+    values = pa.array([statuses.get(name, status) for name, status in stored], column.type)
+    return heads.set_column(heads.column_names.index(c.STATUS), column, values)
+
+
+def _with_results(report: ValidationReport, results: Sequence[GateResult]) -> ValidationReport:
+    seconds = round(report.seconds + sum(result.seconds for result in results), 3)
+    return replace(report, results=(*report.results, *results), seconds=seconds)
+
+
+def run_snapshot_gates(
+    source: TableSource, snapshot_id: str | None, options: ValidationSettings
+) -> ValidationReport:
+    """Run the quality gates on a snapshot and return the report, without changing the lake."""
+    gates = options.load_gates(GateScope.TOPOLOGY, has_lake=isinstance(source, Lake))
+    return _evaluate_named(source, snapshot_id, gates, options)
+
+
+def run_gates_unstored(
+    lake: Lake, snapshot_id: str | None, gates: Gates, standbys: Standbys = NO_STANDBYS
+) -> ValidationReport:
+    """Run a selection of gates on a snapshot. No report is stored or reused."""
+    options = ValidationSettings(standbys=standbys)
+    return _evaluate_named(lake, snapshot_id, options.with_checked_arguments(gates), options)
+
+
+def _evaluate_named(
+    source: TableSource, snapshot_id: str | None, gates: Gates, options: ValidationSettings
+) -> ValidationReport:
+    started = time.monotonic()
+    name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
+    rows = read_gate_tables(source, name, options.in_memory_rows, options.standbys)
+    subject = Subject(GateScope.TOPOLOGY, name)
+    return _evaluate_snapshot(source, subject, gates, rows, options, started)
+
+
+def _evaluate_snapshot(
+    source: TableSource,
+    subject: Subject,
+    gates: Gates,
+    rows: SnapshotRows,
+    options: ValidationSettings,
+    started: float,
+) -> ValidationReport:
+    inputs = snapshot_gate_input(source, rows, gates)
+    report = evaluate_gates(subject, gates, rows, inputs, options, started)
+    return replace(report, causes=ranked_causes(rows, gates.rules, report.results))
+
+
+def validate_outcomes(
+    lake: Lake, options: ValidationSettings = ValidationSettings()
+) -> ValidationReport:
+    """Run the quality gates on a lake's messages and routing outcomes, and store the results.
+
+    Only the lake's period is checked, and only aggregates are collected on the driver.
+
+    Raises:
+        SettingsError: a suite is wrong, with file and line.
+        MissingLakeError: there is no table `messages`.
+    """
+    gates = options.load_gates(GateScope.OUTCOMES)
+    started = time.monotonic()
+
+    # All puts of a period take turns in the same choices, so routing is checked with all of them.
+    judged = lake
+    if judged.leaves_out_puts:
+        lake = replace(judged, left_out=None)
+
+    # Match messages with outcomes. If possible, skip the days that an earlier validation cleared.
+    needs_all_messages = reads_summaries(gates)
+    new_rows = None if needs_all_messages or lake.span else match_new_rows(lake)
+    with sized_for(lake, [] if new_rows else [MESSAGES], TimeRanges.during(lake.span)):
+        accounts = new_rows.accounts if new_rows else reconcile_lake(lake)
+
+    # Offences, and the order of a period's puts, are read from the messages themselves.
+    has_offences = not (accounts.is_clean and is_known_empty(accounts.bindings))
+    large_tables = [MESSAGES] if has_offences or lake.span or reads_detail(gates) else []
+    with sized_for_counts(lake, *large_tables):
+        counts = Counts.of_detail(lake) if needs_all_messages else read_counts(lake, DAY)
+        times = new_rows.times if new_rows else ALWAYS
+        replanned, notes = replan_for_gates(counts, times, options.rule_set)
+        gates = replace(gates, notes=(*gates.notes, *notes))
+
+        frames = outcome_tables(lake, accounts, counts, replanned)
+        if judged.leaves_out_puts:
+            frames |= put_tables(judged)
+        frames["miscounted_messages"] = miscounted_messages(
+            counts, None if new_rows else accounts.outcomes
+        )
+        judged_counts = read_counts(judged, DAY) if judged.leaves_out_puts else counts
+        frames[_DISPOSITION_COUNTS], arrivals = disposition_counts(judged_counts)
+        report = _run_outcome_gates(judged, frames, gates, options, started, arrivals)
+
+    if new_rows:
+        not_passed = {gate.gate for gate in report.results if gate.verdict != GateVerdict.PASSED}
+        new_rows.mark_checked(has_wrong_hops=bool(replanned and not_passed & _GATES_ON_CHOICES))
+    if options.assertions:
+        report = _with_results(report, options.assertions.of_outcomes())
+    return record_report(lake, report)
+
+
+def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationReport:
+    """Run the quality gates on outcomes or hops, and report those that cannot be evaluated."""
+    gates = options.load_gates(GateScope.OUTCOMES, has_batch=True)
+    started = time.monotonic()
+    batch = batch.as_routed()
+    source = batch.tables()
+    left_out = batch.left_out()
+    accounts = reconcile_messages(
+        source,
+        batch.router.semantics,
+        is_kept=F.lit(True),
+        has_horizon=batch.has_history,
+        may_lack_copies=batch.may_lack_rows,
+    )
+
+    # A gate that is left out without a reason does not apply to this batch, and is not reported.
+    skipped = {gate_id: left_out[gate_id] for gate_id in gates.ids if left_out.get(gate_id)}
+    rules = tuple(rule for rule in gates.rules if rule.id not in left_out)
+    comparison = BatchComparison(batch)
+    notes = (*gates.notes, *_notes_on_skipped_gates(skipped), *batch.notes(), *comparison.notes())
+    gates = replace(gates, rules=rules, notes=notes)
+
+    frames = outcome_tables(source, accounts)
+    frames["differences"] = comparison.differences()
+    source = batch.with_endings(source)
+    summaries = batch.summaries(source)
+    if summaries:
+        for name, table in summaries.tables.items():
+            frames[name] = frame_at_hand(source.spark, table)
+        arrivals = summaries.arrivals
+    else:
+        counts = Counts.of_detail(Lake.of(source))
+        frames[_DISPOSITION_COUNTS], arrivals = disposition_counts(counts)
+
+    if any(reads_paths(gate) for gate in gates.user_gates):
+        source = batch.with_later_plans(source)
+    source = batch.with_own_columns(source)
+    report = _run_outcome_gates(source, frames, gates, options, started, arrivals)
+    return replace(report, skipped=(*skipped, *report.skipped))
+
+
+def _notes_on_skipped_gates(reasons_by_gate: Mapping[str, str]) -> list[str]:
+    """Return one note for each reason, with the gates that it kept from running."""
+    gates_by_reason = defaultdict(list)
+    for gate_id, reason in reasons_by_gate.items():
+        gates_by_reason[reason].append(gate_id)
+    return [
+        f"Not evaluated: {', '.join(gate_ids)}. {reason}"
+        for reason, gate_ids in gates_by_reason.items()
+    ]
+
+
+def _run_outcome_gates(
+    source: TableSource,
+    frames: Mapping[str, DataFrame],
+    gates: Gates,
+    options: ValidationSettings,
+    started: float,
+    arrivals: Arrivals,
+) -> ValidationReport:
+    """Run the quality gates on the summaries of routing outcomes, and on how messages end."""
+    rows = SnapshotRows(collect_summaries(frames, options.in_memory_rows), frames)
+    inputs = GateInput(source, rows.arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES)
+    subject = Subject(GateScope.OUTCOMES, "outcomes")
+    report = evaluate_gates(subject, gates, rows, inputs, options, started)
+
+    if not arrivals.messages:
+        report = report.without(_ARRIVED, "there are no routed messages to check")
+    elif arrivals.unknown == arrivals.messages:
+        why = "no path is known to its end. Route with hops, and ingest every queue manager"
+        report = report.without(_ARRIVED, why)
+    return replace(report, period=covered_period(Lake.of(source), MESSAGES.name), arrivals=arrivals)
+
+
+def evaluate_gates(
+    subject: Subject,
+    gates: Gates,
+    rows: SnapshotRows,
+    inputs: GateInput,
+    options: ValidationSettings,
+    started: float,
+) -> ValidationReport:
+    """Run expectations on `rows` and rules on `inputs`; report those that checked nothing."""
+    source = inputs.lake
+    paths = inputs.user_paths
+    snapshot_id = subject.name if subject.scope == GateScope.TOPOLOGY else ""
+    with table_reader(source, options.rule_set) as read_from_lake:
+
+        def read_table(name: str) -> DataFrame:
+            if paths and name in PATH_TABLE_COLUMNS:
+                return frame_from_arrow(source.spark, paths.table(name))
+            return read_from_lake(name)
+
+        gates = gates.without_other_data(lambda name: read_table(name).columns)
+        tables = tables_for_expectations(read_table, rows, gates)
+        if options.project.wants_results:
+            tables = {name: replace(table, is_published=True) for name, table in tables.items()}
+        if not snapshot_id:  # The rules on a snapshot must see only that snapshot's rows.
+            inputs = replace(inputs, read_table=read_from_lake)
+
+        gx_results: NativeResults = {}
+        results = run_expectations_and_rules(gates, tables, inputs, gx_results)
+        report = build_report(subject, results, started, gates.notes)
+        options.project.keep(report.validation_id, gates, gx_results)
+
+        has_no_rows = partial(selects_no_rows, tables)
+        coverage = Coverage(source, read_from_lake, has_no_rows, paths, snapshot_id)
+        return coverage.applied_to(report, gates)
+
+
+def run_expectations_and_rules(
+    gates: Gates, tables: Mapping[str, TableRows], gate_input: GateInput, native: NativeResults
+) -> list[GateResult]:
+    """Run Great Expectations and SQL quality checks, and return the result of each.
+
+    Great Expectations' own results are added to `native`. The SQL engines are closed afterwards.
+    """
+    try:
+        return [
+            *run_expectations(gates.expectations, tables, native),
+            *run_rules(gates.rules, gate_input),
+        ]
+    finally:
+        gate_input.close()
+
+
+def build_report(
+    subject: Subject, results: Sequence[GateResult], started: float, notes: Sequence[str] = ()
+) -> ValidationReport:
+    """Build a validation report with a new ID. `started` is a `time.monotonic()` value."""
+    seconds = round(time.monotonic() - started, 3)
+    return ValidationReport(
+        uuid.uuid4().hex,
+        subject.scope,
+        subject.name,
+        datetime.now(UTC),
+        tuple(results),
+        seconds=seconds,
+        notes=tuple(notes),
+    )
+
+
+def tables_for_expectations(
+    read: Callable[[str], DataFrame], rows: SnapshotRows, gates: Gates
+) -> dict[str, TableRows]:
+    """Return the tables that the expectations check, in pandas where they fit in memory."""
+    parsers_by_table = defaultdict(set)
+    for expectation in gates.expectations:
+        parsers_by_table[expectation.table].add(expectation.words.arguments.get("condition_parser"))
+    return {
+        name: _table_for_expectations(name, parsers, read, rows)
+        for name, parsers in parsers_by_table.items()
+    }
+
+
+def _table_for_expectations(
+    name: str, parsers: Collection[object], read: Callable[[str], DataFrame], rows: SnapshotRows
+) -> TableRows:
+    """Return one table in pandas or Spark.
+
+    `parsers` are the dialects of its row conditions. One in the dialect of pandas or Spark runs
+    only there.
+    """
+
+    def read_frame() -> DataFrame:
+        return rows.spark[name] if name in rows.spark else read(name)
+
+    keys = (TABLE_KEYS | VALIDATION_VIEWS).get(name, ())
+    if name in rows.arrow and "spark" not in parsers:
+        return replace(TableRows.in_memory(rows.arrow[name], keys), on_spark=read_frame)
+
+    frame = read_frame()
+    keys = keys or tuple(column for column in _VIEW_KEYS if column in frame.columns)
+    if "pandas" in parsers:
+        collected = collect_if_small({name: frame}, IN_MEMORY_ROWS)
+        if collected:
+            return replace(TableRows.in_memory(collected[name], keys), on_spark=read_frame)
+    return TableRows(frame, keys, frame.schema)

@@ -1,1 +1,0 @@
-"""Output: terminal text, HTML, diagrams, SQL views and metrics."""

@@ -1,0 +1,300 @@
+"""Carry changed definitions into the cluster caches of the other queue managers.
+
+Full repositories forward an owner's change at once to every member that has asked for the object's
+name. So the rows of other queue managers' cluster caches (their views) follow the definitions.
+
+Source: SEMANTICS P1, S2; Hughson's deck.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.mq.vocabulary import QmType
+from clwl_spark.routing.paths.changes.restart import with_restarted_listeners
+from clwl_spark.routing.paths.changes.rows import ChangedRow, changed_rows
+from clwl_spark.routing.paths.network import Network
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.comparison import effective_values
+from clwl_spark.snapshots.default_view import SHOWS_IT
+from clwl_spark.snapshots.snapshot import Condition, Snapshot, is_in
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
+from clwl_spark.tables import CLUSTER_CHANNELS, TABLES
+from clwl_spark.tables import columns as c
+
+_ASKED_FOR: Final = {CLUSTER_CHANNELS.name: c.QMGR, "queues": c.QUEUE, "topics": None}
+"""Tables of cluster objects, and the name that a member asks for. Topics go to all members."""
+_VIEWED: Final = (*_ASKED_FOR, "queue_managers")
+_NOT_DEFINED: Final = frozenset({c.SUSPENDED, c.QMTYPE})
+"""Attributes that a channel's definition does not state, so a view keeps its own values."""
+_Key = tuple[Any, ...]
+_Definitions = dict[_Key, Row]
+"""The definitions in one table, by `_object_key`."""
+_Members = dict[tuple[str, str], bool]
+"""(queue manager, cluster) -> whether it is a full repository of the cluster."""
+
+
+class _Membership(NamedTuple):
+    """The members of all clusters after a change, and the (queue manager, cluster) that it adds."""
+
+    members: _Members
+    joined: set[tuple[str, str]]
+
+
+def tables_with_views(snapshot: Snapshot) -> list[str]:
+    """Return the names of a snapshot's channel, queue and topic tables that have DISPLAY rows."""
+    return [table for table in _ASKED_FOR if snapshot.names(table, c.OBSERVER) - {DEFAULT_OBSERVER}]
+
+
+def with_current_views(
+    before: Snapshot, after: Snapshot, stated: Sequence[Mapping[str, pa.Table]] = ()
+) -> Snapshot:
+    """Return `after` with its caches and listeners updated for definitions changed since `before`.
+
+    A DISPLAY can be older than the dump next to it. Ingest completes definitions from the caches,
+    and senders keep their entries for a deleted queue.
+
+    Args:
+        stated: both sides' definitions by table, if a missing one is known to be deleted.
+            Otherwise it is deleted only if its owner was captured completely.
+    """
+    after = with_restarted_listeners(before, after)
+    network = Network(after)
+    hosts: set[str] = set()
+    for table in tables_with_views(after):
+        changes = _changed_definitions(table, before, network, stated)
+        owners = {change.versions[0][c.QMGR] for change in changes}
+        if owners:
+            after = _with_owners_rows_updated(after, table, changes, owners)
+            hosts |= owners
+    return propagate_to_views(before, after, hosts) if hosts else after
+
+
+def _changed_definitions(
+    table: str, before: Snapshot, after: Network, stated: Sequence[Mapping[str, pa.Table]]
+) -> list[ChangedRow]:
+    """Return the definitions that differ, without those that may only be missing from the files."""
+    if stated:
+        old_rows, new_rows = (side[table] for side in stated)
+    else:
+        old_rows = _owner_definitions(before, table)
+        new_rows = _owner_definitions(after.snapshot, table)
+    changes = (
+        ChangedRow(table, old, new)
+        for old, new in effective_values(table).pairs(old_rows, new_rows)
+    )
+    return [
+        change
+        for change in changes
+        if change.after or stated or _has_all_objects(after, table, change.versions[0][c.QMGR])
+    ]
+
+
+def _with_owners_rows_updated(
+    snapshot: Snapshot, table: str, changes: Sequence[ChangedRow], owners: set[str]
+) -> Snapshot:
+    """Apply changed definitions to the owners' own rows, which an older DISPLAY may contradict."""
+
+    def is_owners_row(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+        return is_in(col(c.QMGR), owners) & ~_is_view(col)
+
+    comparison = effective_values(table)
+    by_key = {_object_key(table, change.versions[0]): change for change in changes}
+    rows = []
+    for row in snapshot.select(table, is_owners_row).to_pylist():
+        change = by_key.get(_object_key(table, row))
+        if change is None:
+            rows.append(row)
+        elif change.after:  # Otherwise the object was deleted.
+            altered = comparison.differing(change.before or change.after, change.after)
+            rows.append(row | {column: change.after[column] for column in altered})
+    return snapshot.replacing(table, is_owners_row, rows)
+
+
+def _owner_definitions(snapshot: Snapshot, table: str) -> pa.Table:
+    """Return a table's definitions read from their own queue manager, not from a repository."""
+    rows = snapshot.select(table, lambda col: col(c.OBSERVER) == DEFAULT_OBSERVER)
+    return rows.filter(pc.invert(pc.ends_with(rows[c.SOURCE].fill_null(""), SHOWS_IT)))
+
+
+def _has_all_objects(network: Network, table: str, qmgr: str) -> bool:
+    """Return whether the snapshot has all queues, channels or topics of a queue manager."""
+    if table == "queues":
+        return network.has_all_queues(qmgr)
+    subject = "CHANNEL" if table == CLUSTER_CHANNELS.name else "TOPIC"
+    return network.is_scripted(qmgr) or bool(network.captured(qmgr, subject))
+
+
+def propagate_to_views(
+    before: Snapshot, after: Snapshot, hosts: set[str] | None = None
+) -> Snapshot:
+    """Return `after` with changed definitions copied into other queue managers' cluster caches.
+
+    `hosts` names the queue managers whose objects changed. By default they are found by comparison.
+    """
+    tables = [
+        table
+        for table in _VIEWED
+        if _observers(before, table) or (hosts and _observers(after, table))
+    ]
+    if not tables:
+        return after
+    members = _cluster_members(after)
+    membership = _Membership(members, joined=members.keys() - _cluster_members(before).keys())
+    # With `hosts`, `after` has caches of its own, which show who has asked for which names.
+    with_caches = after if hosts else before
+
+    updated = after
+    for table in tables:
+        owners = _owners_to_propagate(table, before, after, hosts, membership)
+        if not owners:
+            continue
+        of_owners = _hosted_on(owners)
+        rows = after.select(table, of_owners).to_pylist()
+        old = _definitions_by_key(table, before.select(table, of_owners).to_pylist())
+        new = _definitions_by_key(table, rows)
+        updated_rows = list(_update_view_rows(table, rows, old, new))
+        if table in _ASKED_FOR:
+            present = {_view_key(table, row) for row in rows}
+            learned = _new_view_rows(table, with_caches, old, new, membership)
+            updated_rows += [row for row in learned if _view_key(table, row) not in present]
+        updated = updated.replacing(table, of_owners, updated_rows)
+    return updated
+
+
+def _owners_to_propagate(
+    table: str, before: Snapshot, after: Snapshot, hosts: set[str] | None, membership: _Membership
+) -> set[str]:
+    """Return the queue managers whose objects in a table the other members must learn again."""
+    if hosts:
+        owners = set(hosts)
+    else:
+        owners = {change.versions[0][c.QMGR] for change in changed_rows(before, after, [table])}
+    # A new member learns the cluster's objects, and the cluster learns the member's.
+    if membership.joined and table in _ASKED_FOR:
+        clusters = {cluster for _, cluster in membership.joined}
+        owners |= after.names(table, c.QMGR, lambda col: is_in(col(c.CLUSTER), clusters))
+    return owners
+
+
+def _hosted_on(qmgrs: set[str]) -> Condition:
+    """Return a filter for the rows about these queue managers' objects, in any view."""
+    return lambda col: is_in(col(c.QMGR), qmgrs)
+
+
+def _update_view_rows(
+    table: str, rows: list[Row], old: _Definitions, new: _Definitions
+) -> Iterator[Row]:
+    """Yield rows with cluster cache entries updated to the `new` definitions, or else dropped."""
+    not_attributes = (*TABLES[table].keys, c.SOURCE, c.ALTERED)
+    attributes = [column for column in TABLES[table].names if column not in not_attributes]
+    for row in rows:
+        key = _object_key(table, row)
+        is_cache_entry = row[c.OBSERVER] not in (DEFAULT_OBSERVER, row[c.QMGR])
+        if not is_cache_entry or key not in old:
+            yield row
+        elif key in new:
+            yield row | _cluster_update(old[key], new[key], attributes)
+
+
+def _cluster_update(old: Row, new: Row, attributes: Sequence[str]) -> Row:
+    """Return the values that the repositories send out for a definition; none if it is the same."""
+    changed = {column: new[column] for column in attributes if new[column] != old[column]}
+    if not changed:
+        return {}
+    # An update carries the whole definition, as far as it is known.
+    stated = {
+        column: new[column]
+        for column in attributes
+        if new[column] is not None and column not in _NOT_DEFINED
+    }
+    return stated | changed
+
+
+def _new_view_rows(
+    table: str, with_caches: Snapshot, old: _Definitions, new: _Definitions, membership: _Membership
+) -> Iterator[Row]:
+    """Yield the cluster cache entries that queue managers would gain from a simulated change.
+
+    Full repositories and interested members gain them. A member is interested if it has asked for
+    the name. An object needs a row if it did not exist, or if its owner or the observer has just
+    joined the cluster.
+    """
+    observers_by_cluster = defaultdict(list)
+    for qmgr, cluster in membership.members:
+        if qmgr in _observers(with_caches, table):
+            observers_by_cluster[cluster].append(qmgr)
+    name_column = _ASKED_FOR[table]
+    asked = _names_asked_for(with_caches, table, new)
+
+    for key, definition in new.items():
+        owner = definition[c.QMGR]
+        cluster = definition[c.CLUSTER]
+        is_new = key not in old or (owner, cluster) in membership.joined
+        for observer in observers_by_cluster[cluster]:
+            is_full_repository = membership.members[observer, cluster]
+            is_interested = name_column is None or (observer, definition[name_column]) in asked
+            is_unknown_to_it = is_new or (observer, cluster) in membership.joined
+            if observer != owner and (is_full_repository or is_interested) and is_unknown_to_it:
+                yield definition | {c.OBSERVER: observer}
+
+
+def _names_asked_for(
+    snapshot: Snapshot, table: str, definitions: _Definitions
+) -> set[tuple[str, str]]:
+    """Return (observer, name) for each name of these definitions that a cluster cache holds."""
+    name_column = _ASKED_FOR[table]
+    if name_column is None:
+        return set()
+    names = {definition[name_column] for definition in definitions.values()}
+    columns = (c.OBSERVER, name_column)
+    return set(
+        snapshot.distinct(
+            table, columns, lambda col: _is_view(col) & is_in(col(name_column), names)
+        )
+    )
+
+
+def _definitions_by_key(table: str, rows: list[Row]) -> _Definitions:
+    """Map each MQ object's key to its definition, or else to its owner's DISPLAY row."""
+    displayed = {_object_key(table, row): row for row in rows if row[c.OBSERVER] == row[c.QMGR]}
+    defined = {_object_key(table, row): row for row in rows if row[c.OBSERVER] == DEFAULT_OBSERVER}
+    return displayed | defined
+
+
+def _view_key(table: str, row: Row) -> tuple[str, _Key]:
+    """Return whose view a row is in, and the key of its object."""
+    return row[c.OBSERVER], _object_key(table, row)
+
+
+def _cluster_members(snapshot: Snapshot) -> _Members:
+    """Map each (queue manager, cluster) to whether it is a full repository of that cluster."""
+    members: _Members = {}
+    columns = (c.QMGR, c.CLUSTER, c.QMTYPE)
+    for qmgr, cluster, qmtype in snapshot.distinct(
+        CLUSTER_CHANNELS.name, columns, lambda col: ~_is_view(col)
+    ):
+        if cluster:
+            members[qmgr, cluster] = members.get((qmgr, cluster)) or qmtype == QmType.REPOS
+    return members
+
+
+def _observers(snapshot: Snapshot, table: str) -> set[str]:
+    """Return the queue managers whose cluster cache has rows in one of a snapshot's tables."""
+    key = ("viewers", table)
+    return snapshot.memo.get(key, lambda: snapshot.names(table, c.OBSERVER, _is_view))
+
+
+def _is_view(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+    """True for a row that one queue manager's cluster cache has about another's object."""
+    return (col(c.OBSERVER) != DEFAULT_OBSERVER) & (col(c.OBSERVER) != col(c.QMGR))
+
+
+def _object_key(table: str, row: Row) -> _Key:
+    """Return the key of the MQ object in a row, whichever snapshot or DISPLAY it comes from."""
+    return tuple(
+        row[column] for column in TABLES[table].keys if column not in (c.SNAPSHOT_ID, c.OBSERVER)
+    )

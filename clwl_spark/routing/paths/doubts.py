@@ -1,0 +1,246 @@
+"""The reasons why MQ may not route a put as its plan predicts.
+
+Each doubt is an unknown `Ending`, which says what to capture or check.
+
+Source: SEMANTICS 11.
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from clwl_spark.mq import commands
+from clwl_spark.mq.attributes import KEYWORDS
+from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.vocabulary import (
+    ObjectType,
+    PlanKind,
+    QueueType,
+)
+from clwl_spark.routing.paths.caches import STALE_CACHE, StaleRecord, deleted_objects
+from clwl_spark.routing.paths.failed_puts import not_ingested_ending
+from clwl_spark.routing.paths.model import Ending, Hop, unknown_ending
+from clwl_spark.routing.paths.network import Network, capture_advice
+from clwl_spark.routing.paths.put_plans import PlannedPut, topic_string
+from clwl_spark.routing.paths.queues import delivery_ending
+from clwl_spark.routing.paths.repositories import cached_rows, find_isolation, repository_receivers
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.default_view import filter_mark
+from clwl_spark.snapshots.sharing_groups import disputed_columns
+from clwl_spark.tables import (
+    CLUSTER_CHANNELS,
+    QUEUES,
+    TOPICS,
+)
+from clwl_spark.tables import columns as c
+
+
+def routing_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Ending]:
+    """Yield reasons why MQ may not route a put as predicted, such as an exit or a stale cache.
+
+    `has_exit` means that clwl runs a model of the workload exit.
+    """
+    yield from _caveat_doubts(network, hop, has_exit=has_exit)
+    yield from _unjoined_host_doubts(network, hop)
+    yield from _stale_cache_doubts(network, hop)
+    yield from _local_qremote_doubts(network, hop)
+    if network.snapshot.groups:
+        yield from _disputed_queue_doubts(network, hop)
+        yield from _receiving_member_doubts(network, hop)
+
+
+def publication_doubts(network: Network, qmgr: str, *, is_clustered: bool) -> Iterator[Ending]:
+    """Yield a warning for each queue manager setting that can change who gets a publication."""
+    for caveat in network.snapshot.caveats.get(qmgr, ()):
+        if caveat.applies_to != ObjectType.TOPIC:
+            continue
+        # PSMODE(COMPAT) turns off only the queued interface, and PSCLUS concerns only clusters.
+        if caveat.value == "COMPAT" or (caveat.attribute == "PSCLUS" and not is_clustered):
+            continue
+        text = caveat.text.removesuffix(".")
+        fix = f"check {commands.display('TPSTATUS', '#', TYPE='SUB')} on {qmgr}"
+        yield unknown_ending(qmgr, caveat.attribute, qmgr, text, fix)
+
+
+def _caveat_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Ending]:
+    """Yield a warning if an exit or an incomplete DISPLAY can affect a choice of remote routes."""
+    qmgr = hop.place.qmgr
+    if all(candidate[c.IS_LOCAL] for candidate in hop.candidates):
+        return
+    for caveat in network.snapshot.caveats.get(qmgr, ()):
+        text = caveat.text.removesuffix(".")
+        if caveat.attribute == "CLWLEXIT" and not has_exit:
+            yield unknown_ending(qmgr, "EXIT", qmgr, text, "supply a model of the exit with --exit")
+        elif caveat.attribute == "DISPLAY" and not caveat.applies_to:
+            yield not_ingested_ending(qmgr, qmgr, text)
+
+
+def _unjoined_host_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
+    """Yield a warning for each destination that may never have advertised its queue."""
+    if topic_string(hop.plan) is not None:
+        return
+    for route in hop.routes:
+        if route[c.IS_LOCAL]:
+            continue
+        host = route[c.DEST_QMGR]
+        problem = find_isolation(network, host, route[c.CLUSTER])
+        if problem and not problem.may_have_joined and not _sender_knows_host(network, hop, host):
+            text = f"{host} may never have reached a full repository: {problem.evidence}"
+            capture = capture_advice("CLUSQMGR", hop.place.qmgr)
+            yield unknown_ending(host, "REPOSITORIES", host, text, capture)
+
+
+def _sender_knows_host(network: Network, hop: Hop, host: str) -> bool:
+    """Return whether a running channel or its cluster cache shows that a sender knows a host."""
+    if any(row[c.DEST_QMGR] == host and row[c.STATUS] == "RUNNING" for row in hop.candidates):
+        return True
+    return bool(cached_rows(network, hop.place.qmgr, CLUSTER_CHANNELS, c.QMGR, [host]))
+
+
+def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
+    """Yield a warning if a full repository still lists a deleted instance that a put may use."""
+    qmgr = hop.place.qmgr
+    topic = topic_string(hop.plan)
+    if topic is None:
+        keyword = "QCLUSTER"
+        records = _deleted_queues_to_learn(network, hop)
+    else:
+        keyword = "TCLUSTER"
+        records = _deleted_topics_to_learn(network, qmgr, topic)
+    if not records:
+        return
+
+    repositories = {(row[c.QMGR], row[c.CLUSTER]) for row in repository_receivers(network.snapshot)}
+    for record in records:
+        cluster = record.cached[c.CLUSTER]
+        is_offered = (
+            record.holder,
+            cluster,
+        ) in repositories and cluster in network.snapshot.clusters(qmgr)
+        if is_offered and record.host != qmgr:
+            text = (
+                f"full repository {record.holder} still lists {record.name} on {record.host}, "
+                "which does not define it"
+            )
+            display = commands.display(keyword, "*", "ALL")
+            capture = (
+                f"ingest a new {display} from {record.holder}, and a new dump of {record.host}"
+            )
+            yield unknown_ending(record.host, STALE_CACHE, record.name, text, capture)
+            return
+
+
+def _deleted_queues_to_learn(network: Network, hop: Hop) -> list[StaleRecord]:
+    """Return the records of deleted cluster queues that a put's sender may still be given."""
+    qmgr = hop.place.qmgr
+    is_queue = hop.plan[c.KIND] == PlanKind.QUEUE
+    name = hop.plan[c.RESOLVED_OBJECT] if is_queue else hop.plan[c.RESOLVED_QMGR]
+    records = [record for record in deleted_objects(network, "queue") if record.name == name]
+    if not records or all(route[c.IS_LOCAL] for route in hop.routes):
+        return []
+    cached = cached_rows(network, qmgr, QUEUES, c.QUEUE, [name])
+    return _not_ruled_out(records, qmgr, cached, c.QUEUE)
+
+
+def _deleted_topics_to_learn(network: Network, qmgr: str, topic: str) -> list[StaleRecord]:
+    """Return the records of deleted cluster topics that a publisher may still be given."""
+    records = [record for record in deleted_objects(network, "topic") if record.covers(topic)]
+    if not records:
+        return []
+    cached = cached_rows(network, qmgr, TOPICS, c.CLUSTER, network.snapshot.clusters(qmgr))
+    return _not_ruled_out(records, qmgr, cached, c.TOPIC)
+
+
+def _not_ruled_out(
+    records: list[StaleRecord], qmgr: str, cached: list[Row], name_column: str
+) -> list[StaleRecord]:
+    """Return the records about which the sender's own DISPLAY (`cached`) shows nothing."""
+    # The sender's own instances do not record whether their DISPLAY had a filter.
+    is_complete = any(row[c.QMGR] != qmgr and not filter_mark(row) for row in cached)
+    if is_complete:
+        return []
+    displayed = {(row[c.QMGR], row[name_column]) for row in cached}
+    return [record for record in records if (record.host, record.name) not in displayed]
+
+
+def _local_qremote_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
+    """Yield a warning for a QREMOTE whose RQMNAME is blank or local. IBM documents 2087 for it."""
+    qmgr = hop.place.qmgr
+    plan = hop.plan
+    may_use_qremote = len(plan[c.RESOLUTION_PATH] or ()) > 1 or plan[c.XMITQ]
+    if plan[c.REASON] or not may_use_qremote:
+        return
+    for queue in PlannedPut(network.snapshot, plan).definitions:
+        is_remote_queue = queue[c.QTYPE] == QueueType.QREMOTE and queue[c.RNAME]
+        if is_remote_queue and queue[c.RQMNAME] in ("", qmgr):
+            name = queue[c.QUEUE]
+            setting = commands.parameter("RQMNAME", queue[c.RQMNAME])
+            text = f"QREMOTE {name} on {qmgr} has {setting}, which MQ may reject with 2087"
+            fix = f"test it with amqsput {name} {qmgr}, or replace it by a QALIAS"
+            yield unknown_ending(qmgr, "RQMNAME", name, text, fix)
+
+
+def _disputed_queue_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
+    """Yield a warning if the members' files disagree about a shared queue that a put uses."""
+    name = hop.plan[c.XMITQ] or hop.plan[c.RESOLVED_OBJECT] or ""
+    hosts = network.snapshot.hosts(hop.place.qmgr, name)
+    definitions = [network.queue(host, name) for host in hosts]
+    columns = disputed_columns([definition for definition in definitions if definition])
+    if not columns:
+        return
+    keywords = join_names(KEYWORDS[QUEUES.name].get(column, column.upper()) for column in columns)
+    text = (
+        f"the files of {join_names(hosts)} disagree about {keywords} of the shared queue "
+        f"{name}, and no ALTDATE shows which is newer"
+    )
+    yield unknown_ending(hosts[0], "SHARED_QUEUE", name, text, "capture these members again")
+
+
+def _receiving_member_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
+    """Yield a warning if a message for a group depends on which member accepts the channel."""
+    plan = hop.plan
+    if plan[c.KIND] != PlanKind.XMITQ or plan[c.REASON]:
+        return
+    object_qmgr = plan[c.RESOLVED_QMGR]
+    members = network.other_ends(hop.place.qmgr, plan[c.XMITQ], object_qmgr)
+    if not members:
+        return
+    traced_member, *other_members = members
+    group = network.snapshot.groups.get(traced_member)
+    # The receiving member resolves the queue manager name, unless that is its group's.
+    name = plan[c.RESOLVED_OBJECT] if object_qmgr == group else object_qmgr
+    if name in members:
+        return
+    for member in other_members:
+        if _handling_on(network, hop, member, name) != _handling_on(
+            network, hop, traced_member, name
+        ):
+            text = (
+                f"any member of {group} can receive these messages, but {member} does not handle "
+                f"{name} as {traced_member} does"
+            )
+            fix = f"check {name} on {member}, or define it with QSGDISP(SHARED) or QSGDISP(GROUP)"
+            yield unknown_ending(member, "GROUP_MEMBER", name, text, fix)
+
+
+class _Handling(NamedTuple):
+    """What a definition does with a message, in a form that is comparable between members."""
+
+    is_put_enabled: bool
+    remote_name: str
+    remote_qmgr: str
+    is_harmful: bool
+
+
+def _handling_on(network: Network, hop: Hop, member: str, name: str) -> list[_Handling | None]:
+    """Return what a member's definition of a name, and the next one, do; None if it is missing."""
+
+    def handling(queue: Row) -> _Handling | None:
+        if not queue:
+            return None
+        remote_qmgr = "" if queue[c.RQMNAME] == member else queue[c.RQMNAME]
+        ending = delivery_ending(network, member, queue[c.QUEUE], hop.place.length)
+        return _Handling(queue[c.PUT_ENABLED], queue[c.RNAME], remote_qmgr, ending.is_harm)
+
+    first = network.queue(member, name)
+    second = network.queue(member, first.get(c.TARGET) or hop.plan[c.RESOLVED_OBJECT])
+    return [handling(first), handling(second)]

@@ -1,0 +1,89 @@
+"""Turn a put's plan into a `Hop`: where each of its routes leads, and with what share.
+
+This follows only the definitions. `steps.py` adds whether the messages really get there.
+"""
+
+from collections.abc import Sequence
+
+from clwl_spark.mq.algorithm.resolution import header_qmgr
+from clwl_spark.mq.vocabulary import ClusterRoute, End, ObjectType, PlanKind, Via
+from clwl_spark.routing.paths.model import Branch, Hop, Put, RouteEnd
+from clwl_spark.routing.paths.network import Network
+from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, topic_string
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+
+
+def build_hop(
+    put: Put, plan: Row, routes: Sequence[Row], network: Network, candidates: Sequence[Row] = ()
+) -> Hop:
+    """Build one hop of a put's path from its routes: where each leads, and with what share."""
+    if plan[c.REASON] != 0:
+        branches = [Branch(1.0, end=_dead_end(put, plan[c.REASON]))]
+    elif plan[c.KIND] == PlanKind.LOCAL:
+        end = RouteEnd(_end_kind(plan), put.qmgr, plan[c.RESOLVED_OBJECT])
+        branches = [Branch(1.0, end=end)]
+    elif plan[c.KIND] == PlanKind.XMITQ:
+        branches = [_point_to_point_branch(put, plan, network)]
+    else:
+        used_routes = (route for route in routes if route[EXPECTED_SHARE] > 0)
+        branches = [_cluster_branch(put, plan, route, network) for route in used_routes]
+    return Hop(put, plan, routes, branches, candidates)
+
+
+def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
+    """Return the next put of a message sent over a SDR or SVR, or that it leaves the snapshot."""
+    queue = plan[c.RESOLVED_OBJECT]
+    object_qmgr = plan[c.RESOLVED_QMGR]
+    xmitq = plan[c.XMITQ]
+    receiver = network.other_end(put.qmgr, xmitq, object_qmgr)
+    if receiver is None:
+        return Branch(1.0, end=RouteEnd(End.LEAVES, put.qmgr, queue, object_qmgr, xmitq=xmitq))
+    # Its `via` is LOCAL, because only cluster channels prefer the local instance (rule 6).
+    return Branch(1.0, to=put.forwarded(receiver, queue, object_qmgr))
+
+
+def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch:
+    """Return where one cluster route takes a put's messages: to a further put, or to their end."""
+    share = route[EXPECTED_SHARE]
+    if route.get(c.PUT_REASON):
+        return Branch(share, route, end=_dead_end(put, route[c.PUT_REASON]))
+
+    dest = route[c.DEST_QMGR]
+    end = RouteEnd(_end_kind(plan), dest, route[c.DEST_OBJECT])
+    # Only a topic host forwards a publication. Any other receiver gives it to its subscribers.
+    is_for_subscribers = end.end == End.TOPIC and plan[c.CLROUTE] != ClusterRoute.TOPICHOST
+    if route[c.IS_LOCAL] or is_for_subscribers:
+        return Branch(share, route, end=end)
+    if dest in network.defined:
+        return Branch(share, route, to=_next_put(put, plan, dest))
+
+    # The destination's definitions are missing, so the path cannot be followed any further.
+    if plan[c.KIND] == PlanKind.QMGR:
+        end = RouteEnd(
+            End.LEAVES, put.qmgr, end.object_name, plan[c.RESOLVED_QMGR], xmitq=route[c.XMITQ]
+        )
+    return Branch(share, route, end=end)
+
+
+def _next_put(put: Put, plan: Row, dest: str) -> Put:
+    """Return the put that a cluster channel makes at its receiving end."""
+    topic = topic_string(plan)
+    if topic is not None:
+        return Put(
+            dest, topic, put.qmgr, Via.CLUSTER.value, ObjectType.TOPIC.value, length=put.length
+        )
+    object_qmgr = header_qmgr(
+        plan[c.KIND], plan[c.RESOLVED_QMGR], dest, put.bind, plan[c.BIND_DEFAULT]
+    )
+    return put.forwarded(dest, plan[c.RESOLVED_OBJECT], object_qmgr, Via.CLUSTER.value)
+
+
+def _dead_end(put: Put, reason: int) -> RouteEnd:
+    """Build the end of a route that goes no further, because its put fails with `reason`."""
+    return RouteEnd(End.DEAD_END, put.qmgr, put.object_name, put.object_qmgr, reason)
+
+
+def _end_kind(plan: Row) -> End:
+    """Return whether a put resolves to a queue or to a topic."""
+    return End.QUEUE if topic_string(plan) is None else End.TOPIC

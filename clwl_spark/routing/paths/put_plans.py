@@ -1,0 +1,336 @@
+"""Plan several puts in one pass, and collect their plans on the driver.
+
+Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from fractions import Fraction
+from functools import lru_cache
+from itertools import groupby
+from typing import Any, Final, NamedTuple
+
+from pyspark.sql import DataFrame
+
+from clwl_spark.mq import commands
+from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.algorithm.shares import Route, long_run_shares
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues, current_xmitq
+from clwl_spark.mq.syntax import quote_name
+from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, Via
+from clwl_spark.routing.planning.facts import add_sender_attributes, transmission_queues
+from clwl_spark.routing.planning.plan_ids import REQUESTS, spark_hash
+from clwl_spark.routing.planning.plans import (
+    STATUS_EDITS,
+    VARIANTS,
+    DraftPlans,
+    Planner,
+    RuleSet,
+    patch_candidates,
+)
+from clwl_spark.rows import Row
+from clwl_spark.rules.marking import ROUTE_ORDER
+from clwl_spark.snapshots.sharing_groups import disposition
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.views import VIEWER, TopologyFrames, describe_viewers
+from clwl_spark.spark.frames import collect_rows, frame_from_rows
+from clwl_spark.spark.materialize import Materialize, materializer_for
+from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.tables import columns as c
+
+UNKNOWN_NAME_REASONS: Final = frozenset({2082, 2085, 2087})
+"""Reasons of puts to a name that the queue manager does not know."""
+
+
+class ResolvedNames(NamedTuple):
+    """The names of a put at one step of name resolution."""
+
+    object_name: str
+    object_qmgr: str
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedPut:
+    """A put's plan together with its snapshot (`index`): the input of causes and caveats.
+
+    Attributes:
+        plan, candidates, routes: as in `PutPlan`.
+        has_arrived: a channel makes the put, so its names come from the transmission header.
+        channels: the channels that it arrives over, as far as they are known.
+        is_addressed: the sender named this queue manager; a binding did not put it in the header.
+    """
+
+    index: Snapshot
+    plan: Row
+    candidates: Sequence[Row] = ()
+    routes: Sequence[Row] = ()
+    has_arrived: bool = False
+    channels: Sequence[str] = ()
+    is_addressed: bool = False
+
+    @property
+    def qmgr(self) -> str:
+        """The queue manager on which the put is made."""
+        return str(self.plan[c.QMGR])
+
+    @property
+    def reason(self) -> int:
+        """The put's MQ reason code; 0 if it succeeds."""
+        return int(self.plan[c.REASON])
+
+    @property
+    def name(self) -> str:
+        """The object name at which name resolution ended."""
+        return str(self.plan[c.RESOLVED_OBJECT])
+
+    @property
+    def named_qmgr(self) -> str:
+        """The object queue manager at which name resolution ended; blank = none."""
+        return str(self.plan[c.RESOLVED_QMGR] or "")
+
+    @property
+    def is_publication(self) -> bool:
+        """Whether the put is to a topic, or to an alias of one."""
+        return topic_string(self.plan) is not None
+
+    @property
+    def is_from_cluster(self) -> bool:
+        """Whether the message arrives over a cluster channel."""
+        return bool(self.plan[c.VIA] == Via.CLUSTER)
+
+    @property
+    def is_delivery(self) -> bool:
+        """Whether this put is a cluster channel's final delivery to a local queue."""
+        has_remote_route = any(not route[c.IS_LOCAL] for route in self.routes)
+        is_forwarded = self.plan[c.KIND] == PlanKind.XMITQ or has_remote_route
+        return self.is_from_cluster and self.reason == 0 and not is_forwarded
+
+    @property
+    def misses_in_cluster(self) -> bool:
+        """Whether the put fails on an unknown name that MQ would also look up in the cluster."""
+        step = self.plan[c.FAILED_STEP]
+        if step in (FailedStep.OBJECT_NAME, FailedStep.ALIAS_TARGET):
+            return self.reason in UNKNOWN_NAME_REASONS and not self.named_qmgr
+        if step == FailedStep.QMGR_NAME:
+            return self.reason in UNKNOWN_NAME_REASONS
+        # MQ tries DEFXMITQ only after it has failed to find the queue manager.
+        return bool(step == FailedStep.DEFXMITQ)
+
+    @property
+    def path(self) -> list[ResolvedNames]:
+        """The names that name resolution went through, in order."""
+        if self.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
+            return []
+        steps = []
+        for entry in self.plan[c.RESOLUTION_PATH] or ():
+            name, _, qmgr = entry.partition("@")
+            steps.append(ResolvedNames(name, qmgr))
+        return steps
+
+    @property
+    def definitions(self) -> list[Row]:
+        """The local definitions that name resolution used, in order."""
+        # MQ looks up the object queue manager instead of the object, unless it is the local one.
+        local_names = ("", self.qmgr, self.index.qmgr(self.qmgr).get(c.QSGNAME))
+        looked_up = (name if qmgr in local_names else qmgr for name, qmgr in self.path)
+        queues = (self.own(name) for name in dict.fromkeys(looked_up))
+        return [queue for queue in queues if queue is not None]
+
+    def own(self, name: str) -> Row | None:
+        """Return the definition of a queue on the putting queue manager, if it has one."""
+        return self.index.queue(self.qmgr, name)
+
+
+def topic_string(plan: Row) -> str | None:
+    """Return the topic string that a put publishes to, even through an alias; None for queues."""
+    is_topic = plan[c.OBJECT_TYPE] == ObjectType.TOPIC
+    return str(plan[c.OBJECT_NAME]) if is_topic else plan.get(c.TOPICSTR)
+
+
+def alter_queue(queue: Row, **attributes: object) -> str:
+    """Return the ALTER command for a queue, with the QSGDISP that z/OS needs to find it."""
+    return commands.alter(queue[c.QTYPE], queue[c.QUEUE], **disposition(queue), **attributes)
+
+
+def describe_queue(queue: Row) -> str:
+    """Format a queue's type and name as MQSC does: `QALIAS(ORDERS)`."""
+    return f"{queue[c.QTYPE]}({quote_name(queue[c.QUEUE])})"
+
+
+Statuses = Mapping[tuple[str, str], str]
+"""(queue manager, its CLUSRCVR) -> the status of the sender's channel to it."""
+EXPECTED_SHARE: Final = "expected_share"
+CANDIDATE_ORDER: Final = (c.CHOICE, *ROUTE_ORDER, c.INSTANCE_CLUSTER, c.CHANNEL_CLUSTER)
+
+
+@dataclass(frozen=True, slots=True)
+class PutPlan:
+    """The resolved name, candidates and surviving routes of one put.
+
+    Attributes:
+        plan: its row of `route_plans`, without `reset_epoch`.
+        candidates: its rows of `route_candidates`, in route order.
+        routes: as in `clwl explain --json`, a publication's copy by copy; empty if the put fails.
+        clwlmruc: of the putting queue manager; None if there is no candidate.
+    """
+
+    plan: Row
+    candidates: Sequence[Row]
+    routes: Sequence[Row]
+    clwlmruc: int | None = None
+
+
+def plan_requests(
+    requests: Collection[Request], topology: TopologyFrames, rules: RuleSet
+) -> dict[Request, PutPlan]:
+    """Compute the possible routes of several distinct puts, in one Spark pass."""
+    if not requests:
+        return {}
+    spark = topology.queues.sparkSession
+    planner = Planner(topology, rules, topology.keep(len(requests)))
+    with_plan_ids = ((spark_hash(request), *request) for request in requests)
+    rows = frame_from_rows(spark, with_plan_ids, REQUESTS)
+    types = {request.object_type for request in requests}
+    with topology.planning(len(requests)):
+        draft = planner.draft(rows, types)
+        return {_request_for_plan(planned): planned for planned in _apply_rules(planner, draft)}
+
+
+def replan_with_statuses(
+    variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, rules: RuleSet
+) -> list[PutPlan]:
+    """Recompute the routes of some puts, each with different statuses for some channels."""
+    if not variants:
+        return []
+    keep = materializer_for(len(variants))
+    draft = _draft_variants(variants, snapshot, keep)
+    replanned = list(_apply_rules(Planner(draft.topology, rules, keep), draft))
+
+    # The drafts had their position as their ID. Restore the order, and then the real IDs.
+    replanned.sort(key=lambda planned: planned.plan[c.PLAN_ID])
+    for planned, (original, _) in zip(replanned, variants, strict=True):
+        for row in (planned.plan, *planned.candidates):
+            row[c.PLAN_ID] = original.plan[c.PLAN_ID]
+    return replanned
+
+
+def _draft_variants(
+    variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, keep: Materialize
+) -> DraftPlans:
+    """Build a draft plan for each variant. One put can have several, so IDs are their positions."""
+    # A plan with candidates has resolved its name, so any failure came from the rules.
+    without_failure = {c.REASON: 0, c.FAILED_STEP: None, c.FAILED_OBJECT: ""}
+    plans = []
+    id_pairs = []
+    status_edits = []
+    for position, (original, statuses) in enumerate(variants):
+        plans.append(original.plan | without_failure | {c.PLAN_ID: position})
+        id_pairs.append((original.candidates[0][c.PLAN_ID], position))
+        for (dest_qmgr, channel), status in statuses.items():
+            status_edits.append((position, dest_qmgr, channel, status))
+
+    spark = snapshot.spark
+    originals = {_request_for_plan(original): original for original, _ in variants}
+    original_candidates = (row for original in originals.values() for row in original.candidates)
+    candidates = patch_candidates(
+        frame_from_rows(spark, original_candidates, ROUTE_CANDIDATES.schema),
+        frame_from_rows(spark, id_pairs, VARIANTS),
+        frame_from_rows(spark, status_edits, STATUS_EDITS),
+    )
+    sender_names = {(request.snapshot_id, request.qmgr) for request in originals}
+    senders = frame_from_rows(spark, sender_names, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
+    topology = snapshot.topology_for(originals)
+    drafts = frame_from_rows(spark, plans, ROUTE_PLANS.schema).drop("choices")
+    return DraftPlans(drafts, keep(candidates), keep(describe_viewers(senders, topology)), topology)
+
+
+def _request_for_plan(put: PutPlan) -> Request:
+    """Extract the snapshot, queue manager and target from a put's computed routes."""
+    return Request(*(put.plan[name] for name in REQUEST))
+
+
+def _apply_rules(planner: Planner, draft: DraftPlans) -> Iterator[PutPlan]:
+    """Run the workload rules on resolved puts, and yield each with its candidates and routes."""
+    evaluated = planner.finish(draft)
+    plans = _collect_rows(evaluated.plans)
+    candidates: dict[int, list[Row]] = defaultdict(list)
+    for row in _collect_rows(evaluated.candidates):
+        candidates[row[c.PLAN_ID]].append(row)
+    senders = _collect_sender_settings(draft) if candidates else {}
+    for plan in plans:
+        rows = sorted(candidates[plan[c.PLAN_ID]], key=candidate_order)
+        sender = senders.get((plan[c.SNAPSHOT_ID], plan[c.QMGR]), {})
+        routes = _surviving_routes(rows, sender) if plan[c.REASON] == 0 else []
+        clwlmruc = sender.get(c.CLWLMRUC) if rows else None
+        yield PutPlan(plan, rows, routes, clwlmruc)
+
+
+def _collect_rows(frame: DataFrame) -> list[Row]:
+    """Collect a frame through Arrow, which is several times faster than `collect`."""
+    rows: list[Row] = collect_rows(frame).to_pylist()
+    return rows
+
+
+def candidate_order(row: Row) -> tuple[Any, ...]:
+    """Return the sort key that orders a put's candidate routes, publication copy by copy."""
+    return tuple(row[name] for name in CANDIDATE_ORDER)
+
+
+def _collect_sender_settings(draft: DraftPlans) -> dict[tuple[str, str], Row]:
+    """Return each sender's CLWLMRUC and transmission queue settings, by (snapshot_id, qmgr)."""
+    rows = _collect_rows(add_sender_attributes(draft.senders, draft.topology))
+    return {(row[c.SNAPSHOT_ID], row[VIEWER]): row for row in rows}
+
+
+def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
+    """Return the routes that the workload rules leave for a put, with XMITQ and long-run share."""
+    queues = transmission_queues(sender)
+    copies = shares_by_choice(candidates, sender.get(c.CLWLMRUC, 1))
+    # The copies of a publication divide its messages among themselves.
+    return [
+        _route_json(candidate, queues, float(share / len(copies)))
+        for survivors in copies.values()
+        for candidate, share in survivors
+    ]
+
+
+def shares_by_choice(candidates: Sequence[Row], mruc: int) -> dict[int, list[tuple[Row, Fraction]]]:
+    """Return each route's long-run share of a put's messages, by copy of a publication.
+
+    Eliminated routes are left out. A put to a queue has only one copy.
+    """
+    shares = {}
+    surviving = (row for row in candidates if row[c.ELIMINATED_BY] is None)
+    for choice, group in groupby(surviving, key=lambda row: row[c.CHOICE]):
+        rows = list(group)
+        routes = tuple(
+            (row[c.DEST_QMGR], row[c.CHANNEL], row[c.IS_LOCAL], row[c.CLWLWGHT]) for row in rows
+        )
+        shares[choice] = list(zip(rows, _cached_shares(routes, mruc), strict=True))
+    return shares
+
+
+@lru_cache(maxsize=1024)
+def _cached_shares(routes: tuple[tuple[str, str, bool, int], ...], mruc: int) -> list[Fraction]:
+    """Return each route's long-run share of messages, cached because senders often share routes.
+
+    Each route is given as the fields of a `Route`.
+    """
+    return list(long_run_shares([Route(*fields) for fields in routes], mruc))
+
+
+def _route_json(row: Row, queues: TransmissionQueues, share: float) -> Row:
+    """Format a candidate route as an element of `routes` in `clwl explain --json`."""
+    is_local = row[c.IS_LOCAL]
+    return {
+        c.DEST_QMGR: row[c.DEST_QMGR],
+        c.DEST_OBJECT: row[c.DEST_OBJECT],
+        c.CHANNEL: row[c.CHANNEL],
+        c.CLUSTER: row[c.CHANNEL_CLUSTER],
+        c.XMITQ: None if is_local else current_xmitq(row[c.CHANNEL], row[c.DEST_QMGR], queues),
+        c.IS_LOCAL: is_local,
+        c.CLWLWGHT: row[c.CLWLWGHT],
+        EXPECTED_SHARE: share,
+        c.PUT_REASON: row[c.PUT_REASON],
+    }

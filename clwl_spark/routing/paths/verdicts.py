@@ -1,0 +1,175 @@
+"""The verdict on some flows: harm, unknown or ok, and the sentence that says why."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import TYPE_CHECKING
+
+from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.routing.paths.model import ARRIVED, Ending, rank_endings
+from clwl_spark.rows import Row
+
+if TYPE_CHECKING:  # A verdict on logs needs no path engine.
+    from clwl_spark.routing.paths.flows import Endings, Flow
+
+
+class Verdict(StrEnum):
+    """Whether messages arrive. The worst value is first."""
+
+    HARM = "harm"
+    UNKNOWN = "unknown"
+    OK = "ok"
+
+
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """A verdict, its reason in one sentence, and what an `ok` assumes (blank if nothing)."""
+
+    verdict: Verdict
+    summary: str
+    assumption: str = ""
+
+    @property
+    def sentence(self) -> str:
+        """The verdict and its reason, as the first line of a command's output."""
+        return f"{self.verdict.upper()}: {self.summary}"
+
+    def to_json(self) -> Row:
+        """Return the verdict, its reason and its assumptions, for a command's JSON output."""
+        return {
+            "verdict": self.verdict.value,
+            "verdict_text": self.summary,
+            "assumption": self.assumption,
+        }
+
+
+def verdict_on_endings(endings: Collection[Ending]) -> Verdict:
+    """Return HARM if any messages fail to arrive, else UNKNOWN if any may, else OK."""
+    if any(ending.is_harm for ending in endings):
+        return Verdict.HARM
+    return Verdict.UNKNOWN if any(ending.is_unknown for ending in endings) else Verdict.OK
+
+
+def describe_assumptions(flows: Iterable[Flow]) -> str:
+    """Return sentences on the channel status and security that traced puts assume, or ''."""
+    without_status: set[str] = set()
+    trusted: set[str] = set()
+    endings: set[Ending] = set()
+    for flow in flows:
+        endings.update(flow.endings)
+        without_status |= flow.assumed
+        trusted |= flow.trusted
+    sentences = (
+        describe_missing_status(without_status),
+        _describe_trusted_access(trusted),
+        describe_dynamic_queues(endings),
+    )
+    return " ".join(sentence for sentence in sentences if sentence)
+
+
+def _describe_trusted_access(qmgrs: Collection[str]) -> str:
+    """Return the sentence that these queue managers are assumed to admit channels; '' if none."""
+    if not qmgrs:
+        return ""
+    return (
+        f"The CHLAUTH rules and authorities on {join_names(qmgrs)} are assumed to let the "
+        "channels in: source addresses, certificates and group membership are not in the files."
+    )
+
+
+def describe_dynamic_queues(endings: Iterable[Ending]) -> str:
+    """Return the sentence that these endings' dynamic queues are assumed to exist, or ''."""
+    names = join_names({ending.queue for ending in endings if ending.is_on_dynamic_queue})
+    if not names:
+        return ""
+    return (
+        f"The dynamic queues {names} are assumed to exist when their messages arrive, because a "
+        "snapshot cannot list them."
+    )
+
+
+def describe_missing_status(names: Iterable[str]) -> str:
+    """Return the sentence that these queue managers' channels are assumed to run; '' if none."""
+    qmgrs = join_names(names)
+    if not qmgrs:
+        return ""
+    return f"This assumes that channels run: no channel status of {qmgrs} was ingested."
+
+
+def assess(flow: Flow, replies: Collection[tuple[Flow, float]] = ()) -> Assessment:
+    """Return the verdict (harm, unknown or ok) on whether a put and its replies arrive, and why."""
+    problems = flow.problems
+    reply_problems = _weighted_problems(replies)
+    verdict = verdict_on_endings([*problems, *reply_problems])
+    if verdict == Verdict.OK:
+        summary = _describe_arrival(flow)
+        if replies:
+            summary += ", and the replies arrive"
+        reply_flows = [reply for reply, _ in replies]
+        return Assessment(verdict, f"{summary}.", describe_assumptions([flow, *reply_flows]))
+
+    # Describe whatever decides the verdict: the replies, the STREAMQ copies, or the messages.
+    total = sum(flow.endings.values())
+    if verdict_on_endings(problems) != verdict:
+        return Assessment(verdict, _describe_worst_ending(reply_problems, total, "replies"))
+    if verdict == Verdict.HARM and verdict_on_endings(flow.endings) != verdict:
+        return Assessment(verdict, _describe_worst_ending(flow.streamed, total, "STREAMQ copies"))
+    subject = "copies" if flow.is_publication else "messages"
+    endings = flow.endings if verdict == Verdict.HARM else problems
+    return Assessment(verdict, _describe_worst_ending(endings, total, subject))
+
+
+def _weighted_problems(flows: Iterable[tuple[Flow, float]]) -> dict[Ending, float]:
+    """Add up the problems of several flows, each weighted by its share of the messages."""
+    problems: dict[Ending, float] = defaultdict(float)
+    for flow, weight in flows:
+        for ending, share in flow.problems.items():
+            problems[ending] += weight * share
+    return problems
+
+
+def percent(share: float) -> str:
+    """Format a fraction as a percentage with at most one decimal."""
+    return f"{share:.1%}".replace(".0%", "%")
+
+
+def _describe_worst_ending(endings: Endings, total: float, subject: str) -> str:
+    """Describe the worst delivery problem, and what percentage of the `subject` it affects."""
+    worst, worst_share = rank_endings(endings)[0]
+    if worst.is_unknown:
+        return f"cannot confirm that the {subject} arrive: {worst.detail}."
+    lost_share = sum(share for ending, share in endings.items() if ending.is_harm)
+    worst_percent = percent(worst_share / total)
+    if lost_share > worst_share:
+        affected = (
+            f"{percent(lost_share / total)} of the {subject} do not arrive, and {worst_percent}"
+        )
+    else:
+        affected = f"{worst_percent} of the {subject}"
+    return f"{affected} are {worst.phrase}: {worst.detail}."
+
+
+def _describe_arrival(flow: Flow) -> str:
+    """Return the clause that says where the messages of a successful put arrive."""
+    arrived = [ending for ending in flow.endings if ending.has_arrived]
+    if not arrived:
+        return "the publication is accepted, but no subscription in the snapshot receives it"
+    qmgrs = join_names(ending.qmgr for ending in arrived)
+    if flow.is_publication:
+        copies = round(flow.share(*ARRIVED), 2)
+        text = f"every subscriber gets its copy ({copies:g} on {qmgrs})"
+    else:
+        queues = join_names(ending.queue for ending in arrived)
+        text = f"all messages are delivered to {queues} on {qmgrs}"
+    unread = [
+        f"{ending.queue} on {ending.qmgr}"
+        for ending in arrived
+        if ending.disposition == Disposition.NO_READER
+    ]
+    if unread:
+        text += f", but nothing reads {join_names(unread)}"
+    return text

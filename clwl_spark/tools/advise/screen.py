@@ -1,0 +1,126 @@
+"""Advised weights, and the definitions of a new host, for a terminal."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from rich.console import RenderableType
+from rich.text import Text
+
+from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.cli.screen.verdicts import verdict_lines
+from clwl_spark.mq.commands import script
+from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.routing.paths.verdicts import assess
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tools.advise.advice import REPLAYED, Advice
+from clwl_spark.tools.advise.new_host import DESIGN_TEXTS, NewHost
+
+_MAX_OBJECTS: Final = 12
+
+
+def render_advice(result: Advice | NewHost) -> Iterator[RenderableType]:
+    """Render the advised CLWLWGHT values, or the definitions that a queue's new host needs."""
+    return new_host_lines(result) if isinstance(result, NewHost) else _weight_advice_parts(result)
+
+
+def new_host_lines(host: NewHost) -> Iterator[RenderableType]:
+    """Render the definitions that another host of a queue needs."""
+    hosts = ", ".join(host.hosts)
+    yield f"{host.place.object_name} put at {host.place.qmgr} goes to {hosts}"
+    yield f"{host.design}: {DESIGN_TEXTS[host.design]}"
+    yield ""
+    # The steps on the new host come first. A line that starts with * is an MQSC comment.
+    for step in (*host.on_new, *host.on_others):
+        yield f"* on {step.qmgr}: {step.why}"
+        yield script([step.command])
+    yield ""
+    if host.share is not None:
+        got = f"{host.share:.2%} of these messages" if host.share else "nothing"
+        why = f" ({host.why_nothing})" if host.why_nothing else ""
+        yield f"With these definitions, {host.new} gets {got}{why}"
+    if host.unchanged:
+        yield f"{host.unchanged:,} other queue managers in these clusters need no change"
+
+
+def _closest_weights_note(advice: Advice) -> str:
+    """Return a note that no CLWLWGHT values give the wanted shares, with the largest error."""
+    shares = advice.shares
+
+    def error_factor(row: Row) -> float:
+        """Rate half the wanted share as badly as twice that share."""
+        return float(max(row["after"] / row["wanted"], row["wanted"] / row["after"]))
+
+    worst = max(shares, key=error_factor)
+    # There are more weights than hosts if a host has several channels.
+    alike = "" if len(advice.weights) == len(shares) else " (using one weight per host)"
+    return (
+        f"No weights give exactly these shares{alike}. These are the closest; the largest "
+        f"error is {worst[c.DEST_QMGR]} with {worst['after']:.2%}, not {worst['wanted']:.2%}"
+    )
+
+
+def _object_label(row: Row) -> str:
+    """Return an object's name, marked if it is a topic or a queue manager alias."""
+    if row[c.OBJECT_TYPE] == ObjectType.TOPIC:
+        return f"{row[c.OBJECT_NAME]} (topic)"
+    return f"{row[c.OBJECT_NAME]}{' (queue manager alias)' if row[c.OBJECT_QMGR] else ''}"
+
+
+def _weight_advice_parts(advice: Advice) -> Iterator[RenderableType]:
+    """Render advised CLWLWGHT values, the shares they give, their MQSC and their side effects."""
+    if advice.flow and advice.flow.problems:
+        yield from verdict_lines(assess(advice.flow))
+    yield from (Text(f"warning: {warning}", style="yellow") for warning in advice.warnings)
+    put = advice.put
+    yield f"{put.object_name} put at {put.qmgr}, snapshot {advice.snapshot_id}"
+    yield from ("", _advised_shares_table(advice))
+    if advice.replayed:
+        yield f"'replayed' includes all of {put.qmgr}'s loaded traffic; 'now' and 'after' do not"
+    # A nonzero error means that no weights give exactly the wanted shares.
+    if advice.error:
+        yield _closest_weights_note(advice)
+    yield from ("", _advised_weights_table(advice))
+    yield from ("", *(advice.commands or ["No changes are needed"]))
+    yield from _side_effect_parts(advice)
+
+
+def _advised_shares_table(advice: Advice) -> Listing:
+    # If the lake's messages were routed with the new weights, their shares get a column too.
+    replayed = (REPLAYED,) if advice.replayed else ()
+    headings = ("wanted", "now", "after", *replayed)
+    rows = []
+    for row in advice.shares:
+        percentages = [f"{row[name]:.2%}" for name in ("wanted", "before", "after", *replayed)]
+        rows.append((row[c.DEST_QMGR], *percentages))
+    return Listing(("queue manager", *headings), rows, headings)
+
+
+def _advised_weights_table(advice: Advice) -> Listing:
+    """Return a table of each channel's current and advised CLWLWGHT.
+
+    `step` is the whole part of 1000 / CLWLWGHT, which is what MQ really balances by.
+    """
+    rows = []
+    for row in advice.weights:
+        figures = (row[c.CLWLWGHT], row["advised"], row["step"])
+        rows.append((row[c.DEST_QMGR], row[c.CHANNEL], *map(str, figures)))
+    headings = ("queue manager", "channel", "now", "CLWLWGHT", "step")
+    return Listing(headings, rows, {"now", "CLWLWGHT", "step"})
+
+
+def _side_effect_parts(advice: Advice) -> Iterator[RenderableType]:
+    """Render the other objects whose shares the advised weights change, or say that none does."""
+    other_count = advice.objects - 1  # `objects` includes the put's own.
+    if not advice.others:
+        unaffected = f"None of the {other_count:,} other objects on these hosts changes its shares"
+        yield unaffected if other_count > 0 else "No other object uses these hosts"
+        return
+    moved = [(_object_label(row), f"{row['moved']:.2%}") for row in advice.others[:_MAX_OBJECTS]]
+    title = f"{len(advice.others):,} of {other_count:,} other objects change as well"
+    yield ""
+    yield Listing(("object", "messages rerouted"), moved, {"messages rerouted"}, title)
+    yield (
+        "Weights apply to every object that uses a channel. To change only "
+        f"{advice.put.object_name}, move it to a separate cluster with its own CLUSRCVR channels"
+    )

@@ -1,0 +1,1 @@
+"""Run a built-in query, or the user's own, on a lake."""

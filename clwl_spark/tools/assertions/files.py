@@ -1,0 +1,349 @@
+"""Read YAML files of assertions, and report all their errors at once, by line and column.
+
+All scalars are read as strings, so a name such as `2085` or `off` keeps its spelling.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Annotated, Any, Final, NamedTuple
+
+import yaml
+from pydantic import BaseModel, ConfigDict, StringConstraints, ValidationError
+from pydantic_core import ErrorDetails
+
+from clwl_spark.errors import InputError, did_you_mean
+from clwl_spark.mq.text.cleaning import straighten_names
+from clwl_spark.mq.text.parsers import YamlError, load_yaml
+from clwl_spark.mq.text.small_files import read_small_text
+from clwl_spark.tools.assertions.model import Assertion, Statement, statement_text
+from clwl_spark.tools.assertions.parse import FactError, parse_statement
+
+YamlPath = tuple[str | int, ...]
+"""The keys and list positions that lead from the root to a value."""
+
+_MAX_DEPTH = 3
+"""Assertion files have no deeper values, and YAML aliases could expand to any number of them."""
+
+
+class LineColumn(NamedTuple):
+    """Line and column in a file, from 1."""
+
+    line: int
+    column: int
+
+
+class FileProblem(NamedTuple):
+    """An error in a file, which prints as `file:line:column: message`."""
+
+    file: str
+    spot: LineColumn
+    message: str
+
+    def __str__(self) -> str:
+        return f"{self.file}:{self.spot.line}:{self.spot.column}: {self.message}"
+
+
+@dataclass(frozen=True, slots=True)
+class YamlFile:
+    """A parsed YAML file that keeps the position of each value.
+
+    Attributes:
+        content: mappings, lists and strings; None if the file is empty or invalid.
+        nodes: by path. The path of a key itself is `(..., key, "")`.
+        problems: syntax errors and duplicate keys.
+    """
+
+    name: str
+    text: str
+    content: Any = None
+    nodes: dict[YamlPath, yaml.Node] = field(default_factory=dict)
+    problems: tuple[FileProblem, ...] = ()
+
+    def spot(self, path: YamlPath) -> LineColumn:
+        """Return the line and column of a YAML value, or of its nearest existing parent."""
+        while path and path not in self.nodes:
+            path = path[:-1]
+        node = self.nodes.get(path)
+        return _mark_position(node.start_mark) if node else LineColumn(1, 1)
+
+    def spot_within(self, path: YamlPath, offset: int) -> LineColumn:
+        """Return the position in the file of the character at `offset` in a string value."""
+        node = self.nodes[path]
+        if not isinstance(node, yaml.ScalarNode):
+            return self.spot(path)
+        at = _source_index(self.text, node, offset)
+        return _index_position(self.text, at)
+
+
+def parse_yaml_file(text: str, name: str) -> YamlFile:
+    """Parse one YAML document. Errors go into the result's `problems` and are not raised."""
+    try:
+        node, content = load_yaml(text, as_text=True)
+    except YamlError as error:
+        problem = FileProblem(name, LineColumn(error.line, error.column), str(error))
+        return YamlFile(name, text, problems=(problem,))
+    if node is None:
+        return YamlFile(name, text)
+    nodes: dict[YamlPath, yaml.Node] = {}
+    problems = []
+    for path, child in _walk_nodes(node, ()):
+        # The path of a key ends in "", so meeting such a path again means a duplicate key.
+        if path in nodes and path[-1] == "":
+            message = f"duplicate key {path[-2]!r}. Remove one"
+            problems.append(FileProblem(name, _mark_position(child.start_mark), message))
+        nodes[path] = child
+    return YamlFile(name, text, content, nodes, tuple(problems))
+
+
+def _walk_nodes(node: yaml.Node, path: YamlPath) -> Iterator[tuple[YamlPath, yaml.Node]]:
+    """Yield the path and node of each value and key under a YAML node, up to three levels deep."""
+    yield path, node
+    if len(path) == _MAX_DEPTH:
+        return
+    if isinstance(node, yaml.SequenceNode):
+        for index, part in enumerate(node.value):
+            yield from _walk_nodes(part, (*path, index))
+    elif isinstance(node, yaml.MappingNode):
+        for key, value in node.value:
+            yield (*path, str(key.value), ""), key
+            yield from _walk_nodes(value, (*path, str(key.value)))
+
+
+def _mark_position(mark: yaml.Mark) -> LineColumn:
+    """Convert a YAML mark to a line and column that count from 1."""
+    return LineColumn(mark.line + 1, mark.column + 1)
+
+
+def _index_position(text: str, at: int) -> LineColumn:
+    """Convert an index into a text to a line and column."""
+    line_start = text.rfind("\n", 0, at) + 1
+    return LineColumn(text.count("\n", 0, at) + 1, at - line_start + 1)
+
+
+def _source_index(text: str, node: yaml.ScalarNode, offset: int) -> int:
+    """Return the index in a YAML file of the character at `offset` in a scalar's value.
+
+    A scalar may be folded, indented or quoted, but its non-blank characters stay in order. For a
+    double-quoted scalar with escapes, the result is its start.
+    """
+    at = node.start_mark.index
+    end = node.end_mark.index
+    if "\\" in text[at:end] and node.style == '"':
+        return at
+    # Skip the header line of a block scalar, or the opening quote of a quoted one.
+    if node.style in ("|", ">"):
+        at = text.index("\n", at) + 1
+    elif node.style:
+        at += 1
+    text_before = node.value[:offset]
+    # Step past each non-blank character before the offset. Within single quotes, YAML writes a
+    # quote twice.
+    for character in filter(lambda character: not character.isspace(), text_before):
+        is_doubled = node.style == "'" and character == "'"
+        at = text.index(character, at) + (2 if is_doubled else 1)
+    # If the character starts a word, the file may have more whitespace before it than the value.
+    return (
+        _skip_whitespace(text, at, end)
+        if offset < len(node.value) and _follows_whitespace(text_before)
+        else at
+    )
+
+
+def _follows_whitespace(before: str) -> bool:
+    """Return whether the text before a character is empty or ends in whitespace."""
+    return not before or before[-1].isspace()
+
+
+def _skip_whitespace(text: str, at: int, end: int) -> int:
+    while at < end and text[at].isspace():
+        at += 1
+    return at
+
+
+_SUFFIXES: Final = (".yml", ".yaml")
+_LIST: Final = "assertions"
+_HINT: Final = f"`{_LIST}:` followed by a list of facts, such as `- reachable(ORDERS from APP1)`"
+
+_Text = Annotated[str, StringConstraints(strip_whitespace=True, min_length=1)]
+
+
+class AssertionFilesError(InputError):
+    """Invalid assertion files. `problems` has every error, in the order of the files."""
+
+    def __init__(self, problems: Sequence[FileProblem]) -> None:
+        self.problems = tuple(problems)
+        head = f"{len(problems)} errors in assertions:\n" if len(problems) > 1 else ""
+        super().__init__(head + "\n".join(map(str, problems)))
+
+
+class _ItemFields(BaseModel):
+    """The keys of one list item. A plain string is short for its `fact`."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    fact: _Text
+    name: _Text | None = None
+    why: str = ""
+
+
+def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
+    """Read the assertions in files, or in folders of `*.yml` and `*.yaml` files, in order.
+
+    Raises:
+        AssertionFilesError: a file is unreadable, empty or invalid, or repeats a name.
+    """
+    problems: list[FileProblem] = []
+    assertions: list[Assertion] = []
+    for path in _expand_folders(paths):
+        try:
+            text = read_small_text(path)
+        except OSError as error:
+            problem = f"cannot be read: {error.strerror}. Specify a YAML file or a folder of them"
+            problems.append(FileProblem(str(path), LineColumn(1, 1), problem))
+        else:
+            assertions += _read_assertions(parse_yaml_file(text, str(path)), problems)
+    if problems:
+        raise AssertionFilesError(problems)
+    return tuple(assertions)
+
+
+def _expand_folders(paths: Iterable[Path]) -> dict[Path, None]:
+    """Return the paths with each folder replaced by its YAML files, in order and without repeats.
+
+    The result is a dict used as an ordered set. A folder without YAML files stays in it, so that
+    the caller reports it as unreadable.
+    """
+    files: dict[Path, None] = {}
+    for path in paths:
+        inside = path.iterdir() if path.is_dir() else ()
+        yaml_files = sorted(file for file in inside if file.suffix.lower() in _SUFFIXES) or [path]
+        files |= dict.fromkeys(yaml_files)
+    return files
+
+
+def _read_assertions(file: YamlFile, problems: list[FileProblem]) -> list[Assertion]:
+    """Return a file's valid assertions, and append its errors to `problems`."""
+    problems += file.problems
+    if file.content is None:
+        if not file.problems:
+            problems.append(
+                FileProblem(file.name, LineColumn(1, 1), f"the file is empty. Add {_HINT}")
+            )
+        return []
+    items = _read_items(file, problems)
+    by_index = {}
+    for index, item in enumerate(items):
+        assertion = _read_assertion(file, index, item, problems)
+        if assertion is not None:
+            by_index[index] = assertion
+    _check_unique_names(file, by_index, problems)
+    return list(by_index.values())
+
+
+def _read_items(file: YamlFile, problems: list[FileProblem]) -> list[Any]:
+    """Return the list under a YAML file's key `assertions`, and append errors to `problems`."""
+    content = file.content
+    if not isinstance(content, dict):
+        problems.append(FileProblem(file.name, file.spot(()), f"expected {_HINT}"))
+        return []
+    for key in content:
+        if key != _LIST:
+            message = f"unknown key {key!r}: {did_you_mean(str(key), [_LIST])}"
+            problems.append(FileProblem(file.name, file.spot((str(key), "")), message))
+    items = content.get(_LIST, [])
+    if isinstance(items, list) and items:
+        return items
+    # If the file has only other keys, those have been reported above.
+    if _LIST in content or len(content) == 0:
+        problems.append(FileProblem(file.name, file.spot((_LIST,)), f"expected {_HINT}"))
+    return []
+
+
+def _read_assertion(
+    file: YamlFile, at: int, item: object, problems: list[FileProblem]
+) -> Assertion | None:
+    """Convert a YAML list item to an assertion, or add its errors to `problems` and return None.
+
+    `at` is the item's index in the list.
+    """
+    path: YamlPath = (_LIST, at)
+    fields = None
+    try:
+        fields = _ItemFields.model_validate({"fact": item} if isinstance(item, str) else item)
+    except ValidationError as error:
+        problems += [_validation_problem(file, path, details) for details in error.errors()]
+    # Parse the fact even if other keys are invalid, so that all errors are reported at once.
+    if isinstance(item, dict):
+        statement = _read_statement(file, (*path, "fact"), item.get("fact"), problems)
+    else:
+        statement = _read_statement(file, path, item, problems)
+    if fields is None or statement is None:
+        return None
+    return Assertion(
+        name=fields.name or statement_text(statement),
+        statement=statement,
+        why=fields.why,
+        file=file.name,
+        line=file.spot(path).line,
+    )
+
+
+def _read_statement(
+    file: YamlFile, path: YamlPath, text: object, problems: list[FileProblem]
+) -> Statement | None:
+    """Parse the assertion at a YAML path. If it is invalid, add to `problems` and return None.
+
+    A blank or non-string value also gives None. The caller's validation has already reported it.
+    """
+    if not isinstance(text, str) or not text.strip():
+        return None
+    try:
+        return parse_statement(straighten_names(text))
+    except FactError as error:
+        spot = file.spot_within(path, error.offset)
+        problems.append(FileProblem(file.name, spot, str(error)))
+        return None
+
+
+def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> FileProblem:
+    """Convert a pydantic error about a YAML assertion to a message with its line and column.
+
+    `item` is the path of the list item, and the error's `loc` continues it.
+    """
+    path: YamlPath = (*item, *error["loc"])
+    key = str(path[-1])
+    if error["type"] == "extra_forbidden":
+        message = f"unknown key {key!r}: {did_you_mean(key, _ItemFields.model_fields)}"
+        # A key with a parenthesis is really the start of an assertion.
+        if "(" in key:
+            message = (
+                "this assertion contains ': ', which YAML reads as a key. Put the assertion in "
+                "double quotes"
+            )
+        return FileProblem(file.name, file.spot((*path, "")), message)
+    if error["type"] == "missing":
+        return FileProblem(file.name, file.spot(item), f"required key {key!r} is missing")
+    if error["loc"]:
+        message = f"{key}: expected a non-empty string"
+        return FileProblem(file.name, file.spot(path), message)
+    message = (
+        "this entry is not an assertion. Write one such as `- reachable(ORDERS from APP1)`, or a "
+        "mapping with the key `fact` and optionally `name` and `why`"
+    )
+    return FileProblem(file.name, file.spot(item), message)
+
+
+def _check_unique_names(
+    file: YamlFile, by_index: Mapping[int, Assertion], problems: list[FileProblem]
+) -> None:
+    """Add an error to `problems` for each assertion in a file whose name is a duplicate."""
+    first: dict[str, Assertion] = {}
+    for index, assertion in by_index.items():
+        other = first.setdefault(assertion.name, assertion)
+        if other is not assertion:
+            message = (
+                f"duplicate assertion {assertion.name!r} (first on line {other.line}). "
+                "Remove it or give it a different `name`"
+            )
+            problems.append(FileProblem(file.name, file.spot((_LIST, index)), message))

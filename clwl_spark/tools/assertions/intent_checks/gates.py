@@ -1,0 +1,260 @@
+"""Evaluate assertions as gates, so that a validation stores and reports them like any other.
+
+An assertion never quarantines a snapshot: the configuration is real, however wrong it is.
+"""
+
+import time
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+from functools import cached_property
+from pathlib import Path
+from typing import Final
+
+from pyspark.sql import functions as F
+
+from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange, list_choice_changes
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.validate.results import KEPT_ROWS, GateFinding, GateResult, Severity
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.network import open_network
+from clwl_spark.routing.paths.put_volume import PutVolume
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import MissingSnapshotError
+from clwl_spark.spark.frames import to_arrow
+from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.days import round_down_sql
+from clwl_spark.tables.gates import ASSERTION_SUITE
+from clwl_spark.tables.timestamps import HOUR, from_epoch_micros
+from clwl_spark.time_options import TimeSpan
+from clwl_spark.tools.assertions.answering import SnapshotAnswers
+from clwl_spark.tools.assertions.intent import declared_standbys, read_assertions
+from clwl_spark.tools.assertions.intent_checks.hourly import BadHour, HourlyCheck, is_hourly
+from clwl_spark.tools.assertions.intent_checks.proposed import (
+    check_assertions,
+    expiry_gap,
+    hour_text,
+)
+from clwl_spark.tools.assertions.intent_checks.targets import NotEvaluatedError, Targets
+from clwl_spark.tools.assertions.model import Assertion, is_about_traffic, matches, statement_text
+from clwl_spark.tools.assertions.results import AssertionResult, AssertionVerdict
+
+_HOUR: Final = timedelta(hours=1)
+_LOOK_BACK: Final = timedelta(days=7)
+"""How long before the period a change is looked for, if none in the period explains a failure."""
+_UNEXPLAINED: Final = "No recent change of choice explains it."
+_REMEDY: Final = "Remove the cause, or correct the assertion."
+
+
+class AssertionGates:
+    """The user's assertions as the gates of a validation.
+
+    In the daily job, those that depend on traffic run with the outcomes, once the period's messages
+    are routed, and the others with each new snapshot. Any other validation runs all of them.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        files: Sequence[Path],
+        puts: Sequence[PutVolume] = (),
+        *,
+        is_daily: bool = False,
+    ) -> None:
+        self._context = context
+        self._assertions = read_assertions(files)
+        self._puts = puts
+        self._is_daily = is_daily
+        self.standbys = declared_standbys(None, self._assertions)
+
+    def of_snapshot(self, snapshot_id: str, *, is_valid: bool) -> list[GateResult]:
+        """Check the assertions against a snapshot, with the lake's traffic or the stated puts."""
+        started = time.monotonic()
+        assertions = [each for each in self._assertions if not self._waits_for_outcomes(each)]
+        if not (is_valid and assertions):
+            why = "the snapshot has failed other gates, so its paths are not reliable"
+            return _as_gates({each: [_not_evaluated(why)] for each in assertions}, started)
+        context = self._context
+        paths = Paths(open_network(context.source, snapshot_id), context.routed_rule_set())
+        report = check_assertions(assertions, paths, context, self._puts)
+        rows = {result.assertion: _rows_of(result) for result in report.results}
+        return _as_gates(rows, started)
+
+    def of_outcomes(self) -> list[GateResult]:
+        """Check each hour of the period. What assumes a failure is checked on its last snapshot."""
+        started = time.monotonic()
+        assertions = [
+            each
+            for each in self._assertions
+            if self._waits_for_outcomes(each) or not self._is_daily
+        ]
+        if not assertions:
+            return []
+        context = _in_whole_hours(self._context)
+        rule_set = context.routed_rule_set()
+        try:
+            paths = Paths(open_network(context.source, context.snapshot()), rule_set)
+        except MissingSnapshotError as error:
+            return _as_gates({each: [_not_evaluated(str(error))] for each in assertions}, started)
+
+        hourly = [each for each in assertions if is_hourly(each.statement)]
+        assumed = [each for each in assertions if each not in hourly]
+        report = check_assertions(assumed, paths, context, standbys=self.standbys, may_be_idle=True)
+        rows = {result.assertion: _rows_of(result) for result in report.results}
+
+        facts = [assertion.statement.fact for assertion in hourly]
+        check = HourlyCheck(context.lake, rule_set, facts, self.standbys)
+        targets = Targets(
+            paths.network.snapshot, SnapshotAnswers(paths.network, rule_set).network()
+        )
+        causes = _Causes(context)
+        gap = expiry_gap(context.lake) if hourly else ""
+        for assertion in hourly:
+            try:
+                bad_hours = check.bad_hours(assertion.statement, targets)
+                rows[assertion] = [*causes.rows_of([*filter(self._is_judged, bad_hours)])]
+                rows[assertion] += [_not_evaluated(gap)] if gap else []
+            except NotEvaluatedError as error:
+                rows[assertion] = [_not_evaluated(str(error))]
+        return _as_gates({assertion: rows[assertion] for assertion in assertions}, started)
+
+    def _is_judged(self, bad: BadHour) -> bool:
+        """Return whether an hour is this job's. A job that corrects an old day has gaps."""
+        return not self._context.lake.leaves_out_puts or bad.hour in self._judged_hours
+
+    @cached_property
+    def _judged_hours(self) -> set[datetime]:
+        messages = self._context.lake.read(MESSAGES.name)
+        hour = F.expr(round_down_sql(c.PUT_TIME, HOUR, self._context.zone))
+        hours = to_arrow(messages.select(hour).distinct()).column(0)
+        return {from_epoch_micros(start) for start in hours.to_pylist()}
+
+    def _waits_for_outcomes(self, assertion: Assertion) -> bool:
+        statement = assertion.statement
+        return self._is_daily and (is_hourly(statement) or is_about_traffic(statement.fact))
+
+
+def _in_whole_hours(context: Context) -> Context:
+    """Return all puts of the hours that a period touches, since a part can hide an overload."""
+
+    def hour_of(time: datetime) -> datetime:
+        local = time.astimezone(context.zone)
+        return local.replace(minute=0, second=0, microsecond=0).astimezone(UTC)
+
+    span = context.lake.span
+    since = span.since and hour_of(span.since)
+    until = span.until and hour_of(span.until - timedelta.resolution) + _HOUR
+    return context.for_all_time().during(TimeSpan(since, until))
+
+
+class _Causes:
+    """Joins bad hours into runs, and names the change of choice behind each."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    @cached_property
+    def _in_period(self) -> list[ChoiceChange]:
+        return list_choice_changes(self._context.lake, self._context.routed_rule_set)
+
+    @cached_property
+    def _before_period(self) -> list[ChoiceChange]:
+        span = self._context.lake.span
+        if span.since is None:
+            return []
+        week = self._context.for_all_time().during(TimeSpan(span.since - _LOOK_BACK, span.until))
+        return list_choice_changes(week.lake, week.routed_rule_set)
+
+    def rows_of(self, bad_hours: Sequence[BadHour]) -> Iterator[Row]:
+        """Yield a row for each run of consecutive hours with one name and one cause."""
+        run: list[BadHour] = []
+        cause = None
+        for bad in sorted(bad_hours, key=lambda bad: (bad.name, bad.hour)):
+            change = _cause_among(self._in_period, bad) or _cause_among(self._before_period, bad)
+            follows = run and (run[-1].name, run[-1].hour + _HOUR) == (bad.name, bad.hour)
+            if run and not (follows and change == cause):
+                yield self._row(run, cause)
+                run = []
+            run.append(bad)
+            cause = change
+        if run:
+            yield self._row(run, cause)
+
+    def _row(self, run: Sequence[BadHour], cause: ChoiceChange | None) -> Row:
+        zone = self._context.zone
+        worst = max(run, key=lambda bad: bad.violation)
+        when = f"In the worst hour, from {worst.hour.astimezone(zone):%H:%M}, " if run[1:] else ""
+        why = f"Cause: {cause.sentence}" if cause else worst.reason or _UNEXPLAINED
+        return {
+            "since": hour_text(run[0].hour, zone),
+            "until": hour_text(run[-1].hour + _HOUR, zone),
+            "detail": f"{when}{worst.name} had {worst.found}. {why}",
+        }
+
+
+def _cause_among(changes: Sequence[ChoiceChange], bad: BadHour) -> ChoiceChange | None:
+    """Return the change that explains a bad hour. `changes` has the largest first."""
+    end = bad.hour + _HOUR
+    earlier = [
+        change
+        for change in changes
+        if change.at < end and any(matches(bad.queue, name) for name in change.queues)
+    ]
+    if not bad.is_by_design and bad.reason:
+        return None
+    if not bad.is_by_design:
+        # A host that has missed its turns catches up once it is back in use.
+        ended = [each for each in earlier if each.is_recovery or _last_time(each, end) > each.at]
+        return max(ended, key=lambda change: _last_time(change, end), default=None)
+    in_force = [
+        change
+        for change in earlier
+        if (change.until is None or change.until > bad.hour) and not change.is_recovery
+    ]
+    # A gateway's choice names other gateways, and not the host.
+    direct = [each for each in in_force if bad.host in (each.gained if bad.is_high else each.lost)]
+    indirect = [each for each in in_force if bad.queue and bad.host not in each.gained + each.lost]
+    return next(filter(bad.is_explained_by, direct + indirect), None)
+
+
+def _last_time(change: ChoiceChange, end: datetime) -> datetime:
+    return change.until if change.until and change.until < end else change.at
+
+
+def _rows_of(result: AssertionResult) -> list[Row]:
+    if result.verdict == AssertionVerdict.ERROR:
+        return [_not_evaluated(result.error)]
+    has_outages = bool(result.assertion.statement.conditions)
+    return [
+        {"detail": f"{failure.found} when {failure.case}" if has_outages else failure.found}
+        for failure in result.failing
+    ]
+
+
+def _not_evaluated(why: str) -> Row:
+    """Return a failing row. A gate with an error would leave its snapshot unpublished instead."""
+    return {"detail": f"cannot be evaluated: {why}"}
+
+
+def _as_gates(failing_rows: dict[Assertion, list[Row]], started: float) -> list[GateResult]:
+    seconds = round((time.monotonic() - started) / max(len(failing_rows), 1), 4)
+    names = [assertion.name for assertion in failing_rows]
+    results = []
+    for assertion, rows in failing_rows.items():
+        # Two files can use the same name, but a gate's ID is a key of its stored results.
+        where = f" ({assertion.file}:{assertion.line})" if names.count(assertion.name) > 1 else ""
+        result = GateResult(
+            gate=assertion.name + where,
+            suite=ASSERTION_SUITE,
+            table="",
+            severity=Severity.ERROR,
+            found=GateFinding(len(rows), tuple(rows[:KEPT_ROWS])),
+            engine=ASSERTION_SUITE,
+            seconds=seconds,
+            title=statement_text(assertion.statement),
+            why=assertion.why,
+            remedy=_REMEDY,
+            quarantine=False,
+        )
+        results.append(result)
+    return results

@@ -1,0 +1,467 @@
+"""Check a file of assertions against one topology, with the stored traffic or with stated puts."""
+
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import cached_property
+from itertools import repeat
+from typing import NamedTuple
+from zoneinfo import ZoneInfo
+
+import numpy as np
+
+from clwl_spark.checks.binding_notes import keeps_its_choice
+from clwl_spark.checks.standbys import Standbys
+from clwl_spark.errors import first_names
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.mq.algorithm.shares import ChannelKey
+from clwl_spark.mq.vocabulary import Disposition, Via, reason_text
+from clwl_spark.routing.paths.changes.outages import down_qmgrs, paths_during
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.model import Branch, Put
+from clwl_spark.routing.paths.put_volume import PutVolume
+from clwl_spark.snapshots.views import UnknownQueueManagerError
+from clwl_spark.tables import columns as c
+from clwl_spark.tools.assertions.answering import SnapshotAnswers, outage_case
+from clwl_spark.tools.assertions.evaluate import (
+    SHARE_TOLERANCE,
+    CaseOutcome,
+    Measurement,
+    Requirement,
+    case_outcome,
+    evaluate_assertions,
+    expand_cases,
+    precise_percent,
+    required_value,
+    result_of_cases,
+)
+from clwl_spark.tools.assertions.intent import declared_standbys
+from clwl_spark.tools.assertions.intent_checks.flows import (
+    bypassed_hosts,
+    is_for_queue,
+    portion_of,
+    reach_by_route,
+)
+from clwl_spark.tools.assertions.intent_checks.targets import NotEvaluatedError, Target, Targets
+from clwl_spark.tools.assertions.model import (
+    AnyDown,
+    Assertion,
+    CaseClauses,
+    LoadFact,
+    ShareFact,
+    StandbyFact,
+    Statement,
+    case_text,
+    is_about_traffic,
+    matches,
+)
+from clwl_spark.tools.assertions.results import AssertionReport, AssertionResult, AssertionVerdict
+from clwl_spark.tools.shared.loads.handles import Handles, channel_reason
+from clwl_spark.tools.shared.loads.scenarios import (
+    ORDER_REASON,
+    ChannelFrom,
+    Estimate,
+    Intake,
+    Loaded,
+    Loads,
+    QueueOn,
+    Stake,
+    loads_during,
+)
+from clwl_spark.tools.shared.loads.traffic import HourlyPuts, expired_part, hourly_puts
+from clwl_spark.tools.shared.route_counts import visited_flow_hops
+
+_Mix = Mapping[Put, float]
+"""Puts whose messages are added up, with the number of messages of each."""
+_Measured = tuple[CaseClauses, Sequence[Measurement]]
+"""A case's expected value, and then the extremes that bindings and the order allow."""
+
+
+def check_assertions(
+    assertions: Sequence[Assertion],
+    paths: Paths,
+    context: Context,
+    puts: Sequence[PutVolume] = (),
+    *,
+    standbys: Standbys | None = None,
+    may_be_idle: bool = False,
+) -> AssertionReport:
+    """Check assertions of every kind, in order.
+
+    Args:
+        context: its period supplies the traffic, unless there are `puts`.
+        standbys: all that are declared, if `assertions` are only some of the user's.
+        may_be_idle: a period without messages has the load 0, instead of an unknown one.
+    """
+    started = time.monotonic()
+    answers = SnapshotAnswers(paths.network, paths.rule_set)
+    of_one_put = [each for each in assertions if not is_about_traffic(each.statement.fact)]
+    results = {}
+    if of_one_put:
+        report = evaluate_assertions(of_one_put, answers)
+        results = {result.assertion: result for result in report.results}
+
+    def read_traffic() -> HourlyPuts | None:
+        idle = HourlyPuts([], {}) if may_be_idle else None
+        return hourly_puts(context.lake, paths, puts, context.settings.null_open_id) or idle
+
+    of_traffic = [assertion for assertion in assertions if assertion not in results]
+    if of_traffic:
+        targets = Targets(paths.network.snapshot, answers.network())
+        standbys = standbys or declared_standbys(None, assertions)
+        check = _TrafficCheck(paths, targets, standbys, read_traffic, lake_zone(context.lake))
+        gap = "" if puts else expiry_gap(context.lake)
+        for assertion in of_traffic:
+            results[assertion] = check.result_of(assertion)
+            if gap and results[assertion].verdict != AssertionVerdict.FAILED:
+                results[assertion] = AssertionResult(assertion, AssertionVerdict.ERROR, error=gap)
+    in_order = tuple(results[assertion] for assertion in assertions)
+    return AssertionReport(in_order, datetime.now(UTC), round(time.monotonic() - started, 3))
+
+
+def expiry_gap(lake: Lake) -> str:
+    """Explain why the stored messages cannot clear the user's period; blank if they can."""
+    expired = expired_part(lake) if lake.span.since or lake.span.until else None
+    return f"{expired}. Choose a later period" if expired and expired.is_asked_for else ""
+
+
+def hour_text(hour: datetime, zone: ZoneInfo) -> str:
+    return f"{hour.astimezone(zone):%Y-%m-%d %H:%M %Z}"
+
+
+class _TrafficCheck:
+    """Measures shares, standbys and loads on one topology, in each case of outages."""
+
+    def __init__(
+        self,
+        paths: Paths,
+        targets: Targets,
+        standbys: Standbys,
+        read_traffic: Callable[[], HourlyPuts | None],
+        zone: ZoneInfo,
+    ) -> None:
+        self._paths = paths
+        self._targets = targets
+        self._standbys = standbys
+        self._read_traffic = read_traffic
+        self._zone = zone
+
+    @cached_property
+    def _traffic(self) -> HourlyPuts | None:
+        traffic = self._read_traffic()
+        flows = self._paths.flows(traffic.messages if traffic else ())
+        # A misspelled --put would give every host the load 0, which is within every limit.
+        for put, flow in flows.items() if traffic and traffic.hours == [None] else ():
+            reason = flow.flow_hops[0].hop.plan[c.REASON]
+            if reason and put.qmgr not in self._paths.network.down:
+                failure = f"the stated put to {put.target} on {put.qmgr} fails"
+                raise NotEvaluatedError(f"{failure} with {reason_text(reason)}")
+        return traffic
+
+    @cached_property
+    def _handles(self) -> Handles | None:
+        """The traffic's handles, with the whole period as one hour."""
+        handles = self._traffic.handles if self._traffic else None
+        return handles and replace(handles, hours=[None])
+
+    def result_of(self, assertion: Assertion) -> AssertionResult:
+        statement = assertion.statement
+        cases, problems = expand_cases(statement, self._targets.names)
+        if problems:
+            return AssertionResult(assertion, AssertionVerdict.ERROR, error="; ".join(problems))
+        fact = statement.fact
+        try:
+            if isinstance(fact, LoadFact):
+                measured = self._loads(statement, fact, cases)
+            else:
+                assert isinstance(fact, ShareFact | StandbyFact)  # noqa: S101
+                measured = self._shares(fact, cases)
+            requirement = required_value(statement)
+            outcomes: dict[CaseClauses, list[CaseOutcome]] = defaultdict(list)
+            for case, values in measured:
+                outcomes[case].append(_outcome(values, requirement, case_text(case)))
+        except (NotEvaluatedError, UnknownQueueManagerError) as error:
+            return AssertionResult(assertion, AssertionVerdict.ERROR, error=str(error))
+        if not outcomes:
+            why = "no queue manager that is up can put to it"
+            return AssertionResult(assertion, AssertionVerdict.ERROR, error=why)
+        worst_of_each = [
+            min(of_case, key=lambda outcome: (outcome.holds, -outcome.violation))
+            for of_case in outcomes.values()
+        ]
+        return result_of_cases(assertion, worst_of_each)
+
+    def _shares(
+        self, fact: ShareFact | StandbyFact, cases: Sequence[CaseClauses]
+    ) -> Iterator[_Measured]:
+        """Measure each target's share in each case, or whether a standby is left alone."""
+        if isinstance(fact, ShareFact):
+            targets = self._targets.of_share(fact)
+        else:
+            targets = self._targets.of_standby(fact, self._standbys)
+        queues = {target.queue for target in targets}
+        mixes = {queue: self._mixes_for(queue, fact) for queue in queues}
+        puts = {put for of_queue in mixes.values() for mix in of_queue for put in mix}
+        outages = {case: outage_case(case) for case in cases}
+        during = paths_during(self._paths, dict.fromkeys(outages.values(), puts))
+        loads: Iterator[Loads | None] = repeat(None)
+        if isinstance(fact, ShareFact) and self._traffic and self._traffic.messages:
+            scenarios = loads_during(self._paths, self._traffic, [*outages.values()])
+            loads = (of_case for _, of_case in scenarios)
+
+        for (case, outage), of_case in zip(outages.items(), loads, strict=False):
+            down = down_qmgrs(outage) | self._paths.network.down
+            for target in targets:
+                for mix in mixes[target.queue]:
+                    sent = {put: count for put, count in mix.items() if put.qmgr not in down}
+                    if not sent:
+                        continue
+                    if isinstance(fact, ShareFact):
+                        shifts = _shifts(during[outage], sent, target, of_case, self._handles)
+                        yield case, [*_possible_shares(during[outage], sent, target, [*shifts])]
+                    else:
+                        yield case, [_is_idle(during[outage], sent, target, self._standbys)]
+
+    def _mixes_for(self, queue: str, fact: ShareFact | StandbyFact) -> list[_Mix]:
+        """Return a queue's traffic as one mix. Without any, each possible sender is its own."""
+        sender = fact.request.sender if isinstance(fact, ShareFact) else ""
+        object_qmgr = fact.request.object_qmgr if isinstance(fact, ShareFact) else ""
+        traffic = {
+            put: float(by_hour.sum())
+            for put, by_hour in (self._traffic.messages if self._traffic else {}).items()
+            if matches(sender, put.qmgr)
+            and matches(object_qmgr, put.object_qmgr)
+            and (put.object_name == queue or is_for_queue(self._paths.flow(put), queue))
+        }
+        if traffic:
+            return [traffic]
+
+        senders = sorted(qmgr for qmgr in self._paths.network.defined if matches(sender, qmgr))
+        flows = self._paths.flows([Put(qmgr, queue, object_qmgr) for qmgr in senders])
+        possible = [
+            put
+            for put, flow in flows.items()
+            if any(ending.disposition != Disposition.REFUSED for ending in flow.endings)
+        ]
+        # A host usually keeps its own puts, which says nothing about the balance.
+        remote = [put for put in possible if put.qmgr not in self._targets.hosts[queue]]
+        return [{put: 1.0} for put in remote or possible]
+
+    def _loads(
+        self, statement: Statement, fact: LoadFact, cases: Sequence[CaseClauses]
+    ) -> Iterator[_Measured]:
+        """Measure the busiest hour of each matching host or channel in each case."""
+        self._targets.check_load(fact)
+        traffic = self._traffic
+        if traffic is None:
+            raise NotEvaluatedError(
+                "a load needs traffic. Load messages into the lake, or state an hour's puts with "
+                "--put QM:QUEUE=COUNT"
+            )
+        if all(isinstance(condition, AnyDown) for condition in statement.conditions):
+            # Each failure may silence the sender or the host, so the load without one counts too.
+            cases = list(dict.fromkeys([(), *cases]))
+        if not traffic.messages:
+            yield (), [Measurement(0.0, "there are no messages")]
+            return
+        factor = statement.traffic_factor
+        during = loads_during(self._paths, traffic, [outage_case(case) for case in cases], factor)
+        for case, (_, loads) in zip(cases, during, strict=True):
+            yield case, [Measurement(0.0, "it gets no messages")]
+            for name, keys in loaded_groups(fact, loads).items():
+                yield case, [*self._possible_loads(fact, name, loads, keys)]
+
+    def _possible_loads(
+        self, fact: LoadFact, name: str, loads: Loads, keys: Sequence[Loaded]
+    ) -> Iterator[Measurement]:
+        peak = loads.peak(keys)
+        messages = round(peak.messages)  # As in the sweep's grid.
+        when = f"in the hour from {hour_text(peak.hour, self._zone)}" if peak.hour else "per hour"
+        estimates = "; ".join(sorted(peak.estimates))
+        caveat = f" (an estimate: {estimates})" if estimates else ""
+        if self._traffic and self._traffic.expired:
+            caveat += f" ({self._traffic.expired})"
+        yield Measurement(messages, f"{name} gets {messages:,} messages {when}{caveat}")
+        if risk := loads.risk(keys, fact.most):
+            text = f"{name} can get {risk.messages:,} messages in an hour: {risk.reason}"
+            yield Measurement(risk.messages, text)
+
+
+def _outcome(values: Sequence[Measurement], required: Requirement, case: str) -> CaseOutcome:
+    """Return the outcome of an expected value, or of an extreme if only that fails."""
+    expected, *extremes = (case_outcome(value, required, case) for value in values)
+    failing = [outcome for outcome in (expected, *extremes) if not outcome.holds]
+    if not failing:
+        return expected
+    worst = max(failing, key=lambda outcome: outcome.violation)
+    if expected.holds:
+        return worst
+    # A review must see a change that makes it worse, even if the extreme stays as it was.
+    return expected._replace(violation=expected.violation + worst.violation)
+
+
+def load_name(fact: LoadFact, host: str, channel: str = "") -> str:
+    """Name one of the hosts or channels that a limit covers."""
+    if channel:
+        return f"channel {channel} to {host}"
+    return f"{fact.queue} on {host}" if fact.queue else host
+
+
+def loaded_groups(fact: LoadFact, loads: Loads) -> dict[str, list[Loaded]]:
+    """Return what counts for each host or channel of a limit, by its `load_name`."""
+    groups: dict[str, list[Loaded]] = defaultdict(list)
+    for key in loads.messages:
+        match key:
+            case QueueOn(queue, host) if fact.covers_queue(queue, host):
+                groups[load_name(fact, host)].append(key)
+            case Intake(host) if not fact.queue and fact.covers_queue("", host):
+                groups[load_name(fact, host)].append(key)
+            case ChannelFrom(channel, sender, dest) if fact.covers_channel(channel, sender, dest):
+                groups[load_name(fact, dest, channel)].append(key)
+    return groups
+
+
+def local_puts_text(standby: Target) -> str:
+    """Explain why a standby gets its own applications' messages. It ends without a full stop."""
+    return (
+        f"Applications on {standby.host} put to it, and MQ prefers a local instance unless it has "
+        "CLWLUSEQ(ANY)"
+    )
+
+
+class _Shift(NamedTuple):
+    """The messages by which one hop takes a target away from its share by the weights.
+
+    Attributes:
+        competing: those that it gains, or loses if negative, because other queues take turns.
+        up: those that bindings, or the order of the puts, can add to that.
+        down: those that they can take away.
+        reason: describes the bindings.
+        caveat: what the expected share assumes.
+    """
+
+    competing: float
+    up: float = 0.0
+    down: float = 0.0
+    reason: str = ""
+    caveat: str = ""
+
+
+def _possible_shares(
+    paths: Paths, mix: _Mix, target: Target, shifts: Sequence[_Shift]
+) -> Iterator[Measurement]:
+    """Yield a target's expected share, and the highest and the lowest that are possible."""
+    reached = total = 0.0
+    for put, messages in mix.items():
+        portion = portion_of(paths, put, target, frozenset())
+        reached += messages * portion.reached
+        total += messages * portion.total
+    senders = first_names(sorted({put.qmgr for put in mix}))
+    if not total:
+        yield Measurement(None, f"no message from {senders} reaches {target.queue}")
+        return
+    competing = sum(shift.competing for shift in shifts)
+    share = min(max((reached + competing) / total, 0.0), 1.0)
+    name = f"the share of {target.text}"
+    why = ", because other queues take turns on the same channels" if competing else ""
+    if caveat := max((shift.caveat for shift in shifts), default=""):
+        why += f" (an estimate: {caveat})"
+    yield Measurement(share, f"{name} is {precise_percent(share)} (from {senders}){why}")
+
+    if any(shift.reason for shift in shifts):
+        _, ups, downs, reasons, _ = zip(*shifts, strict=True)
+        for sign, moved in ((1, ups), (-1, downs)):
+            extreme = min(max(share + sign * sum(moved) / total, 0.0), 1.0)
+            why = reasons[moved.index(max(moved))]
+            yield Measurement(extreme, f"{name} can be {precise_percent(extreme)}: {why}")
+
+
+def _shifts(
+    paths: Paths, mix: _Mix, target: Target, loads: Loads | None, handles: Handles | None
+) -> Iterator[_Shift]:
+    """Yield a shift for each hop of each put at which the weights alone do not decide."""
+    stakes: list[tuple[Put, Stake]] = []
+    for put, messages in mix.items():
+        # Without traffic, the share of an application's put is that of its opens.
+        own_handles = handles if handles and put in handles.puts else None
+        for position, (flow_hop, visits) in enumerate(visited_flow_hops(paths.flow(put))):
+            hop = flow_hop.hop
+            is_by_channel = position > 0 or put.via == Via.CLUSTER
+            is_bound = keeps_its_choice(hop, is_by_channel=is_by_channel)
+            sampled = loads.competing_shares(hop.place) if loads and own_handles else {}
+            takes_turns = bool(loads and own_handles and loads.takes_turns(hop.place))
+            if not (takes_turns or (is_bound and (is_by_channel or own_handles))):
+                continue
+            routes = reach_by_route(paths, flow_hop, target)
+            parts = [part for _, part in routes]
+            span = max(parts) - min(parts)
+            if span <= SHARE_TOLERANCE:
+                continue
+            by_weights = sum(branch.share * part for branch, part in routes)
+            expected = sum(_share_of(branch, sampled) * part for branch, part in routes)
+            passing = messages * visits
+            competing = passing * (expected - by_weights)
+            if loads and takes_turns:
+                stakes.append((hop.place, _stake(routes, sampled, passing, loads, hop.place)))
+            if not is_bound:
+                yield _Shift(competing)
+                continue
+            reason = channel_reason(hop.place.qmgr)
+            if own_handles and not is_by_channel:
+                is_competing = bool(loads and loads.is_competing(hop.place))
+                span *= own_handles.movable(hop, is_competing=is_competing)[0]
+                reason = own_handles.reason(hop)
+            up = passing * min(span, max(parts) - expected)
+            down = passing * min(span, expected - min(parts))
+            yield _Shift(competing, up, down, reason)
+
+    if loads and stakes:
+        least, most = loads.shifts_by_order(stakes)
+        # What the order does wherever the rotations stand is part of the expected share.
+        certain = min(max(0.0, least), most)
+        caveat = Estimate.STATED if loads.hours == [None] else ""
+        reason = ORDER_REASON if least < most else ""
+        yield _Shift(certain, most - certain, certain - least, reason, caveat)
+
+
+def _stake(
+    routes: Sequence[tuple[Branch, float]],
+    sampled: Mapping[ChannelKey, float],
+    passing: float,
+    loads: Loads,
+    place: Put,
+) -> Stake:
+    """Describe a hop's routes to `Loads.shifts_by_order`. `passing` of its messages count."""
+    fraction = passing / (loads.messages_at(place) or 1)
+    rows = [[part * fraction, _share_of(branch, sampled)] for branch, part in routes]
+    parts, shares = np.array(rows).T[:, :, None].repeat(len(loads.hours), axis=2)
+    return Stake(parts, shares)
+
+
+def _share_of(branch: Branch, sampled: Mapping[ChannelKey, float]) -> float:
+    route = branch.route
+    return (
+        sampled.get((route[c.DEST_QMGR], route[c.CHANNEL]), branch.share) if route else branch.share
+    )
+
+
+def _is_idle(paths: Paths, mix: _Mix, standby: Target, standbys: Standbys) -> Measurement:
+    """Return 1 if a standby gets nothing that another host could take, or else less."""
+    name = f"{standby.queue} on {standby.host}"
+    bypassed = {put: bypassed_hosts(paths, put, standby, standbys) for put in mix}
+    wrong = [put for put, hosts in bypassed.items() if hosts]
+    if not wrong:
+        return Measurement(1.0, f"{name} gets nothing while another host can be used")
+    reached = sum(mix[put] * portion_of(paths, put, standby, frozenset()).reached for put in wrong)
+    share = reached / sum(mix.values())
+    senders = first_names(sorted({put.qmgr for put in wrong}))
+    hosts = first_names(sorted({host for put in wrong for host in bypassed[put]}))
+    text = f"{name} gets {precise_percent(share)} of the messages (from {senders})"
+    text += f", although {hosts} can be used"
+    if all(put.qmgr == standby.host for put in wrong):
+        text += f". {local_puts_text(standby)}"
+    return Measurement(-share, text)

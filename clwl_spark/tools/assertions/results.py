@@ -1,0 +1,207 @@
+"""The results of assertions, as JSON and as JUnit XML for CI systems."""
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+from itertools import groupby
+from pathlib import PurePath
+from typing import Any, Final
+from xml.etree import ElementTree as ET
+
+from clwl_spark.routing.paths.verdicts import Assessment, Verdict
+from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.tools.assertions.model import Assertion, statement_text
+
+
+class AssertionVerdict(StrEnum):
+    """Whether an assertion holds. ERROR means that it could not be evaluated."""
+
+    PASSED = "PASSED"
+    FAILED = "FAILED"
+    ERROR = "ERROR"
+
+
+@dataclass(frozen=True, slots=True)
+class CaseResult:
+    """The outages of one case and the value found in it, both as text."""
+
+    case: str
+    found: str
+
+
+@dataclass(frozen=True, slots=True)
+class AssertionResult:
+    """The verdict on one assertion.
+
+    Attributes:
+        cases: the number of cases tried, which exceeds 1 only for `any ... down`.
+        worst: the case that fails by most, or is nearest to failing; None after an error.
+        failing: the cases in which it does not hold, the worst first.
+        violation: how far the worst case misses the target.
+    """
+
+    assertion: Assertion
+    verdict: AssertionVerdict
+    cases: int = 0
+    worst: CaseResult | None = None
+    failing: tuple[CaseResult, ...] = ()
+    error: str = ""
+    violation: float = 0.0
+
+    @property
+    def said(self) -> str:
+        """The assertion's result in one line: its error, or the value under its worst outage."""
+        if self.worst is None:
+            return self.error
+        if not self.assertion.statement.conditions:
+            return self.worst.found
+        if self.cases == 1:
+            return f"{self.worst.found} when {self.worst.case}"
+        cases = f"{self.cases:,} cases"
+        counted = (
+            f"fails in {len(self.failing):,} of {cases}" if self.failing else f"all {cases} pass"
+        )
+        return f"{self.worst.found} when {self.worst.case} ({counted}; this is the worst)"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return one assertion's verdict and failures, as listed by `clwl assert --json`."""
+        return {
+            "name": self.assertion.name,
+            "assertion": statement_text(self.assertion.statement),
+            "why": self.assertion.why,
+            "file": self.assertion.file,
+            "line": self.assertion.line,
+            "verdict": self.verdict.value,
+            "said": self.said,
+            "cases": self.cases,
+            "failing": [{"case": failure.case, "found": failure.found} for failure in self.failing],
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class AssertionReport:
+    """The results of all assertions in file order, with the time (UTC) and duration of the run."""
+
+    results: tuple[AssertionResult, ...]
+    judged_at: datetime
+    seconds: float = 0.0
+
+    def having(self, verdict: AssertionVerdict) -> list[AssertionResult]:
+        """Return the results of the assertions with one verdict: PASSED, FAILED or ERROR."""
+        return [result for result in self.results if result.verdict == verdict]
+
+    @property
+    def failed(self) -> bool:
+        """Whether some assertion does not hold."""
+        return bool(self.having(AssertionVerdict.FAILED))
+
+    @property
+    def broken(self) -> bool:
+        """Whether some assertion could not be evaluated."""
+        return bool(self.having(AssertionVerdict.ERROR))
+
+    def applied_to(self, assessment: Assessment) -> Assessment:
+        """Let an assertion that does not pass worsen the verdict on a change or a sweep."""
+        failed = self.having(AssertionVerdict.FAILED)
+        broken = self.having(AssertionVerdict.ERROR)
+        if failed and assessment.verdict != Verdict.HARM:
+            name = failed[0].assertion.name
+            return Assessment(Verdict.HARM, f"assertion {name} fails: {failed[0].said}.")
+        if broken and assessment.verdict == Verdict.OK:
+            text = f"assertion {broken[0].assertion.name} cannot be evaluated: {broken[0].said}"
+            return Assessment(Verdict.UNKNOWN, text)
+        return assessment
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl assert --json`."""
+        return {
+            "judged_at": format_timestamp(self.judged_at),
+            "seconds": self.seconds,
+            "assertions": len(self.results),
+            "passed": len(self.having(AssertionVerdict.PASSED)),
+            "failed": len(self.having(AssertionVerdict.FAILED)),
+            "errors": len(self.having(AssertionVerdict.ERROR)),
+            "results": [result.to_json() for result in self.results],
+        }
+
+
+_MAX_LISTED_CASES: Final = 20
+_NOT_XML: Final = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+"""Characters that XML 1.0 cannot have, not even escaped."""
+
+
+def junit_xml(report: AssertionReport) -> str:
+    """Return assertion results as JUnit XML, with a suite per file and a testcase per assertion.
+
+    All assertions are evaluated together, so each testcase gets an equal part of the time.
+    """
+    seconds_each = report.seconds / len(report.results) if report.results else 0.0
+    root = ET.Element(
+        "testsuites", {"name": "clwl assert", **_junit_totals(report.results, seconds_each)}
+    )
+    for file, results in groupby(report.results, key=lambda result: result.assertion.file):
+        listed = list(results)
+        when = report.judged_at.replace(tzinfo=None).isoformat(timespec="seconds")
+        counts = {**_junit_totals(listed, seconds_each), "skipped": "0", "timestamp": when}
+        suite = ET.SubElement(root, "testsuite", {"name": _xml_safe(file), **counts})
+        for result in listed:
+            _add_testcase(suite, result, seconds_each)
+    ET.indent(root)
+    body = ET.tostring(root, encoding="unicode", xml_declaration=False)
+    return f'<?xml version="1.0" encoding="UTF-8"?>\n{body}\n'
+
+
+def _junit_totals(results: Sequence[AssertionResult], each: float) -> dict[str, str]:
+    """Return the tests, failures, errors and time attributes of a JUnit element.
+
+    `each` is the time of one assertion, in seconds.
+    """
+    verdicts = [result.verdict for result in results]
+    return {
+        "tests": str(len(verdicts)),
+        "failures": str(verdicts.count(AssertionVerdict.FAILED)),
+        "errors": str(verdicts.count(AssertionVerdict.ERROR)),
+        "time": f"{each * len(verdicts):.3f}",
+    }
+
+
+def _add_testcase(suite: ET.Element, result: AssertionResult, seconds: float) -> None:
+    """Append an assertion's `testcase` element to a JUnit suite."""
+    assertion = result.assertion
+    attributes = {
+        "classname": _xml_safe(PurePath(assertion.file).stem or "assertions"),
+        "name": _xml_safe(assertion.name),
+        "file": _xml_safe(assertion.file),
+        "line": str(assertion.line),
+        "time": f"{seconds:.3f}",
+    }
+    case = ET.SubElement(suite, "testcase", attributes)
+    if result.verdict == AssertionVerdict.PASSED:
+        return
+    is_error = result.verdict == AssertionVerdict.ERROR
+    failure = {"message": _xml_safe(result.said), "type": "error" if is_error else "assertion"}
+    element = ET.SubElement(case, "error" if is_error else "failure", failure)
+    element.text = _xml_safe(_failure_details(result))
+
+
+def _failure_details(result: AssertionResult) -> str:
+    """Describe a failed assertion: its location, purpose, result and failing cases."""
+    assertion = result.assertion
+    lines = [
+        f"{assertion.file}:{assertion.line}",
+        f"expected:  {statement_text(assertion.statement)}",
+    ]
+    lines += [f"why:       {assertion.why}"] if assertion.why else []
+    lines += [f"found:     {result.said}"]
+    listed = result.failing[:_MAX_LISTED_CASES] if result.cases > 1 else ()
+    lines += [f"- {failure.case}: {failure.found}" for failure in listed]
+    more = len(result.failing) - len(listed)
+    lines += [f"and {more:,} more cases"] if listed and more else []
+    return "\n".join(lines)
+
+
+def _xml_safe(text: str) -> str:
+    """Replace the characters that XML cannot contain with U+FFFD."""
+    return _NOT_XML.sub("\ufffd", text)

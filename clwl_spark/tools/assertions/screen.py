@@ -1,0 +1,72 @@
+"""The results of `assert` for a terminal."""
+
+from typing import Final
+
+from rich.console import RenderableType
+from rich.text import Text
+
+from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.tools.assertions.model import statement_text
+from clwl_spark.tools.assertions.results import AssertionReport, AssertionResult, AssertionVerdict
+
+_MAX_CASES: Final = 10
+_STYLES: Final = {
+    AssertionVerdict.PASSED: "green",
+    AssertionVerdict.FAILED: "bold red",
+    AssertionVerdict.ERROR: "magenta",
+}
+
+
+def assertions_headline(report: AssertionReport) -> str:
+    """Return a sentence on how many assertions passed, failed or were not evaluated."""
+    clauses = [
+        f"{len(report.having(AssertionVerdict.PASSED))} of {len(report.results)} assertions passed"
+    ]
+    for verdict, label in (
+        (AssertionVerdict.FAILED, "failed"),
+        (AssertionVerdict.ERROR, "not evaluated"),
+    ):
+        results = report.having(verdict)
+        if results:
+            clauses.append(f"{len(results)} {label}")
+    return ", ".join(clauses)
+
+
+def assertions_table(report: AssertionReport) -> Listing:
+    """Return a table with each routing assertion, its verdict and the value that was found."""
+    rows = [
+        (Text(result.verdict.value, _STYLES[result.verdict]), _assertion_text(result), result.said)
+        for result in report.results
+    ]
+    return Listing(("verdict", "assertion", "found"), rows, title=assertions_headline(report))
+
+
+def explain_failed_assertions(report: AssertionReport) -> list[RenderableType]:
+    """Render each assertion that did not pass, with its location, its reason and failing cases."""
+    not_passed = [result for result in report.results if result.verdict != AssertionVerdict.PASSED]
+    return [part for result in not_passed for part in _explain_assertion(result)]
+
+
+def _assertion_text(result: AssertionResult) -> str:
+    """Return the assertion's statement, preceded by its name if it has one."""
+    statement = statement_text(result.assertion.statement)
+    name = result.assertion.name
+    return statement if name == statement else f"{name}\n{statement}"
+
+
+def _explain_assertion(result: AssertionResult) -> list[RenderableType]:
+    """Render one assertion that did not pass, with its first failing cases."""
+    assertion = result.assertion
+    location = f" {assertion.file}:{assertion.line}: "
+    style = _STYLES[result.verdict]
+    head = Text.assemble("\n", (result.verdict.value, style), location, (assertion.name, "bold"))
+    parts: list[RenderableType] = [head]
+    if assertion.why:
+        parts.append(Text(f"  Why: {assertion.why}"))
+    # Only an assertion with `any ... down` tries several cases. A single one is not listed.
+    cases = result.failing[:_MAX_CASES] if result.cases > 1 else ()
+    parts += [Text(f"  - {failure.case}: {failure.found}") for failure in cases]
+    more = len(result.failing) - len(cases)
+    if cases and more:
+        parts.append(Text(f"  and {more:,} more cases (use --json to list all)", "dim"))
+    return parts

@@ -1,0 +1,437 @@
+"""Check MQ's records against the valid routes, the bindings and the predicted shares."""
+
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from pyspark.sql import DataFrame
+
+from clwl_spark.checks.splits import ShareVerdict, Split, compare_splits
+from clwl_spark.errors import InputError
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.vocabulary import DAILY_HOPS
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import lake_semantics
+from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tools.conform.causes import (
+    route_differences,
+    share_difference,
+    with_candidates,
+    with_history,
+    with_status_events,
+)
+from clwl_spark.tools.conform.choices import Plan, first_hop_splits, read_plans, with_choices
+from clwl_spark.tools.conform.ends import Gateways
+from clwl_spark.tools.conform.match import (
+    AGREES,
+    FIRST_SEQ,
+    FIRST_TIME,
+    RECORD_COUNT,
+    ROUTE_FIELDS,
+    TALLY_KEY,
+    WHY_NOT,
+    RecordFilter,
+    SkipReason,
+    compare_channel_counts,
+    count_without_message,
+    match_records,
+)
+from clwl_spark.tools.conform.model import Conformity, Difference, Disagreement
+from clwl_spark.tools.conform.names import collect_tally
+from clwl_spark.tools.conform.prediction import Prediction, predict
+from clwl_spark.tools.conform.real_destinations import (
+    REAL_DESTINATION,
+    RealDestinations,
+    has_real_destinations,
+)
+from clwl_spark.tools.conform.share_causes import ruled_out_causes
+from clwl_spark.tools.conform.start import first_choices, with_start
+
+DEFAULT_EXPLAINED: Final = 20
+"""The default number of queue managers whose first disagreement is explained."""
+_UNDECIDED: Final = (ShareVerdict.TOO_FEW, ShareVerdict.UNKNOWN)
+
+
+def conform(
+    lake: Lake,
+    selection: RecordFilter,
+    most: int = DEFAULT_EXPLAINED,
+    rule_set: RuleSet | None = None,
+) -> Conformity:
+    """Compare the predicted destinations with the ones that MQ recorded.
+
+    Args:
+        most: the number of queue managers, and of differing shares, to explain; largest first.
+        rule_set: the rules for later hops, if they include a workload exit.
+
+    Raises:
+        InputError: the lake has no records, or has not been routed.
+    """
+    has_routes = lake.exists(OBSERVED_ROUTES.name) or has_real_destinations(lake)
+    if not has_routes and not lake.exists(OBSERVED_COUNTS.name):
+        raise InputError(
+            f"lake {lake.root} has no record of where MQ really sent the messages (neither "
+            f"{OBSERVED_ROUTES.name} nor {OBSERVED_COUNTS.name}). Load MQ's activity trace or "
+            "channel statistics with `clwl load` first, or load your puts with --keep-columns "
+            f"{REAL_DESTINATION}=FIELD"
+        )
+    if not lake.exists(OUTCOMES.name):
+        raise InputError(
+            f"lake {lake.root} has no predictions to compare yet: run "
+            f"`clwl route --hops {DAILY_HOPS}` first"
+        )
+    counts = compare_channel_counts(lake, selection)
+    if not has_routes:
+        return Conformity(0, 0, 0, [], [], [], [], [], counts)
+
+    rule_set = rule_set or RuleSet(lake_semantics(lake))
+    # This frees the frames that the comparison checkpoints.
+    with releasing():
+        conformity = _RouteComparison(lake, selection, most, rule_set).run()
+    return replace(conformity, counts=counts)
+
+
+class _Records(NamedTuple):
+    """A period's records next to their predictions, for all senders and objects.
+
+    Attributes:
+        tally: WHY_NOT is the reason why a row cannot be compared, or None if it can.
+        plans: those of the rows that can be compared, by plan_id.
+        real_destinations: what a user's column shows about the puts that MQ did not record.
+    """
+
+    period: RecordFilter
+    predicted: Prediction
+    pairs: DataFrame
+    tally: Sequence[Row]
+    plans: Mapping[int, Plan]
+    real_destinations: RealDestinations
+
+
+def _read_records(lake: Lake, selection: RecordFilter, rule_set: RuleSet) -> _Records:
+    """Pair each record of the selected period with its predicted outcome, and count the pairs."""
+    # The other objects and senders are needed too, because they take turns on the same channels.
+    period = replace(selection, object_name=None, qmgr=None)
+    predicted = predict(lake, period, rule_set)
+    pairs = match_records(lake, predicted.outcomes, period)
+
+    # A put that MQ did not record can still have a `real_destination`, a user's column with the
+    # queue manager on which it ended. Those become pairs too.
+    real_destinations = RealDestinations(lake, rule_set)
+    pairs = real_destinations.add_records(pairs, predicted, period, selection.object_name)
+    pairs = checkpoint(with_choices(lake, predicted, pairs), on_disk=True)
+
+    tally = collect_tally(lake, pairs, selection.object_name)
+    plans = read_plans(lake, _comparable(tally))
+    return _Records(period, predicted, pairs, tally, plans, real_destinations)
+
+
+def _comparable(tally: Sequence[Row]) -> list[Row]:
+    return [row for row in tally if row[WHY_NOT] is None]
+
+
+class _RouteComparison:
+    """Compares the records of single messages with the predictions, and explains what differs.
+
+    `most` limits how many differing splits and disagreements are explained.
+    """
+
+    def __init__(self, lake: Lake, selection: RecordFilter, most: int, rule_set: RuleSet) -> None:
+        self._lake = lake
+        self._selection = selection
+        self._most = most
+        self._rule_set = rule_set
+        self._records = _read_records(lake, selection, rule_set)
+        self._gateways = Gateways(lake, rule_set)
+        self._selected = [
+            row for row in self._records.tally if selection.selects(row[c.QMGR], row[c.OBJECT_NAME])
+        ]
+        self._compared = _comparable(self._selected)
+
+    def run(self) -> Conformity:
+        """Test the splits, collect the differences, and explain each sender's first mismatch."""
+        splits = _reported_splits(self._tested_splits(), self._selection)
+        differences = self._invalid_routes() + self._differing_shares(splits)
+        differences.sort(key=_largest_first)
+
+        suspect = _suspect_messages(splits)
+        faulty_senders = {*suspect, *(difference.qmgr for difference in differences)}
+        disagreements = self._disagreements(differences)
+        disagreements = self._with_starts(disagreements, faulty_senders)
+
+        compared = self._compared
+        return Conformity(
+            seen=_count_records(self._selected),
+            compared=_count_records(compared),
+            agree=_count_records([row for row in compared if row[AGREES]]),
+            by_object=_agreement_by(compared, [c.QMGR, c.OBJECT_NAME]),
+            by_queue_manager=_agreement_by(compared, [c.QMGR]),
+            by_channel=_agreement_by_channel(compared),
+            not_compared=_count_skip_reasons(self._selected, self._count_without_message),
+            first_disagreements=self._with_context(disagreements),
+            differences=differences,
+            shares=[split.to_json() for split in splits],
+            suspect=suspect,
+            undecided=_count_undecided(splits),
+            may_hide_fault=any(split.may_hide_fault for split in splits),
+        )
+
+    def _tested_splits(self) -> list[Split]:
+        """Return the splits at the first hop and at the end of the path, with their verdicts."""
+        records = self._records
+        gateways = self._gateways
+        predicted = records.real_destinations.with_routes(records.predicted)
+        gateways.count(predicted, records.period, records.plans)
+        first_hops = first_hop_splits(_comparable(records.tally), records.plans)
+
+        # This sets each split's verdict in place. The splits at the end of the path need those.
+        compare_splits(first_hops + gateways.splits)
+        real_ends = records.real_destinations.ends(first_hops + gateways.splits)
+
+        # If no record shows the gateway, the split at the end takes the place of the first hop's.
+        puts_with_end_split = {split.put for split in real_ends}
+        shown_first_hops = [
+            split for split in first_hops if split.recorded or split.put not in puts_with_end_split
+        ]
+        return [*shown_first_hops, *gateways.ends(first_hops), *real_ends]
+
+    def _invalid_routes(self) -> list[Difference]:
+        """Return the invalid routes that the selected messages took, at any hop."""
+        plans = self._records.plans
+        invalid = [row for row in self._compared if not plans[row[c.PLAN_ID]].allows(row)]
+        later_hops = [*self._gateways.differences(), *self._records.real_destinations.differences()]
+        selected_later_hops = [
+            difference
+            for difference in later_hops
+            if self._selection.selects(difference.qmgr, difference.object_name)
+        ]
+        return [*route_differences(invalid, plans, self._rule_set.algorithm), *selected_later_hops]
+
+    def _differing_shares(self, splits: Sequence[Split]) -> list[Difference]:
+        """Return a difference for each split whose recorded shares do not fit the prediction.
+
+        Ruling out causes needs more queries, so only the first `most` splits get that. The others
+        list every possible cause.
+        """
+        pairs = self._records.pairs
+        differences = []
+        for at, split in enumerate(splits):
+            if split.verdict == ShareVerdict.DIFFERS:
+                ruled_out = ruled_out_causes(self._lake, pairs, split) if at < self._most else set()
+                differences.append(share_difference(split, ruled_out))
+        return differences
+
+    def _disagreements(self, differences: Sequence[Difference]) -> list[Disagreement]:
+        """Return each sender's first disagreement. Only the first `most` get a cause."""
+        disagreements = []
+        for at, row in enumerate(_first_disagreements(self._compared)):
+            if at < self._most:
+                explained = _explained(row, self._compared, differences)
+                plan = self._records.plans[row[c.PLAN_ID]]
+                disagreements.append(with_candidates(explained, plan, self._rule_set.algorithm))
+            else:
+                disagreements.append(_disagreement(row))
+        return disagreements
+
+    def _with_starts(
+        self, disagreements: Sequence[Disagreement], faulty_senders: set[str]
+    ) -> list[Disagreement]:
+        """Give a disagreement the cause HISTORY_BEFORE_TRACE if earlier puts can explain it.
+
+        That is tried only for the explained disagreements of senders that are not in
+        `faulty_senders`. The others get no `choices`, and so are returned unchanged.
+        """
+        healthy_senders = [
+            disagreement.qmgr
+            for disagreement in disagreements
+            if disagreement.cause and disagreement.qmgr not in faulty_senders
+        ]
+        choices = first_choices(self._records.pairs, healthy_senders)
+        plans = self._records.plans
+        by_factor = self._rule_set.semantics.by_factor
+        return [
+            with_start(disagreement, choices[disagreement.qmgr], plans, by_factor=by_factor)
+            for disagreement in disagreements
+        ]
+
+    def _with_context(self, disagreements: list[Disagreement]) -> list[Disagreement]:
+        """Add the history and the channel status events that surround each disagreement."""
+        return with_status_events(self._lake, with_history(self._lake, disagreements))
+
+    def _count_without_message(self) -> dict[str, int]:
+        selected_pairs = self._records.pairs.where(self._selection.condition())
+        return count_without_message(self._lake, selected_pairs)
+
+
+def _count_undecided(splits: Sequence[Split]) -> int:
+    """Count the messages that took another valid route than predicted, where that proves nothing.
+
+    Their splits have too few choices or cannot be tested. Suspect splits are counted separately.
+    """
+    return sum(
+        split.mismatched for split in splits if split.verdict in _UNDECIDED and not split.is_suspect
+    )
+
+
+def _reported_splits(splits: Sequence[Split], selection: RecordFilter) -> list[Split]:
+    """Return the selected splits that are worth showing, with those that differ first.
+
+    A split with a single host is shown only if it is at the end of a path, and differs.
+    """
+
+    def order(split: Split) -> tuple[bool, int, Put, bool]:
+        return split.verdict != ShareVerdict.DIFFERS, -split.routed.total(), split.put, split.is_end
+
+    # `weights` has an item for each host that the put can use.
+    reported = [
+        split
+        for split in splits
+        if len(split.weights) > 1 or (split.is_end and split.verdict == ShareVerdict.DIFFERS)
+        if selection.selects(split.put.qmgr, split.put.object_name)
+    ]
+    return sorted(reported, key=order)
+
+
+def _largest_first(difference: Difference) -> tuple[int, str, str, str]:
+    return -difference.messages, difference.qmgr, difference.object_name, difference.text
+
+
+def _suspect_messages(splits: Sequence[Split]) -> Counter[str]:
+    """Count by sender the messages of suspect splits that differ from the simulation.
+
+    A split is suspect if it has too few choices for a verdict, and they do not fit a rotation.
+    """
+    counts: Counter[str] = Counter()
+    for split in splits:
+        if split.is_suspect:
+            counts[split.put.qmgr] += split.mismatched
+    return counts
+
+
+def _count_records(rows: Sequence[Row]) -> int:
+    """Sum the `records` column: the number of observed routes in some aggregated rows."""
+    return sum(row[RECORD_COUNT] for row in rows)
+
+
+def _agreement_by(compared: Sequence[Row], by: list[str]) -> list[Row]:
+    """Count compared and correctly predicted messages by some columns, the most errors first.
+
+    `compared` has rows of the tally, each of which stands for RECORD_COUNT records.
+    """
+    sums: dict[object, Row] = {}
+    for record in compared:
+        key = {column: record[column] for column in by}
+        row = sums.setdefault((*key.values(),), key | {"compared": 0, "agree": 0})
+        row["compared"] += record[RECORD_COUNT]
+        row["agree"] += record[RECORD_COUNT] * bool(record[AGREES])
+    return sorted(
+        sums.values(),
+        key=lambda row: (row["agree"] - row["compared"], *(str(row[column]) for column in by)),
+    )
+
+
+def _agreement_by_channel(compared: Sequence[Row]) -> list[Row]:
+    """Count the predicted, observed and matching messages of each queue manager's channels.
+
+    A record that agrees but names no channel counts for the predicted channel.
+    """
+    entries: dict[tuple[str, str], Row] = {}
+    for row in compared:
+        agreed = row[c.CHANNEL] if row[AGREES] else None
+        seen = row[f"seen_{c.CHANNEL}"] or agreed
+        channel_by_count = {"predicted": row[c.CHANNEL], "seen": seen, "agree": agreed}
+        zeros = dict.fromkeys(channel_by_count, 0)
+        for count, channel in channel_by_count.items():
+            if channel is None:
+                continue
+            empty_entry = {c.QMGR: row[c.QMGR], c.CHANNEL: channel, **zeros}
+            entry = entries.setdefault((row[c.QMGR], channel), empty_entry)
+            entry[count] += int(row[RECORD_COUNT])
+    return [entries[key] for key in sorted(entries)]
+
+
+def _count_skip_reasons(
+    tally: Sequence[Row], count_missing: Callable[[], dict[str, int]]
+) -> list[Row]:
+    """Count by reason the observed routes not compared with a prediction, most frequent first.
+
+    WHY_NOT is a row's reason, or None if it was compared. `count_missing` counts, by reason, the
+    records whose message is not in the lake.
+    """
+    # `_agreement_by` only sums the records here, so "compared" is the number that were skipped.
+    sums = {
+        row[WHY_NOT]: row["compared"] for row in _agreement_by(tally, [WHY_NOT]) if row[WHY_NOT]
+    }
+    no_outcome = SkipReason.NO_OUTCOME.value
+    # Some records have no outcome because their message is not in the lake. Move those to a more
+    # precise reason. That needs a query, so it is run only now.
+    if no_outcome in sums:
+        missing_by_reason = count_missing()
+        sums |= {reason: sums.get(reason, 0) + count for reason, count in missing_by_reason.items()}
+        sums[no_outcome] -= sum(missing_by_reason.values())
+    return [
+        {c.REASON: reason, "n": int(sums[reason])}
+        for reason in sorted(sums, key=lambda reason: (-sums[reason], reason))
+        if sums[reason]
+    ]
+
+
+def _first_disagreements(compared: Sequence[Row]) -> list[Row]:
+    """Return each queue manager's first mispredicted message, by descending misprediction count.
+
+    Each result is a row of the tally, whose FIRST_SEQ is the put_seq of that message.
+    """
+    rows = [row for row in compared if not row[AGREES]]
+    first: dict[str, Row] = {}
+    # The copies of a publication have one put_seq.
+    for row in sorted(
+        rows, key=lambda row: (row[FIRST_SEQ], *(str(row[column]) for column in TALLY_KEY))
+    ):
+        first.setdefault(row[c.QMGR], row)
+    return [first[sender[c.QMGR]] for sender in _agreement_by(rows, [c.QMGR])]
+
+
+def _disagreement(row: Row) -> Disagreement:
+    """Build the record of a message that MQ routed other than predicted, with a blank cause.
+
+    `row` is a row of the tally, and the message is the first one that it counts.
+    """
+    at = row[FIRST_TIME]
+    return Disagreement(
+        qmgr=row[c.QMGR],
+        put_seq=row[FIRST_SEQ],
+        put_time=None if at is None else format_timestamp(from_epoch_micros(at)),
+        object_name=row[c.OBJECT_NAME],
+        predicted={name: row[name] for name in ROUTE_FIELDS},
+        seen={name: row[f"seen_{name}"] for name in ROUTE_FIELDS},
+        cause="",
+        why="",
+    )
+
+
+def _explained(
+    row: Row, compared: Sequence[Row], differences: Sequence[Difference]
+) -> Disagreement:
+    """Build a queue manager's first disagreement, with its likely cause.
+
+    The cause is that of the queue manager's largest difference, which is the first in
+    `differences`. Without a difference, the message only took another turn.
+
+    `row` is the row of the tally that has this message, and `compared` has the rows of all senders.
+    """
+    own_differences = [difference for difference in differences if difference.qmgr == row[c.QMGR]]
+    total = _count_records([other for other in compared if other[c.QMGR] == row[c.QMGR]])
+    fits = max(total - sum(difference.messages for difference in own_differences), 0)
+    disagreement = replace(_disagreement(row), fits=fits, of=total)
+    if not own_differences:
+        why = "both routes are valid, and earlier or unseen messages decide whose turn it is"
+        return replace(disagreement, cause="UNKNOWN", why=why)
+    largest = own_differences[0]
+    why = f"messages to {largest.object_name} differ: {largest.text}"
+    return replace(disagreement, cause=largest.cause, why=why, settle=largest.settle)

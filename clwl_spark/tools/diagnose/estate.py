@@ -1,0 +1,342 @@
+"""The part of a diagnosis that needs an engine: definitions, status and traffic."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from clwl_spark.checks.channels import in_doubt_findings, worst_channel_status
+from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
+from clwl_spark.checks.usage import FlowUsage
+from clwl_spark.errors import UsageError, did_you_mean
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.counts.covered_period import covered_period
+from clwl_spark.lakehouse.ingest.in_memory import FILES_SNAPSHOT_ID
+from clwl_spark.lakehouse.ingest.ingest import snapshot_tables
+from clwl_spark.lakehouse.load.load import read_traffic_files
+from clwl_spark.lakehouse.load.model import FileOptions, LoadFile
+from clwl_spark.lakehouse.load.options import parse_read_options
+from clwl_spark.lakehouse.load.tabular.containers import PlainFile
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES
+from clwl_spark.lakehouse.validate.findings import risk_findings
+from clwl_spark.mq.read.owners import unconfirmed_names
+from clwl_spark.mq.vocabulary import Algorithm
+from clwl_spark.routing.options import route_options
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.findings import Finding, put_names
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.paths.network import Network, open_network
+from clwl_spark.routing.paths.verdicts import describe_assumptions
+from clwl_spark.routing.plans.class_counts import merged_by_class
+from clwl_spark.snapshots.reading import read_snapshot
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.tables import (
+    GATE_RESULTS,
+    MESSAGES,
+    OBSERVED_ROUTES,
+    SNAPSHOTS,
+    XMITQ_LINKS,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tools.assertions.intent import declared_standbys
+from clwl_spark.tools.diagnose.diagnose import Symptom, diagnose_evidence
+from clwl_spark.tools.diagnose.files import EvidenceFiles, evidence_files
+from clwl_spark.tools.diagnose.logs import StatusLookup
+from clwl_spark.tools.diagnose.recorded import with_account
+from clwl_spark.tools.diagnose.result import Diagnosis, Examined, Guesses
+from clwl_spark.tools.diagnose.routed_split import Traffic, with_traffic
+from clwl_spark.tools.diagnose.sources import Estate, PutSplit
+from clwl_spark.tools.diagnose.split import predict_split, split_findings, with_simulated_fixes
+from clwl_spark.tools.diagnose.stored_failures import StoredFailures
+from clwl_spark.tools.diagnose.traffic import (
+    count_puts_in_files,
+    event_findings,
+    failed_puts,
+    is_under,
+    puts_and_history,
+    tables_of_files,
+)
+
+
+def diagnose_snapshot(
+    context: Context,
+    snapshot: str | None = None,
+    symptom: Symptom | None = None,
+    paths: Paths | None = None,
+) -> Diagnosis:
+    """Find why messages do not arrive in a lake's snapshot. Cached until the lake changes.
+
+    `paths` is the snapshot's engine, if the caller has it open.
+    """
+    snapshot_id = context.snapshot(snapshot)
+    asked = symptom or Symptom()
+
+    def compute() -> Diagnosis:
+        with evidence_files(()) as files:
+            estate = examine_estate(
+                context, snapshot_id, files, None, asked.put_to_explain, paths=paths
+            )
+            return diagnose_evidence(estate, snapshot_id, files, asked)
+
+    key = ("diagnose", snapshot_id, asked, context.settings.exit, context.settings.algorithm)
+    return context.cached(key, (*ACCOUNT_TABLES, GATE_RESULTS.name), compute)
+
+
+def examine_estate(
+    context: Context,
+    snapshot_id: str | None,
+    files: EvidenceFiles,
+    observer: str | None,
+    put_to_explain: Put | None = None,
+    *,
+    paths: Paths | None = None,
+) -> Estate:
+    """Check the MQ definitions and traffic in the lake and in the given files for problems.
+
+    Files that cannot be read are recorded in `files`. The findings are not yet ranked.
+
+    `observer` is the queue manager of files that name none. `put_to_explain` is the put that the
+    user asks about, if any. The result then has its split: how its messages are divided among
+    hosts. `paths` is the snapshot's engine, if the caller has it open.
+    """
+    loaded = _read_traffic(context, files, observer) if files.traffic else []
+    puts_in_files = count_puts_in_files(context.source.spark, loaded)
+    estate = _estate_of_files(files, loaded, puts_in_files.total())
+    if not (snapshot_id or files.readings):  # There are no definitions to follow puts through.
+        return estate
+
+    rule_set = context.rule_set()
+    paths = paths or Paths(_open_network(context, snapshot_id, files), rule_set)
+    _check_sender_is_defined(put_to_explain, paths.network, files)
+
+    checks = _Checks(context, paths, files, loaded, puts_in_files)
+    diagnosis, split = checks.run(put_to_explain, rule_set.algorithm)
+    if snapshot_id:
+        diagnosis = replace(diagnosis, period=covered_period(context.lake, MESSAGES.name))
+
+    guesses = _guessed_names(files, observer)
+    diagnosis = replace(diagnosis, findings=[*map(guesses.applied_to, diagnosis.findings)])
+    # The lake's doubts and MQ's records apply only if no file has changed the snapshot.
+    if snapshot_id and not files.readings:
+        diagnosis = with_account(diagnosis, context, snapshot_id, checks.history, estate)
+    return replace(
+        estate,
+        found=diagnosis,
+        paths=paths,
+        find_stored=StoredFailures(context.lake).like,
+        status_of=_current_status(context, paths.network, files),
+        guesses=guesses,
+        split=split,
+        applications=checks.history.applications,
+    )
+
+
+def _estate_of_files(files: EvidenceFiles, loaded: list[LoadFile], messages: int) -> Estate:
+    """Return what the files show without following any put: events and failed puts."""
+    return Estate(
+        Diagnosis((), Examined(messages=messages)),
+        events=[*event_findings(loaded), *in_doubt_findings(files.readings)],
+        failures=[*failed_puts(loaded)],
+        has_traffic=bool(loaded),
+    )
+
+
+def _guessed_names(files: EvidenceFiles, observer: str | None) -> Guesses:
+    """Return the queue manager names that were guessed, so that findings can be downgraded.
+
+    `observer` is the value of --observer. If the user gave it, no name counts as unconfirmed.
+    """
+    unconfirmed = () if observer else unconfirmed_names(files.readings)
+    return Guesses(files.guessed, unconfirmed)
+
+
+def _check_sender_is_defined(put: Put | None, network: Network, files: EvidenceFiles) -> None:
+    """Raise UsageError if the user asks about a put on a queue manager without definitions."""
+    if put and put.qmgr not in network.defined:
+        hint = "; use --observer NAME for files that name none" if files.guessed else ""
+        raise UsageError(
+            f"there are no definitions of queue manager {put.qmgr!r}: "
+            f"{did_you_mean(put.qmgr, network.defined)}{hint}"
+        )
+
+
+class _Checks:
+    """Checks a snapshot's definitions with the puts of the lake and of the user's files.
+
+    Attributes:
+        traffic: the number of messages of each put, in the lake and in the files together.
+        history: which of the lake's messages were routed under the snapshot, and how they ended.
+        loaded: the files that have traffic.
+        is_edited: the files have definitions, which change the snapshot.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        paths: Paths,
+        files: EvidenceFiles,
+        loaded: Sequence[LoadFile],
+        puts_in_files: Counter[Put],
+    ) -> None:
+        self.context = context
+        self.paths = paths
+        self.loaded = loaded
+        self.puts_in_files = puts_in_files
+        self.is_edited = bool(files.readings)
+        puts_in_lake, self.history = puts_and_history(context.lake, paths, is_edited=self.is_edited)
+        # Names that are routed alike, such as dynamic queues, count as one.
+        self.traffic = puts_in_lake + Counter(merged_by_class(puts_in_files, paths))
+
+    def run(
+        self, put_to_explain: Put | None, algorithm: Algorithm
+    ) -> tuple[Diagnosis, PutSplit | None]:
+        """Return the unranked findings, and the split of the put that the user asks about."""
+        if put_to_explain is None:
+            return _diagnose_unranked(self._usage(None)), None
+        put = _with_usual_bind(put_to_explain, self.traffic)
+        diagnosis = _diagnose_unranked(self._usage(put))
+        split, skew_causes = self._explain_split(put, algorithm)
+        return replace(diagnosis, findings=[*diagnosis.findings, *skew_causes]), split
+
+    def _usage(self, put_to_explain: Put | None) -> FlowUsage:
+        standbys = declared_standbys(self.context.source)
+        return follow_usage(self.paths, self.traffic, put_to_explain, self.history, standbys)
+
+    def _explain_split(self, put: Put, algorithm: Algorithm) -> tuple[PutSplit, list[Finding]]:
+        """Predict a put's split. If it has messages, add the real split and any causes of skew."""
+        paths = self.paths
+        split = predict_split(paths, paths.flow(put), algorithm)
+        # These are the recorded puts with the same sender and target. 1.0 is the share of their
+        # messages that a finding affects.
+        matching_puts = [
+            (other, 1.0) for other in self.traffic if put_names(other) == put_names(put)
+        ]
+        if not matching_puts:
+            return split, []
+        split, causes = with_traffic(paths, split, self._traffic_to_route(put))
+        flows = FlowUsage(paths, {}, self.traffic, history=self.history).affected(matching_puts)
+        return split, [replace(finding, flows=flows) for finding in causes]
+
+    def _traffic_to_route(self, put: Put) -> Traffic:
+        """Return the files' messages if they have this put, and otherwise the lake's.
+
+        The files may repeat the lake's messages, so only one of the two is routed.
+        """
+        context = self.context
+        is_in_files = put_names(put) in map(put_names, self.puts_in_files)
+        source = (
+            tables_of_files(context.source.spark, self.loaded) if is_in_files else context.source
+        )
+        messages = source.read(MESSAGES.name)
+        records = source.read_or_empty(OBSERVED_ROUTES.name)
+        # `lake` gives access to the stored shares, which do not describe other messages or
+        # definitions.
+        return Traffic(
+            puts=[*self.traffic],
+            messages=messages,
+            records=records.where(is_under(source, self.paths.network.snapshot_id)),
+            options=route_options(context.settings),
+            lake=None if is_in_files or self.is_edited else context.lake,
+        )
+
+
+def _with_usual_bind(put: Put, traffic: Mapping[Put, int]) -> Put:
+    """Give a put the bind option that most of its messages have, since it can change the path."""
+    binds: Counter[str] = Counter()
+    for other, messages in traffic.items():
+        if put_names(other) == put_names(put):
+            binds[other.bind] += messages
+    return replace(put, bind=max(binds, key=binds.__getitem__, default=put.bind))
+
+
+def _diagnose_unranked(usage: FlowUsage) -> Diagnosis:
+    """Run all checks on a snapshot and its traffic, without merging or ranking the findings."""
+    paths = usage.paths
+    put_to_explain = usage.asked
+    network = paths.network
+    findings = [*snapshot_findings(usage), *risk_findings(network.snapshot)]
+    examined = Examined(
+        qmgrs=len(network.defined),
+        qmgrs_with_status=sum(map(network.has_status, network.defined)),
+        flows=len(usage.flows),
+        messages=round(sum(usage.traffic.values())),
+        messages_of_other_times=round(sum(usage.history.other_times.values())),
+    )
+    # Add the settings that make this put's split uneven, and check their fixes by simulation.
+    if put_to_explain:
+        findings += [*split_findings(usage, put_to_explain, findings)]
+        findings = with_simulated_fixes(paths, put_to_explain, findings)
+    return Diagnosis(
+        findings,
+        examined,
+        snapshot_id=network.snapshot_id,
+        assumption=describe_assumptions(usage.flows[put] for put in usage.traffic or usage.flows),
+    )
+
+
+def _read_traffic(context: Context, files: EvidenceFiles, observer: str | None) -> list[LoadFile]:
+    """Parse the input files that may record MQ puts, and note unreadable ones in `files`."""
+    # A pattern such as {stem} is not the name of a queue manager.
+    observer = None if "{" in (observer or "") else observer
+    # Times do not matter here, so those without a zone need not be rejected.
+    file_options = FileOptions(reading=parse_read_options(observer, "UTC", None, files.encoding))
+    plain = [PlainFile(*file) for file in files.traffic]
+    # The files are read against an empty lake in memory, so nothing is stored.
+    loaded = read_traffic_files(
+        Lake.of(MemoryTables(context.source.spark, {})), plain, file_options
+    )
+    for file in loaded:
+        if file.has_valid_content:
+            for reject in file.rejects:
+                files.damage.add(reject.file, reject.line, reject.reason)
+        else:
+            # The reader's reason can quote the file, which may be a message body.
+            files.not_recognized(file.name, "; if it is traffic, clwl load --dry-run shows why")
+    return [file for file in loaded if file.has_valid_content]
+
+
+def _open_network(context: Context, snapshot_id: str | None, files: EvidenceFiles) -> Network:
+    """Open the snapshot to diagnose, with the definitions in `files` applied to it in memory."""
+    lake = context.lake
+    name = snapshot_id or FILES_SNAPSHOT_ID
+    if not files.readings:
+        return open_network(lake, name)
+    base = snapshot_tables(lake, name) if snapshot_id else None
+    content = read_snapshot(files.readings, name, base)
+    for reject in content.rejects:
+        files.damage.add(reject.file, reject.line, reject.reason)
+    # XMITQ_LINKS is not part of a snapshot, so it is taken from the lake.
+    tables = {**content.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
+    return open_network(MemoryTables(lake.spark, tables=tables), name)
+
+
+def _begins_after_logs(context: Context, snapshot_id: str, files: EvidenceFiles) -> bool:
+    """Return whether a snapshot takes effect after the last entry of the error logs."""
+    heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
+    # Without any logged time, "9999" makes every snapshot count as older.
+    log_end = max(files.logs.latest.values(), default="9999")
+    # A snapshot that was built only from the files has no row, so the result is then True.
+    return all(
+        valid_from and valid_from.isoformat() > log_end
+        for valid_from in heads[c.VALID_FROM].to_pylist()
+    )
+
+
+def _current_status(context: Context, network: Network, files: EvidenceFiles) -> StatusLookup:
+    """Return a function that looks up a channel's status, to compare it with the error logs.
+
+    A snapshot that is older than the end of the logs cannot show whether a logged failure is over.
+    Then only the status in the given files is used.
+    """
+    is_recent = _begins_after_logs(context, network.snapshot_id, files)
+    sources = tuple(f"{reading.source}:" for reading in files.readings)
+
+    def status_of(qmgr: str, channel: str) -> str | None:
+        """Return the channel's status; '' if it is not known, and None if there is no channel."""
+        # The last argument limits the statuses to those from some files. A blank one allows all.
+        status = worst_channel_status(network, qmgr, channel, "" if is_recent else sources)
+        # A status whose queue manager was guessed may be that of the channel's other end.
+        is_guess = qmgr in files.guessed or (files.guessed and not qmgr)
+        return "" if status and is_guess else status
+
+    return status_of

@@ -1,0 +1,638 @@
+"""Notes and warnings that a user should read before relying on a plan.
+
+Each function in `_CHECKS` examines one planned put and yields caveats. `explain` runs them on its
+put, and `trace` on every hop.
+
+A planned put (`PlannedPut`) has a put's plan, candidates and routes. Its `index` is the snapshot,
+its `name` is the object at which name resolution ended, and its `reason` is 0 unless it fails.
+`is_delivery` marks a cluster channel's final put to a local queue.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import accumulate
+from typing import Final, NamedTuple
+
+from pyspark.sql import DataFrame
+from pyspark.sql import Row as SparkRow
+from pyspark.sql import functions as F
+from pyspark.sql.types import LongType, StringType, StructField, StructType
+
+from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.syntax import quote_name
+from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.vocabulary import (
+    QSG_TRANSMIT_QUEUE,
+    SCTQ,
+    STATUS_TIERS,
+    TIER_OF_WAITING,
+    ObjectType,
+    PlanKind,
+    QueueType,
+    Reach,
+    Reason,
+    StreamQuality,
+    Via,
+    WildcardOperation,
+)
+from clwl_spark.routing.paths.caches import records_used_by
+from clwl_spark.routing.paths.causes import Exclusion, excluded_instances, queues_named
+from clwl_spark.routing.paths.findings import Finding, Impact
+from clwl_spark.routing.paths.network import Network
+from clwl_spark.routing.paths.put_plans import (
+    UNKNOWN_NAME_REASONS,
+    PlannedPut,
+    PutPlan,
+    describe_queue,
+    topic_string,
+)
+from clwl_spark.routing.paths.repositories import repository_problem
+from clwl_spark.routing.planning.put_authority import PutPermission, put_permissions
+from clwl_spark.routing.planning.topic_tree import REACH, STRING, scopes_with_origin
+from clwl_spark.routing.planning.topics import matching_topics, select_publications
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.caveats import Caveat, caveats_for
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import (
+    DEFAULT_OBSERVER,
+    VIEW_KEY,
+    VIEWER,
+    TopologyFrames,
+    describe_viewers,
+)
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.tables import (
+    AUTHORITIES,
+    CHANNEL_STATUS,
+    CLUSTER_CHANNELS,
+    MESSAGE_CHANNELS,
+    QUEUE_MANAGERS,
+    QUEUES,
+    TOPICS,
+)
+from clwl_spark.tables import columns as c
+
+
+def authority_note(lake: TableSource, put: Request, answer: PutPlan) -> str:
+    """Return a note on which authority profiles apply to a put, or "" if that is unknown.
+
+    A put to a cluster queue that has no local definition is checked on
+    SYSTEM.CLUSTER.TRANSMIT.QUEUE, whichever transmission queue its channel uses.
+
+    Source: CONTRACT, "What MQ's texts become", 13; the sources on transmission queues and aliases.
+    """
+    is_put = put.object_type == ObjectType.QUEUE and put.via == Via.LOCAL
+    if not is_put or answer.plan[c.REASON] != 0 or not lake.exists(AUTHORITIES.name):
+        return ""
+    rows = lake.rows(AUTHORITIES.name, c.QMGR, [put.qmgr])
+    records = [row for row in rows if row[c.SNAPSHOT_ID] == put.snapshot_id]
+    if not records:
+        return ""
+    name, why = _authority_object(lake, put, answer)
+    profiles = _profiles_text(put_permissions(records, name))
+    return f"put authority is checked on {name}, {why}: {profiles}"
+
+
+def _authority_object(lake: TableSource, put: Request, answer: PutPlan) -> tuple[str, str]:
+    """Return the object on which MQ checks put authority, and the reason as text.
+
+    SCTQ is SYSTEM.CLUSTER.TRANSMIT.QUEUE.
+    """
+    is_named = put.object_qmgr not in ("", put.qmgr)
+    if not is_named and _defines_queue(lake, put):
+        return put.object_name, f"which {put.qmgr} defines"
+    if answer.plan[c.KIND] == PlanKind.LOCAL:
+        return answer.plan[c.RESOLVED_OBJECT], "a local queue"
+    if answer.plan[c.KIND] == PlanKind.XMITQ:
+        target = put.object_qmgr or put.object_name
+        return answer.plan[c.XMITQ], f"the transmission queue to {target}"
+    if is_named:
+        return SCTQ, f"because {put.qmgr} has no local definition for {put.object_qmgr}"
+    return SCTQ, f"because {put.qmgr} has no local definition of the queue"
+
+
+def _defines_queue(lake: TableSource, put: Request) -> bool:
+    """Return whether a put's queue is defined on its own queue manager, except as a QMGR alias."""
+    is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.coalesce(c.RNAME, F.lit("")) == "")
+    is_own_definition = (
+        (F.col(c.QMGR) == put.qmgr)
+        & (F.col(c.QUEUE) == put.object_name)
+        & F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, put.qmgr)
+    )
+    queues = lake.read_or_empty(QUEUES.name, c.SNAPSHOT_ID, [put.snapshot_id])
+    return not queues.where(is_own_definition & ~F.coalesce(is_alias, F.lit(False))).isEmpty()
+
+
+def _profiles_text(puts: Sequence[PutPermission]) -> str:
+    """Describe which users and groups each matching authority profile allows or forbids to put."""
+    by_profile: dict[tuple[str, bool], list[str]] = {}
+    for put in puts:
+        who = f"{put.entity_type.lower()} {put.entity}"
+        by_profile.setdefault((put.profile, put.may_put), []).append(who)
+    parts = [
+        f"profile {profile} {'allows' if may_put else 'does not allow'} {', '.join(names)} to put"
+        for (profile, may_put), names in sorted(by_profile.items())
+    ]
+    return "; ".join(parts) or "no profile matches, so only administrators can put"
+
+
+_PUBLICATION_SCHEMA: Final = StructType(
+    [
+        StructField(c.PLAN_ID, LongType()),
+        *(StructField(VIEWER if column == c.QMGR else column, StringType()) for column in REQUEST),
+    ]
+)
+
+
+def local_publication_note(put: Request, answer: PutPlan, topology: TopologyFrames) -> str:
+    """Explain why a publication stays on its queue manager; "" if it leaves, or for a queue.
+
+    Source: SEMANTICS 9, P17, P18, P38, P39.
+    """
+    string = topic_string(answer.plan)
+    stays_local = answer.plan[c.KIND] == PlanKind.LOCAL and answer.plan[c.REASON] == 0
+    if string is None or not stays_local:
+        return ""
+    # The put is to an alias of a topic, so continue with the topic string that it resolves to.
+    if put.object_type != ObjectType.TOPIC:
+        put = Request(put.snapshot_id, put.qmgr, ObjectType.TOPIC.value, string)
+    if put.scope == Reach.QMGR:
+        return f"scope QMGR: only subscribers on {put.qmgr} receive the publication"
+    publication = frame_from_rows(topology.queues.sparkSession, [(0, *put)], _PUBLICATION_SCHEMA)
+    views = describe_viewers(publication.select(*VIEW_KEY), topology)
+    if put.via == Via.LOCAL:
+        note = _pubscope_note(put, publication, views, topology)
+        if note:
+            return note
+    topics = matching_topics(select_publications(publication), views, topology)
+    return _no_route_note(put, topics.collect())
+
+
+def _pubscope_note(
+    put: Request, publication: DataFrame, views: DataFrame, topology: TopologyFrames
+) -> str:
+    """Name the topic object whose PUBSCOPE(QMGR) keeps a publication local; "" if none does.
+
+    `publication` is the put as a DataFrame of one row, and `views` says which objects its queue
+    manager sees. In the result of `scopes_with_origin`, REACH is the effective scope.
+    """
+    strings = publication.withColumnRenamed(c.OBJECT_NAME, STRING).select(*VIEW_KEY, STRING)
+    rows = scopes_with_origin(strings, views, topology, c.PUB_SCOPE).collect()
+    if not rows or rows[0][REACH] != Reach.QMGR:
+        return ""
+    return (
+        f"topic {_topic_text(rows[0])} has PUBSCOPE(QMGR): only subscribers on {put.qmgr} "
+        "receive the publication"
+    )
+
+
+def _no_route_note(put: Request, topics: Sequence[SparkRow]) -> str:
+    """Explain why no other queue manager gets a publication although its scope is ALL.
+
+    `topics` are the topic objects that match its topic string. `is_shared` marks a cluster topic,
+    and `is_host_routed` one with CLROUTE(TOPICHOST).
+    """
+    topics = [row for row in topics if row["is_shared"]]
+    if not topics:
+        return f"{put.qmgr}'s clusters have no topic object at or above {put.object_name}"
+    topic = topics[0][c.TOPIC]
+    if not topics[0]["is_host_routed"]:
+        return (
+            f"topic {topic} is CLROUTE(DIRECT), and no other queue manager subscribes cluster-wide"
+        )
+    if put.via == Via.CLUSTER:
+        return (
+            f"the publication arrived over a cluster channel and stays on {put.qmgr}, a topic host "
+            f"of {topic}"
+        )
+    return f"{put.qmgr} is itself a topic host of {topic}, so it does not choose one"
+
+
+def _topic_text(row: SparkRow) -> str:
+    """Format a topic object with its queue manager and cluster."""
+    where = f"in cluster {row[c.CLUSTER]}" if row[c.CLUSTER] else "not shared"
+    return f"{row[c.TOPIC]} on {row[c.QMGR]} ({where})"
+
+
+_MAX_HOSTS: Final = 20
+"""With more destinations, their own repository channels are left to `clwl lint`."""
+
+
+Check = Callable[[PlannedPut], Iterator[Finding]]
+
+
+def collect_caveats(
+    puts: Iterable[PlannedPut], checks: Sequence[Check] | None = None
+) -> tuple[list[str], list[str]]:
+    """Return the distinct (notes, warnings) that qualify the predicted routes of some puts."""
+    findings = [finding for put in puts for check in checks or _CHECKS for finding in check(put)]
+    notes = (finding.summary for finding in findings if finding.impact == Impact.NOISE)
+    warnings = (finding.summary for finding in findings if finding.impact == Impact.RISK)
+    return list(dict.fromkeys(notes)), list(dict.fromkeys(warnings))
+
+
+def _caveat(put: PlannedPut, text: str, *, is_warning: bool = False) -> Finding:
+    """Build a note on a put's predicted routes, or a warning that MQ may behave differently.
+
+    The text names its queue manager, so that it can stand alone in a trace.
+    """
+    impact = Impact.RISK if is_warning else Impact.NOISE
+    return Finding("caveat", put.qmgr, put.name, text, "", impact)
+
+
+def _remote_routes(put: PlannedPut) -> list[Row]:
+    """Return the candidate destinations to which a put really sends messages over a channel."""
+    taken = {
+        (route[c.DEST_QMGR], route[c.CHANNEL], route[c.CLUSTER])
+        for route in put.routes
+        if not route[c.IS_LOCAL]
+    }
+    return [
+        candidate
+        for candidate in put.candidates
+        if (candidate[c.DEST_QMGR], candidate[c.CHANNEL], candidate[c.CHANNEL_CLUSTER]) in taken
+    ]
+
+
+def _check_sender_repositories(put: PlannedPut) -> Iterator[Finding]:
+    """Warn if the sender has no working channel to a full repository."""
+    clusters = {
+        candidate[c.CHANNEL_CLUSTER] for candidate in put.candidates if not candidate[c.IS_LOCAL]
+    }
+    # The full repositories matter only to a put that has remote candidates, or that fails on a name
+    # which they could have supplied.
+    if put.is_delivery or not (clusters or put.misses_in_cluster):
+        return
+    for cluster in sorted(clusters or put.index.clusters(put.qmgr)):
+        problem = repository_problem(put.index, put.qmgr, cluster)
+        # `has_untried` means that the channel to another full repository has no status, and may
+        # start.
+        if problem is not None and not problem.has_untried:
+            yield _caveat(
+                put,
+                f"{put.qmgr} has no working channel to a full repository of {cluster}: "
+                f"{problem.evidence}. Opening a name that it has not cached fails with 2189 or "
+                "2085. Check the name, CONNAME and CLUSTER of its CLUSSDR, and the listener",
+                is_warning=True,
+            )
+
+
+def _check_host_repositories(put: PlannedPut) -> Iterator[Finding]:
+    """Warn of a put's destination queue managers that may never have reached a full repository."""
+    for host, cluster in _hosts_to_check(put):
+        problem = repository_problem(put.index, host, cluster)
+        # `may_have_joined` means that the host's channels may have worked earlier.
+        if problem is not None and not problem.may_have_joined:
+            yield _caveat(
+                put,
+                f"{host} may never have reached a full repository of {cluster}: "
+                f"{problem.evidence}. In that case {put.qmgr} does not know its objects",
+                is_warning=True,
+            )
+
+
+def _hosts_to_check(put: PlannedPut) -> list[tuple[str, str]]:
+    """Return the (host, cluster) pairs of a put's routes whose repository channels need a check.
+
+    A host that is known to have joined its cluster is left out. The list is empty if checking would
+    take too long, so the put then gets no such warning.
+    """
+    hosts = {(route[c.DEST_QMGR], route[c.CHANNEL_CLUSTER]) for route in _remote_routes(put)}
+    if not 0 < len(hosts) <= _MAX_HOSTS:
+        return []
+    if any(put.index.held(table.name) is None for table in (CLUSTER_CHANNELS, CHANNEL_STATUS)):
+        return []  # It would take several queries per host.
+    # A host that appears in the sender's own view of the cluster has evidently joined it.
+    names = [host for host, _ in hosts]
+    seen = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, names, observer=put.qmgr)
+    hosts -= {(row[c.QMGR], row[c.CLUSTER]) for row in seen}
+    # Fetch the statuses of all remaining hosts at once, before they are checked one by one.
+    put.index.lookup(CHANNEL_STATUS, c.QMGR, (host for host, _ in hosts))
+    return sorted(hosts)
+
+
+def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:
+    """Note if a sender's channel statuses are unknown, and warn if a put uses one that is down."""
+    routes = _remote_routes(put)
+    if routes and not put.index.lookup(CHANNEL_STATUS, c.QMGR, [put.qmgr]):
+        yield _caveat(
+            put,
+            f"the status of {put.qmgr}'s channels is unknown and assumed to be INACTIVE; ingest "
+            "its DISPLAY CHSTATUS(*) output to check",
+        )
+    # From TIER_OF_WAITING on, a status makes messages wait, as RETRYING and STOPPED do.
+    down = [
+        candidate for candidate in routes if STATUS_TIERS[candidate[c.STATUS]] >= TIER_OF_WAITING
+    ]
+    if down:
+        statuses = join_names(
+            f"{candidate[c.CHANNEL]} is {candidate[c.STATUS]}" for candidate in down
+        )
+        yield _caveat(
+            put, f"messages wait on a transmission queue of {put.qmgr}: {statuses}", is_warning=True
+        )
+
+
+def _check_stale_records(put: PlannedPut) -> Iterator[Finding]:
+    """Warn if the sender routes by a cached record that differs from its owner's definition."""
+    for record in records_used_by(Network(put.index), put.qmgr):
+        if record.concerns(put):
+            # If the cached record is the newer of the two, it is the files that may be old, so only
+            # note it.
+            yield _caveat(put, record.text, is_warning=not record.is_newer)
+
+
+def _check_suspended(put: PlannedPut) -> Iterator[Finding]:
+    """Warn if the put goes to a suspended queue manager because no other is left."""
+    hosts = {candidate[c.DEST_QMGR] for candidate in _remote_routes(put) if candidate[c.SUSPENDED]}
+    if hosts:
+        yield _caveat(
+            put,
+            f"{put.qmgr} sends to suspended {join_names(hosts)}, because no other destination is "
+            "left. SUSPEND QMGR only diverts messages that can go elsewhere",
+            is_warning=True,
+        )
+
+
+def _check_excluded_instances(put: PlannedPut) -> Iterator[Finding]:
+    """Explain why some instances of the queue are not candidates for the put."""
+    if put.is_publication or put.is_delivery or put.reason in UNKNOWN_NAME_REASONS:
+        return
+    # `path` has the (name, queue manager) of each step of name resolution. A step that names a
+    # queue manager excludes the other instances on purpose.
+    names = dict.fromkeys(name for name, qmgr in put.path if not qmgr)
+    for name in names:
+        for exclusion in _notable_exclusions(put, name):
+            yield _caveat(
+                put,
+                f"{name} on {join_names(exclusion.hosts)} is not a candidate for {put.qmgr}, "
+                f"because {exclusion.why}",
+            )
+
+
+def _notable_exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
+    """Return why some instances of the queue `name` are not candidates, where that is worth a note.
+
+    All are returned if the put balances over this queue. Otherwise only the cluster queues are,
+    because a private queue that merely has the same name is of no interest.
+    """
+    is_balanced_queue = put.plan[c.KIND] == PlanKind.QUEUE and put.candidates and name == put.name
+    sharing_hosts = {
+        row[c.QMGR] for row in queues_named(put, name) if row[c.CLUSTER] and row[c.QUEUE] == name
+    }
+    return [
+        exclusion
+        for exclusion in excluded_instances(put, name)
+        if is_balanced_queue or sharing_hosts.intersection(exclusion.hosts)
+    ]
+
+
+def _check_letter_case(put: PlannedPut) -> Iterator[Finding]:
+    """Report objects whose names differ from the put's names only in letter case."""
+    for kind, name, matches in _names_in_any_case(put):
+        other_spellings = {spelling for _, spelling in matches} - {name}
+        for other in sorted(other_spellings):
+            # A queue manager is its own host, which is not worth saying.
+            hosts = join_names(
+                qmgr for qmgr, spelling in matches if spelling == other and qmgr != other
+            )
+            where = f" on {hosts}" if hosts else ""
+            yield _caveat(
+                put,
+                f"{kind} {quote_name(other)}{where} differs from {quote_name(name)} only in "
+                "letter case. Names are case-sensitive, and runmqsc folds unquoted names to upper "
+                "case",
+            )
+
+
+class _Spellings(NamedTuple):
+    """A name that a put uses, and the (queue manager, name) of objects that have it in any case."""
+
+    kind: str
+    name: str
+    matches: list[tuple[str, str]]
+
+
+def _spellings(kind: str, name: str, rows: Iterable[Row], column: str) -> _Spellings:
+    return _Spellings(kind, name, [(row[c.QMGR], row[column]) for row in rows])
+
+
+def _names_in_any_case(put: PlannedPut) -> Iterator[_Spellings]:
+    """Yield the objects that match each name whose letter case could change a put's route."""
+    if put.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
+        yield from _topic_string_spellings(put)
+        return
+    if put.candidates and not put.is_delivery:
+        yield _queue_spellings(put, put.name)
+    if put.plan[c.FAILED_OBJECT]:
+        yield _failed_object_spellings(put)
+    names_other_qmgr = put.named_qmgr and put.named_qmgr != put.qmgr
+    fails_or_leaves_by_xmitq = put.reason or put.plan[c.KIND] == PlanKind.XMITQ
+    if names_other_qmgr and fails_or_leaves_by_xmitq:
+        yield _qmgr_spellings(put, put.named_qmgr)
+        # An alias or a transmission queue can stand for the queue manager.
+        yield _queue_spellings(put, put.named_qmgr)
+
+
+def _topic_string_spellings(put: PlannedPut) -> Iterator[_Spellings]:
+    """Yield the topic objects at each level of a topic string, ignoring letter case.
+
+    This is only for a publication that stays on its queue manager, because it may have missed a
+    cluster topic whose string differs in case.
+    """
+    strings = _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else []
+    for string in strings:
+        topics = put.index.lookup(TOPICS, c.TOPICSTR, [string], any_case=True)
+        yield _spellings("topic string", string, topics, c.TOPICSTR)
+
+
+def _queue_spellings(put: PlannedPut, name: str) -> _Spellings:
+    return _spellings("queue", name, queues_named(put, name), c.QUEUE)
+
+
+def _failed_object_spellings(put: PlannedPut) -> _Spellings:
+    """Look up the topic object or queue at which a put's name resolution failed."""
+    name = put.plan[c.FAILED_OBJECT]
+    if put.plan[c.KIND] == PlanKind.TOPIC:
+        topics = put.index.lookup(TOPICS, c.TOPIC, [name], any_case=True)
+        return _spellings("topic", name, topics, c.TOPIC)
+    return _queue_spellings(put, name)
+
+
+def _qmgr_spellings(put: PlannedPut, qmgr: str) -> _Spellings:
+    members = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr], any_case=True)
+    defined = put.index.lookup(QUEUE_MANAGERS, c.QMGR, [qmgr], any_case=True)
+    return _spellings("queue manager", qmgr, [*members, *defined], c.QMGR)
+
+
+def _check_blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
+    """Report topic objects whose WILDCARD(BLOCK) hides the publication from some subscribers."""
+    if put.reason:
+        return
+    for topic in _topics_above(put):
+        if topic[c.WILDCARD] == WildcardOperation.BLOCK and topic[c.TOPICSTR]:
+            yield _caveat(
+                put,
+                f"TOPIC({quote_name(topic[c.TOPIC])}) on {topic[c.QMGR]} has WILDCARD(BLOCK): "
+                f"where it applies, subscriptions with a wildcard above {topic[c.TOPICSTR]} get "
+                "nothing",
+            )
+
+
+def _check_all_put_disabled(put: PlannedPut) -> Iterator[Finding]:
+    """Note that MQ may return 2051 instead of 2268 when every instance is PUT(DISABLED)."""
+    if put.reason == Reason.CLUSTER_PUT_INHIBITED and not put.is_publication:
+        yield _caveat(
+            put,
+            "an application with a local instance of the queue, or without a fixed binding, may "
+            "open the queue and get 2051 MQRC_PUT_INHIBITED from MQPUT instead of 2268",
+        )
+
+
+def _check_incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
+    """Warn if a put's predicted route depends on queues that the snapshot may not contain."""
+    # This is False if only a filtered DISPLAY listed the queues, and None if it is unknown.
+    is_complete = put.index.qmgr(put.qmgr).get(c.QUEUES_COMPLETE)
+    partial = (
+        f"the snapshot may not have all queues of {put.qmgr}"
+        if is_complete is None
+        else f"the queues of {put.qmgr} come only from a filtered DISPLAY"
+    )
+    xmitq = None if put.reason or is_complete else put.plan[c.XMITQ]
+    if put.reason in UNKNOWN_NAME_REASONS and is_complete is False:
+        yield _caveat(put, f"{partial}, so it may define the missing name", is_warning=True)
+    # `put.own` returns the queue's definition on the putting queue manager, or None.
+    elif xmitq and not xmitq.startswith("SYSTEM.") and put.own(xmitq) is None:
+        yield _caveat(
+            put,
+            f"{partial}, so transmission queue {xmitq} is assumed to exist. If it does not, "
+            "MQOPEN fails with 2196 (XMITQ) or 2197 (DEFXMITQ)",
+            is_warning=True,
+        )
+
+
+def _check_intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
+    """Warn if messages may use intra-group queuing instead of a channel."""
+    qmgr_row = put.index.qmgr(put.qmgr)
+    if put.reason or not (qmgr_row.get(c.IGQ) and qmgr_row[c.QSGNAME]):
+        return
+    targets = {candidate[c.DEST_QMGR] for candidate in _remote_routes(put)}
+    if put.plan[c.KIND] == PlanKind.XMITQ and put.plan[c.XMITQ] != QSG_TRANSMIT_QUEUE:
+        targets.add(put.named_qmgr)
+    peers = targets.intersection(put.index.groups.members(put.qmgr))
+    if peers:
+        yield _caveat(
+            put,
+            f"{put.qmgr} has IGQ(ENABLED): messages for {join_names(peers)} in queue-sharing group "
+            f"{qmgr_row[c.QSGNAME]} go through {QSG_TRANSMIT_QUEUE} if they fit on it, and only "
+            "otherwise over a channel",
+            is_warning=True,
+        )
+
+
+def _check_local_queue(put: PlannedPut) -> Iterator[Finding]:
+    """Note if a put goes to a local model queue, or to a local queue that has a STREAMQ."""
+    is_local = put.plan[c.KIND] == PlanKind.LOCAL or any(route[c.IS_LOCAL] for route in put.routes)
+    reaches_local_queue = is_local and not put.reason and not put.is_publication
+    queue = put.own(put.name) if reaches_local_queue else None
+    if queue is None:
+        return
+    if queue[c.QTYPE] == QueueType.QMODEL:
+        yield _caveat(put, f"opening {describe_queue(queue)} on {put.qmgr} creates a dynamic queue")
+    if queue[c.STREAMQ]:
+        is_strict = queue[c.STRMQOS] == StreamQuality.MUSTDUP
+        effect = "the put fails if the copy does" if is_strict else "a failed copy is dropped"
+        yield _caveat(
+            put,
+            f"{describe_queue(queue)} on {put.qmgr} streams a copy of each message to "
+            f"{queue[c.STREAMQ]}; {effect}",
+        )
+
+
+def _check_unmodelled_attributes(put: PlannedPut) -> Iterator[Finding]:
+    """Warn of attributes on the put's objects that routing does not model."""
+    # The snapshot's `caveats` list those attributes by queue manager.
+    if not put.index.caveats:
+        return
+    objects = set(_involved_objects(put))
+    qmgrs = sorted({qmgr for qmgr, _, _ in objects})
+    caveats = [
+        caveat
+        for qmgr in qmgrs
+        for caveat in put.index.caveats.get(qmgr, ())
+        if _caveat_applies(put, caveat)
+    ]
+    kind = ObjectType.TOPIC if put.is_publication else ObjectType.QUEUE
+    for text in caveats_for(caveats, objects, kind):
+        yield _caveat(put, text.removesuffix("."), is_warning=True)
+
+
+def _caveat_applies(put: PlannedPut, caveat: Caveat) -> bool:
+    """Return whether an attribute that routing does not model, such as CLWLEXIT, affects a put."""
+    # Attributes of other objects, and those for publications, count on any queue manager. The
+    # caller checks that the put involves their object.
+    if caveat.kind != "QMGR" or caveat.applies_to == ObjectType.TOPIC:
+        return True
+    # Any other attribute of a queue manager matters only for puts on that queue manager. An exit
+    # also needs the put to have cluster destinations.
+    is_exit = caveat.attribute in ("CLWLEXIT", "CHADEXIT")
+    return caveat.qmgr == put.qmgr and (bool(put.candidates) or not is_exit)
+
+
+def _involved_objects(put: PlannedPut) -> Iterator[tuple[str, str, str]]:
+    """Yield (queue manager, kind, name) of the objects that a put involves."""
+    yield put.qmgr, "QMGR", put.qmgr
+    queues = [definition[c.QUEUE] for definition in put.definitions]
+    xmitqs = [row[c.XMITQ] for row in (put.plan, *put.routes) if row[c.XMITQ]]
+    for name in (*queues, *xmitqs):
+        yield put.qmgr, "QUEUE", name
+    for name in (*put.channels, *channels_serving_put(put)):
+        yield put.qmgr, "CHANNEL", name
+    for route in put.routes:
+        host = route[c.DEST_QMGR]
+        yield host, "QMGR", host
+        yield host, "QUEUE", route[c.DEST_OBJECT]
+        if not route[c.IS_LOCAL]:
+            yield host, "CHANNEL", route[c.CHANNEL]
+    for topic in _topics_above(put):
+        yield topic[c.QMGR], "TOPIC", topic[c.TOPIC]
+
+
+def _topics_above(put: PlannedPut) -> list[Row]:
+    """Return the topic objects that the sender sees at and above the published topic string."""
+    topics = put.index.lookup(TOPICS, c.TOPICSTR, _topic_levels(put))
+    clusters = put.index.clusters(put.qmgr)
+    return [topic for topic in topics if topic[c.QMGR] == put.qmgr or topic[c.CLUSTER] in clusters]
+
+
+def _topic_levels(put: PlannedPut) -> list[str]:
+    """Return a publication's topic string and all of its ancestors."""
+    string = topic_string(put.plan)
+    return [] if string is None else list(accumulate(string.split("/"), "{}/{}".format))
+
+
+def channels_serving_put(put: PlannedPut) -> list[str]:
+    """Return the sender and server channels that serve the XMITQ to which a put resolves."""
+    xmitq = put.plan[c.XMITQ]
+    channels = put.index.lookup(MESSAGE_CHANNELS, c.QMGR, [put.qmgr] if xmitq else [])
+    return [channel[c.CHANNEL] for channel in channels if channel[c.XMITQ] == xmitq]
+
+
+OBJECT_CHECKS: Final[tuple[Check, ...]] = (
+    _check_incomplete_queues,
+    _check_intra_group_queuing,
+    _check_local_queue,
+    _check_unmodelled_attributes,
+)
+"""The checks that still matter for a message whose route is already chosen."""
+_CHECKS: Final[tuple[Check, ...]] = (
+    _check_sender_repositories,
+    _check_host_repositories,
+    _check_channel_status,
+    _check_stale_records,
+    _check_suspended,
+    _check_excluded_instances,
+    _check_letter_case,
+    _check_blocked_wildcards,
+    _check_all_put_disabled,
+    *OBJECT_CHECKS,
+)

@@ -1,0 +1,1 @@
+"""Explain what each channel stop did with one waiting message."""

@@ -1,0 +1,37 @@
+"""What each channel stop did with a waiting message, for a terminal."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from rich.console import Group, RenderableType
+from rich.padding import Padding
+from rich.text import Text
+
+from clwl_spark.cli.screen.terminal import Listing
+
+
+def render_message_reallocation(message: Mapping[str, Any]) -> RenderableType:
+    """Render what each channel stop did with a waiting message, and the channels considered."""
+    head = "{qmgr}, put {put_seq} to {object_name}: {summary}".format_map(message)
+    parts: list[RenderableType] = [Text(head, style="bold")]
+    for event in message["events"]:
+        where = f"{event['at']}  {event['from_channel']} {event['status']}: {event['outcome']}"
+        parts += [Text(""), Text(where), *(Text(f"  {line}") for line in event["words"])]
+        if event["candidates"]:
+            parts.append(_candidates_table(event["candidates"]))
+    return Group(*parts)
+
+
+def _candidates_table(rows: Sequence[Mapping[str, Any]]) -> RenderableType:
+    """Return a table of the channels a waiting message could move to, and why each was not used."""
+    cells = [
+        (row["dest_qmgr"], row["channel"], row["status"], candidate_verdict(row)) for row in rows
+    ]
+    return Padding(Listing(("to", "channel", "status", "verdict"), cells), (1, 0, 0, 2))
+
+
+def candidate_verdict(row: Mapping[str, Any]) -> str:
+    """Return "route" for a usable destination, or the workload rule that eliminated it and why."""
+    if row["eliminated_by"] is None:
+        return "route"
+    return f"rule {row['eliminated_by']}: {row['why']}"

@@ -1,0 +1,940 @@
+"""Explain why an object's messages changed route, and advise what to do.
+
+The shares of the period and their reasons come from the view `host_shares`. The first advice is
+to undo the changes that moved messages. The rest comes from comparing the routes before the period
+with those at its end, so it also works without messages.
+
+A *way* is one route of a put, with its shares before and after the incident. It is *lost* if the
+put could take it before, and cannot now. A parameter named `side` is the put's plan at one of those
+two times.
+
+Source: SEMANTICS 1 (S1), 4, 5, 6 and 8.
+"""
+
+import shlex
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from typing import Any, Final, NamedTuple
+
+from clwl_spark.errors import ClwlError, InputError, UsageError
+from clwl_spark.lakehouse.choice_changes.listing import list_choice_changes
+from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, sum_dispositions
+from clwl_spark.lakehouse.counts.reading import Counts
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.mq import commands
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED, RESUMED
+from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.vocabulary import DAILY_HOPS, ObjectType, PlanKind, Via
+from clwl_spark.routing.links.hops import paths_by_snapshot
+from clwl_spark.routing.paths.compare import FlowComparison, compare_flows, impacts_by_ending
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.flows import Flow
+from clwl_spark.routing.paths.model import MAX_HOPS, Ending, Put
+from clwl_spark.routing.paths.network import Network
+from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PlannedPut, PutPlan
+from clwl_spark.routing.paths.readers import (
+    ReaderState,
+    instances_text,
+    reader_warnings,
+    readers_for_put,
+    suspect_applications,
+)
+from clwl_spark.routing.paths.verdicts import Assessment, Verdict
+from clwl_spark.routing.paths.visits import walk_hops
+from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.snapshots.catalog import (
+    MissingSnapshotError,
+    SnapshotCatalog,
+    SnapshotRef,
+    snapshot_catalog,
+)
+from clwl_spark.snapshots.snapshot import Snapshot, read_checked_topology
+from clwl_spark.tables import QUEUE_STATUS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import TimeOption, TimeSpan, micros_before, optional_micros
+from clwl_spark.tools.assertions.intent import declared_standbys
+from clwl_spark.tools.explain.wording import elimination_reasons, verdict_text
+from clwl_spark.tools.incident.causes import diagnose_incident
+from clwl_spark.tools.incident.evidence import (
+    Change,
+    IncidentPeriod,
+    PutFilter,
+    RequestKey,
+    RouteCount,
+    bound_off_route,
+    candidate_routes,
+    count_by_route,
+    down_channels,
+    enable_command,
+    in_period,
+    last_put_time,
+    objects_on_paths,
+    put_disabled_queue_types,
+    puts_by_bind_option,
+    shares_in_period,
+    waiting_by_channel,
+    with_aliases,
+)
+from clwl_spark.tools.incident.history import ChangeHistory, change_history
+from clwl_spark.tools.incident.model import (
+    BoundMessages,
+    Incident,
+    IncidentChange,
+    IncidentPut,
+    IncidentWay,
+    WaitingMessages,
+)
+from clwl_spark.tools.incident.undo import with_undo
+from clwl_spark.tools.shared.fixes import (
+    FixCheck,
+    extract_commands,
+    paths_after_commands,
+    worst_assessment,
+)
+
+
+def leads_to_object(paths: Paths, put: Put, name: str) -> bool:
+    """Return whether any hop of a put names or resolves to `name`, even past a stopped channel.
+
+    The put's hops must already be computed in `paths`.
+    """
+    flow_hops = paths.flow_hops
+    reached, _ = walk_hops(put, lambda place: flow_hops[place].hop.onward, MAX_HOPS)
+    return any(
+        name in (place.object_name, flow_hops[place].hop.plan[c.RESOLVED_OBJECT])
+        for place in reached
+    )
+
+
+def assess_incident(
+    network: Network,
+    comparison: FlowComparison,
+    routed: DispositionCounts,
+    waiting: Sequence[WaitingMessages],
+) -> Assessment:
+    """Judge whether an incident's messages arrive: ok, harm or unknown. Old faults count too.
+
+    `comparison` has the predicted paths of the puts before and after the incident, and `waiting`
+    has the backlogs of their channels.
+
+    Args:
+        network: the network at the end of the period.
+        routed: the messages of the period, which bindings can keep on a route that is lost.
+    """
+    predicted = comparison.assessment
+    of_messages = routed.assessment
+    if predicted.verdict == Verdict.HARM:
+        return predicted
+    harm = next(_other_harm(comparison, of_messages, waiting), None)
+    if harm:
+        return Assessment(Verdict.HARM, harm)
+    if predicted.verdict == Verdict.UNKNOWN:
+        return predicted
+    flows = [change.after for change in comparison.changes]
+    no_status = _qmgrs_without_status(network, flows)
+    if no_status:
+        return Assessment(
+            Verdict.UNKNOWN,
+            f"the definitions show no harm, but no channel status of {join_names(no_status)} was "
+            f"captured. Ingest the output of {commands.display('CHSTATUS', '*', 'ALL')}.",
+        )
+
+    # If the period has messages, their endings decide. Otherwise the predicted paths do.
+    return of_messages if routed.totals else worst_assessment(flows)
+
+
+def _qmgrs_without_status(network: Network, flows: Sequence[Flow]) -> set[str]:
+    """Return the queue managers on these paths at which a stopped channel would go unnoticed.
+
+    They are those whose channels a flow assumes to be running, and the senders for which neither a
+    channel status nor a queue status was captured.
+    """
+    assumed = {qmgr for flow in flows for qmgr in flow.assumed}
+    senders = {flow.put.qmgr for flow in flows}
+
+    def has_any_status(qmgr: str) -> bool:
+        return bool(
+            network.has_status(qmgr) or network.snapshot.lookup(QUEUE_STATUS, c.QMGR, [qmgr])
+        )
+
+    return assumed | {qmgr for qmgr in senders if not has_any_status(qmgr)}
+
+
+def _other_harm(
+    comparison: FlowComparison, past: Assessment, waiting: Sequence[WaitingMessages]
+) -> Iterator[str]:
+    """Yield a sentence for each kind of harm that comparing the two snapshots does not reveal.
+
+    These are faults from before the incident, messages that failed during it, and the object's
+    messages that wait for a channel that is down. `past` is the verdict on the period's routed
+    messages.
+    """
+    for problem in comparison.old_problems:
+        put = problem.changes[0].put
+        ending = problem.ending
+        yield (
+            f"messages from {put.qmgr} to {put.target} are {ending.phrase}: {ending.detail}. "
+            "They did not arrive before this period either."
+        )
+    if past.verdict == Verdict.HARM:
+        yield f"in this period, {past.summary}"
+    for backlog in waiting:
+        if backlog.is_down and backlog.of_object:
+            yield (
+                f"{backlog.of_object:,} messages wait on {backlog.qmgr} for {backlog.channel}, "
+                f"which is {backlog.status}."
+            )
+
+
+def path_fixes(comparison: FlowComparison, puts: Sequence[IncidentPut]) -> list[str]:
+    """Return advice texts for the faults that stop an incident's messages on any hop.
+
+    Faults that the advice for restoring a lost route already covers are left out.
+    """
+    remedies = [way.remedy for _, way in _lost_ways(puts)]
+
+    def is_covered(ending: Ending) -> bool:
+        """Return whether a remedy names the queue manager and the object that are at fault."""
+        where = f"on {ending.owner}: "
+        return any(remedy.startswith(where) and ending.object in remedy for remedy in remedies)
+
+    impacts = impacts_by_ending(comparison.changes, lambda change: change.after.problems)
+    endings = (impact.ending for impact in impacts)
+    return [
+        ending.fix for ending in endings if ending.is_harm and ending.fix and not is_covered(ending)
+    ]
+
+
+def simulate_advice(
+    paths: Paths, comparison: FlowComparison, puts: Sequence[IncidentPut], fixes: Collection[str]
+) -> tuple[FixCheck | None, list[str]]:
+    """Simulate the MQSC advised for an incident; return a verdict, and warnings of lost routes.
+
+    `paths` is the network at the end of the incident. The commands come from `fixes`, which are
+    advice texts, and from the remedies of the lost ways. The verdict is None if those have no
+    commands.
+    """
+    network = paths.network
+    restorable = [(put, way) for put, way in _lost_ways(puts) if _remedy_commands(network, way)]
+    advised = {command for fix in fixes for command in extract_commands(network, fix)}
+    for _, way in restorable:
+        advised.update(_remedy_commands(network, way))
+    mqsc = sorted(advised)
+    if not mqsc:
+        return None, []
+
+    try:
+        fixed = paths_after_commands(paths, mqsc)
+    except ClwlError as error:
+        return FixCheck.failed(mqsc, error), []
+    flows = fixed.flows(change.put for change in comparison.changes)
+    warnings = _still_lost_warnings(fixed, network.snapshot_id, restorable)
+    return FixCheck(mqsc, worst_assessment(flows.values())), warnings
+
+
+def _lost_ways(puts: Sequence[IncidentPut]) -> list[tuple[IncidentPut, IncidentWay]]:
+    """Return each route that was lost in an incident, with its put."""
+    return [(put, way) for put in puts for way in put.ways if way.is_lost]
+
+
+def _still_lost_warnings(
+    fixed: Paths, snapshot_id: str, lost: Sequence[tuple[IncidentPut, IncidentWay]]
+) -> list[str]:
+    """Warn about each lost route that is still eliminated once the advised commands have run."""
+    warnings = []
+    for put, way in lost:
+        names = (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via)
+        (plan,) = fixed.plans_of([Request(snapshot_id, *names)]).values()
+        routes = {
+            (row[c.DEST_QMGR], "" if row[c.IS_LOCAL] else row[c.CHANNEL]) for row in plan.routes
+        }
+        if (way.dest_qmgr, way.channel) not in routes:
+            warnings.append(
+                f"the suggested MQSC is not enough to restore the route from {put.qmgr} to "
+                f"{way.dest_qmgr}: another rule eliminates it too. See what changed on it"
+            )
+    return list(dict.fromkeys(warnings))
+
+
+def _remedy_commands(network: Network, route: IncidentWay) -> list[str]:
+    """Return the complete MQSC commands in the remedy for a lost route."""
+    # A remedy has the form `on QM1: COMMAND`, but `extract_commands` expects `COMMAND on QM1`.
+    where, _, command = route.remedy.partition(": ")
+    return extract_commands(network, f"{command} {where}")
+
+
+_STATUS_RULES: Final = range(8, 12)
+_MAX_LISTED: Final = 5
+_MAX_REMEDIES: Final = 20
+_REVIEW_STEP: Final = (
+    "review the changes: a route was lost to a changed definition, not to a channel status"
+)
+_NO_LONGER_VISIBLE: Final = "the destination or its channel is no longer visible in the cluster"
+_NOT_YET_VISIBLE: Final = "the destination or its channel was not visible in the cluster before"
+
+
+def advice_to_restore_route(
+    row: Mapping[str, Any] | None, route: tuple[str, str], qmgr: str, enable: str
+) -> str:
+    """Return the MQSC that restores or diagnoses an eliminated route, or an empty string.
+
+    Args:
+        row: the eliminated candidate; None if it no longer exists.
+        route: the destination queue manager and the channel, which is blank for a local route.
+        qmgr: the putting queue manager.
+        enable: the command that enables puts to the candidate; blank if it is unknown.
+    """
+    to, channel = route
+    if row is None:
+        return ""
+
+    # Only three causes have a simple fix: PUT(DISABLED), a suspended queue manager (the rule
+    # RESUMED), and a channel's status.
+    rule = row[c.ELIMINATED_BY]
+    if rule == PUT_ENABLED and enable:
+        return f"on {to}: {enable}"
+    if rule == RESUMED:
+        return f"on {to}: {commands.resume(row[c.CHANNEL_CLUSTER])}"
+    if rule in _STATUS_RULES and channel:
+        if row[c.STATUS] == "STOPPED":
+            return f"on {qmgr}: {commands.start_channel(channel)}"
+        return (
+            f"on {qmgr}: {commands.display('CHSTATUS', channel)}, and check that {to} and its "
+            "listener are running"
+        )
+    return ""
+
+
+def missing_candidate_reason(
+    plan: Mapping[str, Any], other: Mapping[str, Any], qmgr: str, *, is_now: bool
+) -> str:
+    """Return a phrase on why a put's route exists in only one of two configuration snapshots.
+
+    `plan` is how the put resolves in the snapshot without the route, and `other` in the one with
+    it. `is_now` is True if `plan` is from the later one.
+    """
+    if_gone, if_new = _missing_candidate_phrases(plan, other, qmgr)
+    return if_gone if is_now else if_new
+
+
+def _missing_candidate_phrases(
+    plan: Mapping[str, Any], other: Mapping[str, Any], qmgr: str
+) -> tuple[str, str]:
+    """Return two phrasings of why a put's `plan` lacks a route that its `other` plan has.
+
+    The first is for a route that has disappeared, as in "messages now stay on QM1". The second is
+    for a route that is new, as in "messages used to stay on QM1".
+    """
+    if plan[c.REASON] != 0:
+        return _NO_LONGER_VISIBLE, _NOT_YET_VISIBLE
+    if plan[c.KIND] == PlanKind.LOCAL:
+        return f"messages now stay on {qmgr}", f"messages used to stay on {qmgr}"
+    if plan[c.KIND] == PlanKind.XMITQ:
+        xmitq = f"transmission queue {plan[c.XMITQ]}"
+        return f"messages now go directly to {xmitq}", f"messages used to go directly to {xmitq}"
+    resolved = (plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR])
+    if resolved != (other[c.RESOLVED_OBJECT], other[c.RESOLVED_QMGR]):
+        target = " at ".join(filter(None, resolved))
+        return f"the name now resolves to {target}", f"the name used to resolve to {target}"
+    return _NO_LONGER_VISIBLE, _NOT_YET_VISIBLE
+
+
+def recovery_steps(
+    root: str,
+    puts: Sequence[IncidentPut],
+    bound: Sequence[BoundMessages],
+    waiting: Sequence[WaitingMessages],
+    until: int,
+    option: str = "--lake",
+) -> list[str]:
+    """List the steps to recover from an incident: restore routes, reallocate, reopen queues.
+
+    The `clwl` commands in them select the lake with `option` and `root`.
+
+    `until` is the end of the incident, in microseconds.
+    """
+    steps = [
+        *_restore_steps(puts),
+        *_reader_steps(puts),
+        *_reallocation_steps(waiting, until, lake_arguments=[option, root]),
+        *map(_reopen_step, bound[:_MAX_LISTED]),
+    ]
+    return list(dict.fromkeys(steps))
+
+
+def _restore_steps(puts: Sequence[IncidentPut]) -> list[str]:
+    """List the remedies of the lost routes, and advise a review if one of them has none."""
+    remedies = [way.remedy for _, way in _lost_ways(puts)]
+    distinct = list(dict.fromkeys(filter(None, remedies)))
+    steps = distinct[:_MAX_REMEDIES]
+    unlisted = len(distinct) - len(steps)
+    if unlisted:
+        steps.append(f"and {unlisted:,} more: --json lists the fix for each route")
+    if not all(remedies):
+        steps.append(_REVIEW_STEP)
+    return steps
+
+
+def _reader_steps(puts: Sequence[IncidentPut]) -> Iterator[str]:
+    """Yield a step if the puts go to queues that no application reads."""
+    readers = (reader for put in puts for reader in put.readers)
+    unread = instances_text(ReaderState.NO_READER, readers)
+    if unread:
+        yield (
+            f"start a reader for {unread}, or divert new messages with a lower CLWLPRTY or with "
+            "PUT(DISABLED)"
+        )
+
+
+def _reallocation_steps(
+    waiting: Sequence[WaitingMessages], until: int, lake_arguments: Sequence[str]
+) -> Iterator[str]:
+    """Yield a `clwl reallocate` command for each cluster channel that is down with a backlog."""
+    at = _timestamp_text(until)
+    reallocatable = [backlog for backlog in waiting if backlog.is_down and backlog.is_cluster]
+    for backlog in reallocatable[:_MAX_LISTED]:
+        arguments = [*lake_arguments, "--qmgr", backlog.qmgr, "--channel", backlog.channel]
+        arguments += ["--status", backlog.status, "--at", at]
+        command = shlex.join(["clwl", "reallocate", *arguments])
+        yield f"see where the {backlog.messages:,} messages for {backlog.channel} can go: {command}"
+
+
+def _reopen_step(binding: BoundMessages) -> str:
+    return (
+        f"close and reopen {binding.object_name} in the applications on {binding.qmgr}: "
+        f"{binding.messages:,} messages were bound to {binding.dest_qmgr} via {binding.channel}"
+    )
+
+
+class _RouteKey(NamedTuple):
+    dest_qmgr: str
+    channel: str
+
+
+class _Plans(NamedTuple):
+    """A put's plan before the incident, and at its end."""
+
+    before: PutPlan
+    after: PutPlan
+
+
+_MAX_FIXES: Final = 10
+
+
+@dataclass(frozen=True, slots=True)
+class IncidentQuestion:
+    """The puts and the period to investigate, with times in microseconds.
+
+    If `until` is None, the period ends at the object's last message, or else now.
+    """
+
+    puts: PutFilter
+    since: int
+    until: int | None = None
+
+
+def resolve_question(
+    lake: Lake, puts: PutFilter, since: TimeOption, until: TimeOption | None
+) -> IncidentQuestion:
+    """Build the query of `clwl incident`: the object with its aliases, and the period to examine.
+
+    A time of day in `since` is its last occurrence before `until` or the object's last message.
+    Raises UsageError for an invalid time.
+    """
+    puts = with_aliases(lake, puts)
+    zone = lake_zone(lake)
+    end = optional_micros("--until", until, zone)
+    last = last_put_time(lake, puts) if end is None else end
+    begin = micros_before(
+        "--since", since, to_epoch_micros(datetime.now(UTC)) if last is None else last, zone
+    )
+    return IncidentQuestion(puts, begin, end)
+
+
+def investigate_incident(lake: Lake, question: IncidentQuestion, rules: RuleSet) -> Incident:
+    """Compare an object's routes before and after an incident, and find the changes at fault.
+
+    Raises:
+        UsageError: the period is empty.
+        MissingSnapshotError: no valid snapshot is in force before the period.
+        InputError: nothing was put to the object, and no queue manager is specified.
+    """
+    inquiry = _Investigation(lake, question, rules)
+    span = inquiry.span
+    paths = inquiry.paths_after
+
+    # Compare the puts' whole paths in the two snapshots, and then their routes at the first hop.
+    traffic = inquiry.traffic()
+    flows = inquiry.compare_paths(traffic)
+    puts = inquiry.compare_first_hops()
+
+    # Find the changes that can be at fault, and what became of the messages.
+    waiting = inquiry.waiting_messages(puts)
+    history, changes_on_paths = inquiry.changes(puts, flows)
+    bound = inquiry.bound_messages(puts)
+    routed = inquiry.dispositions()
+
+    fixes = [*dict.fromkeys(path_fixes(flows, puts))][:_MAX_FIXES]
+    choice_changes = inquiry.choice_changes()
+    lasting = [each for each in choice_changes if each.steps]
+    undo = [f"{command} on {each.change.qmgr}" for each in lasting for command in each.undo]
+    fix_check, still_lost = simulate_advice(paths, flows, puts, [*undo, *fixes])
+    recovery = recovery_steps(lake.root, puts, bound, waiting, span.last, lake.option)
+    causes = diagnose_incident(
+        inquiry.paths_before, paths, traffic, waiting, declared_standbys(lake)
+    )
+    if choice_changes:
+        # These would say less than the changes, and would level a design in place of undoing them.
+        causes = [cause for cause in causes if not cause.kind.startswith("starved-by-")]
+        recovery = [step for step in recovery if step != _REVIEW_STEP]
+    advice = [*(step for each in lasting for step in each.steps), *fixes, *recovery]
+    return Incident(
+        object_name=question.puts.object_name,
+        since=_timestamp_text(span.since),
+        until=_timestamp_text(span.until),
+        before=inquiry.before,
+        after=inquiry.after,
+        between=[ref.snapshot_id for ref in inquiry.between],
+        puts=puts,
+        changes=changes_on_paths,
+        other_changes=len(history.changes) - len(changes_on_paths) + history.routine,
+        bound=bound,
+        waiting=waiting,
+        advice=list(dict.fromkeys(advice)),
+        warnings=[
+            *_reader_warnings(puts, paths.network.snapshot),
+            *still_lost,
+            *_skipped_warnings(history.skipped),
+        ],
+        assessment=assess_incident(paths.network, flows, routed, waiting),
+        comparison=flows,
+        dispositions=routed,
+        choice_changes=choice_changes,
+        causes=causes,
+        fix_check=fix_check,
+        shares=inquiry.shares,
+    )
+
+
+class _Investigation:
+    """An incident's period, snapshots and message counts, and the questions asked of them.
+
+    Attributes:
+        before, after: the IDs of the snapshots in force before the period, and at its end.
+        between: the snapshots that took effect during the period.
+        counts: the object's messages by put and route, during the period and for as long before it.
+        by_request: the same counts, grouped by put.
+    """
+
+    def __init__(self, lake: Lake, question: IncidentQuestion, rules: RuleSet) -> None:
+        self.lake = lake
+        self.rules = rules
+        self.selected = question.puts
+
+        catalog = snapshot_catalog(lake)
+        self.span = _incident_period(lake, question, catalog)
+        self.before, self.between = _snapshots_around(catalog, self.span)
+        self.after = self.between[-1].snapshot_id if self.between else self.before
+        self.paths_of = paths_by_snapshot(lake, rules)
+        self.paths_before = self.paths_of(self.before)
+        self.paths_after = self.paths_of(self.after)
+
+        counts = count_by_route(lake, self.selected, self.span)
+        self.counts = _without_unrelated_aliases(
+            counts, self.selected, self.paths_before, self.paths_after
+        )
+        self.by_request = _counts_by_request(self.counts, self.selected)
+        self.shares = shares_in_period(lake, self.by_request, self.span, self.selected.qmgr)
+        self.topology = read_checked_topology(lake, sorted({self.before, self.after}))
+
+    def traffic(self) -> dict[Put, float]:
+        """Count the period's messages by put. A put without any counts as 1, to be checked too."""
+        messages = {
+            request: sum(count.messages for count in counts if count.is_after) or 1
+            for request, counts in self.by_request.items()
+        }
+        return puts_by_bind_option(self.lake, messages, self.span)
+
+    def compare_paths(self, traffic: Mapping[Put, float]) -> FlowComparison:
+        """Compare the whole paths of the puts before the period with those at its end."""
+        before = self.paths_before.flows(traffic)
+        after = self.paths_after.flows(traffic)
+        # `all_matter` reports a path whose end is unknown even if it did not change.
+        return compare_flows(before, after, traffic, all_matter=True)
+
+    def compare_first_hops(self) -> list[IncidentPut]:
+        """Compare each put's routes from its own queue manager, and add who reads its queues."""
+        plans = {
+            request: _Plans(
+                _plan_request(self.paths_before, request), _plan_request(self.paths_after, request)
+            )
+            for request in self.by_request
+        }
+        plans_after = [pair.after for pair in plans.values()]
+        disabled_types = put_disabled_queue_types(self.topology, self.after, plans_after)
+        puts = []
+        for request, counts in self.by_request.items():
+            put = _compare_routes(request, plans[request], counts, disabled_types, self.rules)
+            puts.append(_with_readers(put, plans[request].after, self.paths_after.network.snapshot))
+        return puts
+
+    def waiting_messages(self, puts: Sequence[IncidentPut]) -> list[WaitingMessages]:
+        """Count the messages that wait for the puts' channels at the end of the period."""
+        senders = {(put.qmgr, way.channel) for put in puts for way in put.ways if way.channel}
+        down = down_channels(self.lake, self.after, senders)
+        return waiting_by_channel(self.lake, down, self.selected, self.span.last)
+
+    def changes(
+        self, puts: Sequence[IncidentPut], flows: FlowComparison
+    ) -> tuple[ChangeHistory, list[Change]]:
+        """Return all changes of the period, and those to objects on the puts' paths."""
+        name = self.selected.object_name
+        routes = candidate_routes(self.lake, self.shares)
+        # The objects are collected twice. The history needs their channels, and subscriptions are
+        # matched only if the history changes one.
+        channels = objects_on_paths(self.topology, name, puts, flows, (), routes).channels
+        # If there are too many snapshots to compare, those that have shares are kept first.
+        preferred = {row.snapshot_id for row in self.shares.rows}
+        history = change_history(self.lake, self.before, self.between, channels, preferred)
+        on_paths = objects_on_paths(self.topology, name, puts, flows, history.changes, routes)
+        return history, [change for change in history.changes if on_paths.concerns(change)]
+
+    def choice_changes(self) -> list[IncidentChange]:
+        """Rank the period's changes by how many of the object's messages they moved."""
+        since = from_epoch_micros(self.span.since)
+        period = self.lake.during(TimeSpan.including(since, from_epoch_micros(self.span.last)))
+        names = {request.object_name for request in self.by_request}
+        changes = list_choice_changes(
+            period, lambda: self.rules, names=names, sender=self.selected.qmgr
+        )
+        return with_undo(self.lake, changes)
+
+    def bound_messages(self, puts: Sequence[IncidentPut]) -> list[BoundMessages]:
+        """Count the messages that a binding kept on one of the puts' lost routes."""
+        lost = {
+            (put.qmgr, put.object_name, way.dest_qmgr, way.channel) for put, way in _lost_ways(puts)
+        }
+        return _bound_to_lost_routes(bound_off_route(self.lake, self.counts), lost)
+
+    def dispositions(self) -> DispositionCounts:
+        """Count the period's messages by how they ended."""
+        counts = Counts.of_detail(self.lake, in_period(self.lake, self.by_request, self.span))
+        return sum_dispositions(counts)
+
+
+def _incident_period(
+    lake: Lake, question: IncidentQuestion, catalog: SnapshotCatalog
+) -> IncidentPeriod:
+    """Return the period to examine. A snapshot that begins exactly at --until is left out."""
+    ends_with_snapshot = any(ref.valid_from == question.until for ref in catalog.refs)
+    until = _period_end(lake, question)
+    if until <= question.since:
+        raise UsageError("--until must be later than --since")
+    return IncidentPeriod(question.since, until, includes_until=not ends_with_snapshot)
+
+
+def _skipped_warnings(skipped: int) -> list[str]:
+    """Return a warning if the history of changes had to skip this many snapshots."""
+    if not skipped:
+        return []
+    warning = (
+        f"the period has too many snapshots, so the changes of {skipped:,} are merged into those "
+        "of later ones. The shares cover them all. Specify a shorter period to see each change"
+    )
+    return [warning]
+
+
+def _with_readers(put: IncidentPut, now: PutPlan, snapshot: Snapshot) -> IncidentPut:
+    """Add to an incident's put whether applications read the queues to which it now goes."""
+    return replace(
+        put, readers=readers_for_put(PlannedPut(snapshot, now.plan, now.candidates, now.routes))
+    )
+
+
+def _reader_warnings(puts: Sequence[IncidentPut], snapshot: Snapshot) -> list[str]:
+    """Return warnings about destination queues without a reader, and about suspect applications."""
+    unread = [
+        warning
+        for put in puts
+        for warning in reader_warnings(put.readers, f"the puts on {put.qmgr}")
+    ]
+    findings = suspect_applications(snapshot, [reader for put in puts for reader in put.readers])
+    return [
+        *dict.fromkeys(unread),
+        *(f"application {finding.applname}: {finding.detail}" for finding in findings),
+    ]
+
+
+def _timestamp_text(at: int) -> str:
+    return format_timestamp(from_epoch_micros(at))
+
+
+def _period_end(lake: Lake, question: IncidentQuestion) -> int:
+    """Return when an incident ends: `until`, else the object's last put after `since`, else now."""
+    if question.until is not None:
+        return question.until
+    now = to_epoch_micros(datetime.now(UTC))
+    last = last_put_time(lake, question.puts)
+    return now if last is None or last <= question.since else last
+
+
+def _snapshots_around(
+    catalog: SnapshotCatalog, span: IncidentPeriod
+) -> tuple[str, list[SnapshotRef]]:
+    """Return the snapshot in force before an incident, and those that took effect during it."""
+    # The period must begin after the first valid snapshot does, to have an earlier configuration.
+    first = from_epoch_micros(catalog.refs[0].valid_from) if catalog.refs else None
+    # If the lake has no valid snapshot, `history` raises the error for that.
+    name, valid_from = next(iter(catalog.history(first).items()))
+    if span.since <= to_epoch_micros(valid_from):
+        raise MissingSnapshotError(
+            f"no snapshot covers the time before {_timestamp_text(span.since)}, so there is no "
+            f"earlier configuration to compare with: the first valid snapshot in {catalog.root}, "
+            f"{name}, takes effect at {format_timestamp(valid_from)}. Specify a later --since"
+        )
+    before = list(catalog.history(from_epoch_micros(span.since - 1)))[-1]
+    between = [ref for ref in catalog.refs if span.since <= ref.valid_from <= span.last]
+    # This lets the command warn about invalid snapshots in the period.
+    catalog.note_skipped(span.since, span.last)
+    return before, between
+
+
+def _counts_by_request(
+    put_counts: Sequence[RouteCount], puts: PutFilter
+) -> dict[RequestKey, list[RouteCount]]:
+    """Group an incident's message counts by sender and name put to, the busiest first.
+
+    Without messages, the selected queue manager gets an empty group, or InputError is raised.
+    """
+    by_request: dict[RequestKey, list[RouteCount]] = {}
+    for count in put_counts:
+        by_request.setdefault(count.asked, []).append(count)
+    if by_request:
+        totals = {
+            request: sum(count.messages for count in counts)
+            for request, counts in by_request.items()
+        }
+        busiest_first = sorted(by_request, key=lambda request: (-totals[request], request))
+        return {request: by_request[request] for request in busiest_first}
+    if puts.qmgr is None:
+        raise InputError(
+            f"no message to {puts.object_name} was routed around the time of the incident. Run "
+            f"`clwl load` and `clwl route --hops {DAILY_HOPS}` first, or use --from QM to "
+            "compare that queue manager's routes without messages"
+        )
+    object_type = puts.object_type or ObjectType.QUEUE.value
+    return {RequestKey(puts.qmgr, object_type, puts.object_name, "", Via.LOCAL.value): []}
+
+
+def _without_unrelated_aliases(
+    put_counts: list[RouteCount], puts: PutFilter, old: Paths, new: Paths
+) -> list[RouteCount]:
+    """Drop the counts of puts to an alias that did not lead to the object during this incident.
+
+    `puts.aliases` come from the definitions of all snapshots. An alias may lead elsewhere both
+    before the incident (`old`) and at its end (`new`).
+    """
+    requests_by_put = (
+        {Put.of(Request("", *count.asked)): count.asked for count in put_counts}
+        if puts.aliases
+        else {}
+    )
+    # This computes the hops that `leads_to_object` reads.
+    old.explore(requests_by_put)
+    new.explore(requests_by_put)
+
+    def meets(put: Put, names: Iterable[str]) -> bool:
+        """Return whether a put leads to one of these names, before or after the incident."""
+        return any(leads_to_object(paths, put, name) for paths in (old, new) for name in names)
+
+    unrelated = {
+        request
+        for put, request in requests_by_put.items()
+        if meets(put, puts.aliases) and not meets(put, [puts.object_name])
+    }
+    return [count for count in put_counts if count.asked not in unrelated]
+
+
+def _plan_request(paths: Paths, key: RequestKey) -> PutPlan:
+    """Compute one put's name resolution, candidate destinations and remaining routes."""
+    request = Request(paths.network.snapshot_id, *key)
+    return paths.plans_of([request])[request]
+
+
+class _RoutesAtTime(NamedTuple):
+    """A put's routes before an incident, or at its end.
+
+    Attributes:
+        shares: the long-run share of each route that the put can take.
+        verdicts: the rule that eliminates each of its other candidates, in words.
+        why_no_candidate: the reason for a route that is not even a candidate.
+    """
+
+    shares: Mapping[_RouteKey, float]
+    verdicts: Mapping[_RouteKey, str]
+    why_no_candidate: str
+
+    def why_unused(self, route: _RouteKey) -> str:
+        """Return why the put cannot take a route at this time; "" if it can.
+
+        It is also "" for the blank route, which stands for failed puts.
+        """
+        if route in self.shares or not route.dest_qmgr:
+            return ""
+        # A route without a cluster channel, such as a local one, gets a reason only if a rule
+        # eliminated it.
+        return self.verdicts.get(route, self.why_no_candidate if route.channel else "")
+
+
+def _routes_at_time(
+    side: PutPlan, other: PutPlan, qmgr: str, rules: RuleSet, *, is_now: bool
+) -> _RoutesAtTime:
+    """Return a put's route shares at one time, and the reasons why it has no other routes.
+
+    `side` is its plan at that time, and `other` its plan at the other end of the incident. `is_now`
+    is True if `side` is the later one.
+    """
+    return _RoutesAtTime(
+        _expected_shares(side, qmgr),
+        _elimination_texts(side, qmgr, rules),
+        missing_candidate_reason(side.plan, other.plan, qmgr, is_now=is_now),
+    )
+
+
+def _compare_routes(
+    request: RequestKey,
+    plans: _Plans,
+    put_counts: Sequence[RouteCount],
+    types: Mapping[tuple[str, str], str],
+    rules: RuleSet,
+) -> IncidentPut:
+    """Compare a put's routes before and after an incident: shares, counts, causes and remedies.
+
+    `types` has the type of each put-disabled queue, by queue manager and name, for the command that
+    enables it.
+    """
+    qmgr = request.qmgr
+    before = _routes_at_time(plans.before, plans.after, qmgr, rules, is_now=False)
+    after = _routes_at_time(plans.after, plans.before, qmgr, rules, is_now=True)
+    messages_before, messages_after = _messages_by_route(put_counts)
+    eliminated = _eliminated_candidates(plans.after)
+
+    def remedy(route: _RouteKey) -> str:
+        if route in after.shares:
+            return ""
+        candidate = eliminated.get(route)
+        enable = enable_command(plans.after, candidate, types)
+        return advice_to_restore_route(candidate, route, qmgr, enable)
+
+    ways = [
+        IncidentWay(
+            route.dest_qmgr,
+            route.channel,
+            expected_before=before.shares.get(route, 0.0),
+            expected_after=after.shares.get(route, 0.0),
+            messages_before=messages_before[route],
+            messages_after=messages_after[route],
+            verdict_before=before.why_unused(route),
+            verdict_after=after.why_unused(route),
+            remedy=remedy(route),
+        )
+        for route in {*before.shares, *after.shares, *messages_before, *messages_after}
+    ]
+    return IncidentPut(
+        qmgr,
+        request.object_type,
+        request.object_name,
+        request.object_qmgr,
+        reason_before=plans.before.plan[c.REASON],
+        reason_after=plans.after.plan[c.REASON],
+        ways=sorted(ways, key=_lost_routes_first),
+        via=request.via,
+    )
+
+
+def _messages_by_route(
+    put_counts: Sequence[RouteCount],
+) -> tuple[Counter[_RouteKey], Counter[_RouteKey]]:
+    """Count a put's messages by route: those before an incident, and those during it."""
+    before: Counter[_RouteKey] = Counter()
+    during: Counter[_RouteKey] = Counter()
+    for count in put_counts:
+        messages = during if count.is_after else before
+        messages[_RouteKey(count.dest_qmgr, count.channel)] += count.messages
+    return before, during
+
+
+def _lost_routes_first(route: IncidentWay) -> tuple[bool, float, float, str, str]:
+    """Return a sort key that puts lost routes first, and then the largest shares."""
+    return (
+        not route.is_lost,
+        -route.expected_before,
+        -route.expected_after,
+        route.dest_qmgr,
+        route.channel,
+    )
+
+
+def _expected_shares(side: PutPlan, qmgr: str) -> dict[_RouteKey, float]:
+    """Return a put's long-run share by (dest_qmgr, channel). Only cluster channels are named."""
+    plan = side.plan
+    if plan[c.REASON] != 0:
+        # The blank route stands for the messages whose put fails.
+        return {_RouteKey("", ""): 1.0}
+    # Such a put has only one route, and involves no cluster channel.
+    if plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
+        to = qmgr if plan[c.KIND] == PlanKind.LOCAL else plan[c.RESOLVED_QMGR]
+        return {_RouteKey(to, ""): 1.0} if to else {}
+    shares: dict[_RouteKey, float] = {}
+    for route in side.routes:
+        key = _route_key(route)
+        shares[key] = shares.get(key, 0.0) + route[EXPECTED_SHARE]
+    return shares
+
+
+def _route_key(row: Mapping[str, Any]) -> _RouteKey:
+    """Return a candidate's destination queue manager and channel, which is blank if local."""
+    channel = "" if row[c.IS_LOCAL] else row[c.CHANNEL]
+    return _RouteKey(row[c.DEST_QMGR] or "", channel or "")
+
+
+def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[_RouteKey, str]:
+    """Return the reason why a put does not use each eliminated (dest_qmgr, channel).
+
+    Rule 15 (CLWLMRUC) is ignored, because it skips a route only temporarily. If several candidates
+    have the same route, the last one's reason is used.
+    """
+    whys = elimination_reasons(side.candidates, qmgr, side.plan[c.VIA], rules.algorithm)
+    return {
+        _route_key(candidate): verdict_text(candidate, why)
+        for candidate, why in zip(side.candidates, whys, strict=True)
+        if candidate[c.ELIMINATED_BY] not in (None, RECENTLY_USED)
+    }
+
+
+def _eliminated_candidates(side: PutPlan) -> dict[_RouteKey, Mapping[str, Any]]:
+    """Return a put's eliminated candidate destinations by queue manager and channel."""
+    return {_route_key(row): row for row in side.candidates if row[c.ELIMINATED_BY] is not None}
+
+
+def _bound_to_lost_routes(
+    put_counts: Sequence[RouteCount], lost: Collection[tuple[str, str, str, str]]
+) -> list[BoundMessages]:
+    """Count the messages that stayed bound to a route lost in an incident, the most first.
+
+    Each item of `lost` is a sender, an object name, a destination and a channel.
+    """
+    totals: dict[tuple[str, str, str, str], int] = {}
+    for count in put_counts:
+        key = (count.asked.qmgr, count.asked.object_name, count.dest_qmgr, count.channel)
+        if key in lost:
+            totals[key] = totals.get(key, 0) + count.messages
+    return [
+        BoundMessages(*key, totals[key])
+        for key in sorted(totals, key=lambda key: (-totals[key], key))
+    ]

@@ -1,0 +1,1 @@
+"""Check a cluster's design against the lint rules, which are gates."""

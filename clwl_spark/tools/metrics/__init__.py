@@ -1,0 +1,1 @@
+"""A lake's metrics, for Prometheus and OpenTelemetry."""

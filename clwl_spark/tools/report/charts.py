@@ -1,0 +1,104 @@
+"""Read and draw the charts of some queues.
+
+A chart shows how one queue's messages were divided among its hosts over time, and why. Its content
+is a `QueueHistory`.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Final
+
+from pyspark.sql import DataFrame
+
+from clwl_spark.lakehouse.counts.covered_period import covered_period
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.rows import Row
+from clwl_spark.tables import OUTCOMES
+from clwl_spark.tables.counts import BUCKET
+from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.tools.report.aggregate import bucket_width
+from clwl_spark.tools.report.endings import RoutedFlow
+from clwl_spark.tools.report.host_chart.drawing import draw_history
+from clwl_spark.tools.report.host_chart.summary import QueueHistory, summarize_queue
+from clwl_spark.tools.shared.host_shares import read_host_shares
+
+_MAX_BARS: Final = 80
+_MAX_EPISODES: Final = 500
+_COMPARED_QUEUES: Final = 12
+_SHOWN_QUEUES: Final = 3
+
+
+@dataclass(frozen=True, slots=True)
+class HostCharts:
+    """The charts of the queues in which most messages moved, waited or failed.
+
+    `compared` is the number of queues from which they were chosen.
+    """
+
+    histories: Sequence[QueueHistory]
+    compared: int
+
+    def to_json(self) -> Row:
+        """Return each chart's drawing, and its shares with their reasons."""
+        charts = [_chart_json(history) for history in self.histories]
+        return {"charts": charts, "compared": self.compared}
+
+
+def _chart_json(history: QueueHistory) -> Row:
+    """Return a queue's drawing, and its first episodes, which the JSON calls `shares`."""
+    episodes = history.all_episodes
+    return {
+        "name": history.name,
+        "drawing": draw_history(history),
+        "shares": [episode.to_json() for episode in episodes[:_MAX_EPISODES]],
+        "share_count": len(episodes),
+    }
+
+
+def read_charts(
+    lake: Lake, names: Sequence[str], all_shares: DataFrame | None = None
+) -> HostCharts:
+    """Return the charts of the most eventful of some queues, over a lake's period.
+
+    `names` are the queues to compare. A queue is eventful if some of its messages moved to another
+    host, waited or failed. If none is, only the first queue with messages gets a chart.
+    `all_shares` is as in `read_host_shares`.
+    """
+    # Without names or routed puts, there is nothing to draw.
+    period = covered_period(lake) if names and lake.exists(OUTCOMES.name) else None
+    if not (period and period.first_put and period.last_put):
+        return HostCharts([], len(names))
+
+    # Choose the time that one bar covers, in microseconds.
+    first_put = to_epoch_micros(period.first_put)
+    width = bucket_width(first_put, to_epoch_micros(period.last_put), _MAX_BARS)
+    width += -width % BUCKET  # The stored counts are no finer.
+    # `with_approach` adds the hops that lead to a queue, because messages that are held up before a
+    # gateway explain a gap in its arrivals. A queue without messages has the history None.
+    shares = read_host_shares(lake, names, width=width, with_approach=True, all_shares=all_shares)
+    length = timedelta(microseconds=width)
+    histories = (summarize_queue(name, shares, length, lake_zone(lake)) for name in names)
+    # A history's `size` is its number of messages that moved, waited or failed.
+    ranked = sorted(filter(None, histories), key=lambda history: -history.size)
+    eventful = [history for history in ranked if history.size] or ranked[:1]
+    return HostCharts(eventful[:_SHOWN_QUEUES], len(names))
+
+
+def main_queues(flows: Iterable[RoutedFlow]) -> list[str]:
+    """Choose the queues to compare: half for their failures, and the others for their messages."""
+    messages: dict[str, float] = defaultdict(float)
+    harmed: dict[str, float] = defaultdict(float)
+    for flow in flows:
+        put = flow.put
+        if put.object_type == ObjectType.QUEUE:
+            messages[put.object_name] += flow.messages
+            if flow.cause.state == "harm":
+                harmed[put.object_name] += flow.messages
+
+    worst = sorted(harmed, key=lambda name: (-harmed[name], name))[: _COMPARED_QUEUES // 2]
+    busiest = sorted(messages, key=lambda name: (-messages[name], name))
+    return list(dict.fromkeys([*worst, *busiest]))[:_COMPARED_QUEUES]

@@ -1,0 +1,388 @@
+"""The first page of the report and the explorer: what happened, and what is broken now.
+
+`present` is None if the lake has no valid snapshot.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from clwl_spark.errors import UsageError
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.counts.covered_period import covered_period
+from clwl_spark.lakehouse.counts.dispositions import describe_undelivered, format_amount
+from clwl_spark.lakehouse.coverage.periods import SourcePeriod
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, assess
+from clwl_spark.lakehouse.summary.guesses import count_guessed_harm
+from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.lakehouse.summary.model import Account
+from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES, read_account
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.findings import Finding, Impact, put_names
+from clwl_spark.routing.paths.verdicts import Assessment, Verdict
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import TimeSpan
+from clwl_spark.tools.diagnose.estate import diagnose_snapshot
+from clwl_spark.tools.diagnose.traffic import recorded_puts
+from clwl_spark.tools.report.causes import ListedCause, Present, list_causes
+from clwl_spark.tools.report.diagrams import Stream, map_streams
+from clwl_spark.tools.report.endings import PutNames, RoutedEndings, RoutedFlow, read_endings
+from clwl_spark.tools.report.flow_map import FlowMap, all_flows, flows_of_cause
+from clwl_spark.tools.report.repairs import Status
+from clwl_spark.tools.report.timeline import timeline_json
+
+MAX_ROUTED_NODES: Final = 10
+"""The timeline leaves less room for this map than other pages have."""
+
+_LISTED_PUTS: Final = 100
+_STATUS_WORDS: Final = {
+    Status.BROKEN: "broken",
+    Status.UNPROVEN: "not proven repaired",
+    Status.REPAIRED: "repaired",
+}
+_PUT_KEYS: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
+
+_AcceptedFlows = Mapping[tuple[str, ...], Collection[tuple[str, ...]]]
+"""The senders and targets of the puts, for each stored cause whose failures are all accepted."""
+
+
+@dataclass(frozen=True, slots=True)
+class History:
+    """A period's routed messages, and their causes as the latest snapshot shows them."""
+
+    routed: RoutedEndings = field(default_factory=RoutedEndings)
+    present: Present | None = None
+    causes: Sequence[ListedCause] = ()
+    account: Account = field(default_factory=Account)
+    coverage: Sequence[SourcePeriod] = ()
+
+    @property
+    def doubts(self) -> Sequence[Doubt]:
+        """The reasons to distrust the period's counts, the most urgent first."""
+        return self.account.doubts
+
+    @property
+    def not_arrived(self) -> float:
+        """The number of the period's messages that did not arrive."""
+        return round(
+            sum(flow.messages for flow in self.routed.flows if flow.cause.state == "harm"), 6
+        )
+
+    @property
+    def messages(self) -> float:
+        """The number of the period's routed messages. Each subscriber's copy counts."""
+        return round(sum(flow.messages for flow in self.routed.flows), 6)
+
+    def now(self, overall: Assessment) -> Assessment:
+        """Return the verdict on whether messages would arrive now, under the latest snapshot.
+
+        `overall` is the verdict on the period's messages, and usually holds for the present too. It
+        is replaced in two cases: a fault of the period may have been repaired since, or the latest
+        snapshot has a new fault although all the period's messages arrived.
+        """
+        faults = self._faults()
+        harms = [fault for fault in faults if fault.finding.impact == Impact.HARM]
+        may_be_repaired = any(fault.standing.status != Status.BROKEN for fault in faults)
+        has_only_new_harm = bool(harms) and not self.not_arrived
+        differs_from_period = may_be_repaired or has_only_new_harm
+        if not self.present or not differs_from_period:
+            return overall
+
+        diagnosis = self.present.diagnosis
+        text = f"in the latest snapshot, {diagnosis.snapshot_id}, {_describe_statuses(faults)}."
+        if self.not_arrived or self.routed.counts.delays.messages:
+            text += f" {self._describe_arrivals()}"
+        return self._verdict_now(harms, diagnosis.assessment, text)
+
+    def _faults(self) -> list[ListedCause]:
+        """Return the causes that stop messages or leave them unread, except the accepted ones."""
+        # A lower impact is worse, so this selects HARM and UNREAD.
+        return [
+            cause
+            for cause in self.causes
+            if not cause.finding.accepted and cause.finding.impact <= Impact.UNREAD
+        ]
+
+    def _describe_arrivals(self) -> str:
+        """Return a sentence on how many of the period's messages arrived, wait or failed."""
+        counts = self.routed.counts
+        arrived = format_amount(counts.progress["arrived"])
+        total = format_amount(self.messages)
+        text = (
+            f"Predicted for the period: {arrived} of {total} messages arrived{counts.delays.clause}"
+        )
+        others = describe_undelivered(counts.progress["waiting"], counts.progress["failed"])
+        return f"{text}, {others}." if others else f"{text}."
+
+    def _verdict_now(
+        self, harms: Sequence[ListedCause], diagnosed: Assessment, text: str
+    ) -> Assessment:
+        """Return the verdict on the present, with `text` as the start of its summary.
+
+        `harms` are the causes that stop messages. One that is still broken means harm, and one that
+        is not proven repaired means unknown. If all are repaired, the verdict is `diagnosed`, which
+        is that of the latest snapshot's diagnosis. Remaining doubts can still turn ok into unknown.
+        """
+        statuses = {harm.standing.status for harm in harms}
+        if Status.BROKEN in statuses:
+            return Assessment(Verdict.HARM, text)
+        if Status.UNPROVEN in statuses:
+            return Assessment(Verdict.UNKNOWN, text)
+        if diagnosed.verdict != Verdict.OK:
+            return Assessment(diagnosed.verdict, f"{text} Now {diagnosed.summary}")
+        if any(cause.finding.verdict == Verdict.UNKNOWN for cause in self.causes):
+            return Assessment(Verdict.UNKNOWN, f"{text} Not all puts could be followed.")
+        return assess(Assessment(Verdict.OK, text, diagnosed.assumption), self._current_doubts())
+
+    def _current_doubts(self) -> list[Doubt]:
+        """Return the doubts that still matter for the verdict on the present.
+
+        These are the doubts about the last day of puts, since a day without a doubt supersedes
+        earlier ones. Doubts about rejected puts are kept whatever their age.
+        """
+        last_put = self.routed.period.last_put
+        day_before = from_epoch_micros(to_epoch_micros(last_put) - DAY) if last_put else None
+        last_day = TimeSpan(day_before)
+        return [
+            doubt
+            for doubt in self.doubts
+            if doubt.span.overlaps(last_day) or doubt.kind == DoubtKind.REJECTED_PUTS
+        ]
+
+    def flow_map(
+        self, cause: str = "", *, estimate: bool = False, max_nodes: int = MAX_ROUTED_NODES
+    ) -> FlowMap:
+        """Draw the routed messages, or only those of the puts that met a cause.
+
+        With `estimate`, or if no routed message met the cause, the period's puts are followed
+        under the latest snapshot instead.
+
+        `cause` is the ID of a cause, or blank for all messages.
+        """
+        chosen = self.cause(cause) if cause else None
+        is_unmet_cause = chosen and not chosen.flows
+        if self.present and (estimate or is_unmet_cause):
+            return _estimated_map(self.present, chosen, max_nodes)
+        # All the messages of these puts are drawn, including those that arrived.
+        drawn = chosen.flows if chosen else self.routed.flows
+        names = {flow.names for flow in drawn}
+        flows = [flow for flow in self.routed.flows if flow.names in names]
+        return self.map_flows(flows, max_nodes)
+
+    def map_flows(self, flows: Sequence[RoutedFlow], max_nodes: int) -> FlowMap:
+        """Return the map of senders, queues and hosts for some of the period's routed messages."""
+        streams = [
+            Stream.of(flow.put, flow.final_qmgr, flow.disposition, flow.state, flow.messages)
+            for flow in flows
+        ]
+        # The page expects the keys of an estimated map too, so those that do not apply are empty:
+        # the split among a queue's instances, the puts left out, and the amounts before a change.
+        flow_count = len({flow.names for flow in flows})
+        facts = {"unit": "message", "is_routed": True, "flow_count": flow_count, "split": []}
+        drawn = map_streams(self.present.paths if self.present else None, streams, max_nodes)
+        return FlowMap(drawn | facts | {"not_followed": 0, "has_before": False})
+
+    def cause(self, cause_id: str) -> ListedCause:
+        """Return the cause with an ID, or raise `UsageError`."""
+        for cause in self.causes:
+            if cause.id == cause_id:
+                return cause
+        raise UsageError(f"the period has no cause with the ID {cause_id}")
+
+    def busiest_puts(self) -> list[Row]:
+        """Return the senders and names with the most messages. Each subscriber's copy counts."""
+        sums: dict[PutNames, float] = defaultdict(float)
+        for flow in self.routed.flows:
+            sums[flow.names] += flow.messages
+        busiest = sorted(sums, key=lambda names: (-sums[names], names))[:_LISTED_PUTS]
+        return [
+            dict(zip(_PUT_KEYS, names, strict=True), messages=round(sums[names], 6))
+            for names in busiest
+        ]
+
+    def to_json(self) -> Row:
+        """Return the totals, the timeline, and the causes with their status."""
+        present = self.present
+        return {
+            "messages": self.messages,
+            "not_arrived": self.not_arrived,
+            "progress": self.routed.counts.progress,
+            "basis": self.routed.basis.text if self.routed.basis else "",
+            "evidence": self.routed.basis and self.routed.basis.trust.to_json(),
+            "outages": [*self.routed.outages],
+            "coverage": [period.to_json() for period in self.coverage],
+            "causes": [cause.to_json() for cause in self.causes],
+            **timeline_json(self.routed, self.causes, present.catalog.refs if present else ()),
+        }
+
+
+def _estimated_map(present: Present, cause: ListedCause | None, max_nodes: int) -> FlowMap:
+    """Draw the period's puts, or those of one cause, as the latest snapshot would route them."""
+    paths = present.paths
+    puts = paths.merged_by_persistence(present.puts)
+    flows = flows_of_cause(paths, puts, cause.finding) if cause else all_flows(paths, puts)
+    return FlowMap.of(paths, flows, max_nodes=max_nodes)
+
+
+def _describe_statuses(faults: Sequence[ListedCause]) -> str:
+    """Say which faults are broken, which are not proven repaired, and which are repaired."""
+    clauses = []
+    for status, words in _STATUS_WORDS.items():
+        causes = [fault for fault in faults if fault.standing.status == status]
+        if causes:
+            subject = _subject(causes, is_named=status != Status.REPAIRED)
+            clauses.append(f"{subject} {words}")
+    return ", and ".join(clauses)
+
+
+def _subject(causes: Sequence[ListedCause], *, is_named: bool) -> str:
+    """Return the subject and verb of a clause about some causes.
+
+    Several causes are only counted, unless `is_named` asks for the first one's name.
+    """
+    first = causes[0].finding.name
+    more = len(causes) - 1
+    if not more:
+        return f"{first} is"
+    return f"{first} and {more:,} more are" if is_named else f"{more + 1:,} causes are"
+
+
+def routed_endings(context: Context) -> RoutedEndings:
+    """Return how the period's messages ended. It is cached until the lake changes."""
+    key = ("endings", context.settings.exit, context.settings.algorithm)
+    return context.cached(
+        key, ACCOUNT_TABLES, lambda: read_endings(context.lake, context.rule_set())
+    )
+
+
+def read_history(
+    context: Context, routed: RoutedEndings, paths: Paths | None, *, owns_paths: bool = False
+) -> History:
+    """Check a period's causes against the latest valid snapshot, whose engine is `paths`.
+
+    `owns_paths` means that the engine is not cached beyond this command.
+    """
+    # The messages are already counted, so only the doubts and the accepted failures are read.
+    inquiry = Inquiry(context, known_dispositions=routed.counts)
+    account = read_account(inquiry, counts=False)
+    guessed_harm = count_guessed_harm(inquiry, account.doubts)
+    account = replace(account, accepted=inquiry.accepted, guessed_harm=guessed_harm)
+    coverage = [period for period in inquiry.coverage if period.span.overlaps(inquiry.span)]
+    accepted = _accepted_flows(inquiry)
+    present = None
+    if paths:
+        present = _read_present(context, routed, paths, accepted, owns_paths=owns_paths)
+    return History(routed, present, _list_marked(routed, present, accepted), account, coverage)
+
+
+def _read_present(
+    context: Context,
+    routed: RoutedEndings,
+    paths: Paths,
+    accepted: _AcceptedFlows,
+    *,
+    owns_paths: bool,
+) -> Present:
+    """Gather the evidence on the present: the latest valid snapshot, its diagnosis and later puts.
+
+    `routed` has the period's messages, and `paths` is that snapshot's path engine. Findings that
+    the user has accepted are marked.
+    """
+    catalog = snapshot_catalog(context.lake)
+    latest = catalog.refs[-1]
+    # An old period says little about the present. If the lake has later puts, the diagnosis uses
+    # their last day instead. Otherwise `after_period` is None.
+    after_period = _latest_traffic(context, latest.valid_from, is_empty=not routed.flows)
+    diagnosed_period = after_period or context
+    later = routed_endings(after_period) if after_period else RoutedEndings()
+    # A cached engine would grow with every put that the diagnosis follows. The diagnosis itself is
+    # cached under the context's rules, so it must not be made with others.
+    can_share = owns_paths and paths.rule_set == context.rule_set()
+    reusable_paths = paths if can_share or not context.is_long_lived else None
+    diagnosis = diagnose_snapshot(diagnosed_period, latest.snapshot_id, paths=reusable_paths)
+    findings = [_marked(finding, finding.root_causes, accepted) for finding in diagnosis.findings]
+    diagnosis = replace(diagnosis, findings=findings)
+    puts = recorded_puts(context, paths, by_persistence=True)
+    return Present(catalog, paths, diagnosis, puts, later.flows)
+
+
+def _accepted_flows(inquiry: Inquiry) -> _AcceptedFlows:
+    """Map each fully accepted cause to the senders and targets of the puts that it fails.
+
+    A cause is fully accepted if --accept covers all its failures. One with any other failure is
+    left out, so that it is still reported.
+    """
+    accepted = set(inquiry.accepted)
+    if not accepted:
+        return {}
+    puts_by_cause: dict[tuple[str, ...], set[tuple[str, ...]]] = defaultdict(set)
+    for count in accepted:
+        if count.put:
+            puts_by_cause[count.ending.stored_cause].add(put_names(count.put))
+    causes_not_accepted = {
+        count.ending.stored_cause for count in inquiry.failures if count not in accepted
+    }
+    return {
+        cause: names for cause, names in puts_by_cause.items() if cause not in causes_not_accepted
+    }
+
+
+def _marked(
+    finding: Finding, causes: Collection[tuple[str, ...]], accepted: _AcceptedFlows
+) -> Finding:
+    """Mark a finding as accepted if the user has accepted all its causes and failing puts.
+
+    `causes` are the stored causes that the finding covers.
+    """
+    has_accepted_causes = causes and all(cause in accepted for cause in causes)
+    if finding.accepted or not has_accepted_causes:
+        return finding
+    accepted_puts = {names for cause in causes for names in accepted[cause]}
+    # A put without routed or estimated messages is only a possible one, and need not be accepted.
+    failing_puts = {flow.names for flow in finding.flows if flow.messages or flow.estimated}
+    if not failing_puts <= accepted_puts:
+        return finding
+    return replace(finding, accepted=True, summary=f"{finding.summary} This failure is accepted.")
+
+
+def _list_marked(
+    routed: RoutedEndings, present: Present | None, accepted: _AcceptedFlows
+) -> list[ListedCause]:
+    """List the period's causes, and mark those whose failures the user has all accepted."""
+    marked = []
+    for cause in list_causes(routed, present):
+        # One entry can cover several stored causes: those that its messages met, and those that
+        # its diagnosis names. All of them must be accepted.
+        covered = {flow.cause.stored for flow in cause.flows} | cause.finding.root_causes
+        marked.append(replace(cause, finding=_marked(cause.finding, covered, accepted)))
+    return marked
+
+
+def _latest_traffic(context: Context, valid_from: int, *, is_empty: bool) -> Context | None:
+    """Return a context for the lake's last day of puts, or None if no put is later than the period.
+
+    A report on an old period needs this traffic to say what is broken now. If the latest snapshot
+    took effect during that day, at `valid_from`, the result starts there.
+
+    `is_empty` means that the period has no routed messages. A put at any time is then of use, even
+    an earlier one.
+    """
+    until = None if is_empty else context.lake.span.until
+    # A period that has messages and no end already includes the lake's last put.
+    if not (until or is_empty):
+        return None
+    all_time = context.for_all_time()
+    snapshot_start = from_epoch_micros(valid_from)
+    # Look for the last put under the latest snapshot first, and then for any after the period.
+    under_latest = max(snapshot_start, until or snapshot_start)
+    for since in dict.fromkeys((under_latest, until)):
+        last_put = covered_period(all_time.lake.during(TimeSpan(since))).last_put
+        if last_put:
+            day_start = from_epoch_micros(to_epoch_micros(last_put) - DAY)
+            starts_with_snapshot = day_start < snapshot_start <= last_put
+            return all_time.during(TimeSpan(snapshot_start if starts_with_snapshot else day_start))
+    return None

@@ -1,0 +1,482 @@
+"""Draw a queue's history as SVG: a lane for each host, and the numbered changes below.
+
+Above a lane's bars, the host's episodes give its share and the reason, in one or more rows called
+*tracks*. Positions and sizes are in pixels.
+
+A change's size is the number of messages that then went elsewhere, waited or failed. An *interval*
+is the time that one bar covers. The host None stands for the puts that failed before a host was
+chosen.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta, tzinfo
+from typing import Final
+
+from clwl_spark.cli.screen.wording import counted
+from clwl_spark.lakehouse.counts.dispositions import format_amount
+from clwl_spark.mq.text.lists import join_names
+from clwl_spark.tools.report.host_chart.summary import (
+    RESULTS,
+    Change,
+    Episode,
+    Move,
+    QueueHistory,
+    results_of,
+)
+from clwl_spark.tools.shared.host_shares import HostInterval
+from clwl_spark.tools.shared.svg import Element, bold, document, element, measure, text_at, wrapped
+
+_WIDTH: Final = 760
+_LEFT: Final = 112
+_RIGHT: Final = _WIDTH - 8
+_LINE: Final = 13
+_TRACK_HEIGHT: Final = 2 * _LINE + 2
+_MAX_LANES: Final = 6
+_MAX_TRACKS: Final = 3
+_MAX_CHANGES: Final = 8
+_MAX_MOVES: Final = 3
+_LEAST_MOVE: Final = 0.02
+_LEAST_LABEL: Final = 100
+_MAX_TICKS: Final = 12
+_MARK_RADIUS: Final = 8
+_TICK_MINUTES: Final = (10, 30, 60, 120, 180, 360, 720, 1440, 2880, 10_080, 40_320, 161_280)
+
+# These have enough contrast on a light and on a dark page.
+_COLOURS: Final = {
+    "arrived": "#45a578",
+    "delayed": "#3f86d6",
+    "forwarded": "#8d99ab",
+    "unknown": "#9467d8",
+    "waiting": "#e8930c",
+    "failed": "#dc3545",
+}
+_WORDS: Final = {
+    "arrived": "arrived",
+    "delayed": "arrived late",
+    "forwarded": "passed on",
+    "unknown": "unknown",
+    "waiting": "still waiting",
+    "failed": "failed",
+}
+_GREY: Final = "#8d99ab"
+
+
+def _label_lines(text: str, width: float, lines: int) -> list[str]:
+    """Wrap a label into at most `lines` lines that are `width` pixels wide.
+
+    The result is empty if the label would be cut, and the space is too narrow for the rest to be of
+    use.
+    """
+    fitted = wrapped(text, width, lines)
+    is_whole = " ".join(fitted) == text
+    return fitted if is_whole or width >= _LEAST_LABEL else []
+
+
+def _percent(share: float) -> str:
+    """Format a share in whole percent, without rounding it to 0% or to 100%."""
+    rounded = round(100 * share)
+    if rounded in (0, 100) and 0 < share < 1:
+        return "<1%" if rounded == 0 else ">99%"
+    return f"{rounded}%"
+
+
+def _time(instant: datetime, zone: tzinfo) -> str:
+    """Format a time for a label, such as "Mon 4 Jan 18:30"."""
+    at = instant.astimezone(zone)
+    return f"{at:%a} {at.day} {at:%b %H:%M}"
+
+
+def _length(width: timedelta) -> str:
+    """Describe a duration in the largest unit that divides it, as in "day" or "90 minutes"."""
+    for unit, size in (("day", timedelta(days=1)), ("hour", timedelta(hours=1))):
+        if not width % size:
+            return _in_units(width, unit, size)
+    return _in_units(width, "minute", timedelta(minutes=1))
+
+
+def _in_units(width: timedelta, unit: str, size: timedelta) -> str:
+    """Return a phrase to follow "per", such as "hour" or "3 hours"."""
+    return unit if width == size else counted(width // size, unit)
+
+
+@dataclass(frozen=True, slots=True)
+class _Lane:
+    """One host, or several that are drawn as their average."""
+
+    label: str
+    intervals: Sequence[HostInterval]
+    episodes: Sequence[Episode] = ()
+    hosts: int = 1
+
+    def bars(self) -> dict[datetime, dict[str, float]]:
+        """Return the messages of each interval by result, keyed by the interval's start."""
+        by_start: dict[datetime, list[HostInterval]] = defaultdict(list)
+        for interval in self.intervals:
+            by_start[interval.starts_at].append(interval)
+        return {start: results_of(intervals) for start, intervals in by_start.items()}
+
+    def peak(self) -> float:
+        """Return the number of messages in the lane's highest bar, per host."""
+        return max((sum(bar.values()) for bar in self.bars().values()), default=0) / self.hosts
+
+
+def _lanes(history: QueueHistory) -> list[_Lane]:
+    """Return a lane for each host. If there are too many, the least important share one."""
+    # The episodes are keyed by host, the most important first.
+    hosts = list(history.episodes)
+    named = hosts if len(hosts) <= _MAX_LANES else hosts[: _MAX_LANES - 1]
+    lanes = []
+    for host in sorted(named, key=lambda host: (host is None, host)):
+        intervals = [interval for interval in history.intervals if interval.host == host]
+        lanes.append(_Lane(host or "No host", intervals, history.episodes[host]))
+    others = len(hosts) - len(named)
+    if others:
+        intervals = [interval for interval in history.intervals if interval.host not in named]
+        lanes.append(_Lane(f"{others:,} other hosts", intervals, hosts=others))
+    return lanes
+
+
+def draw_history(history: QueueHistory) -> Element:
+    """Return the chart as an `svg` element, whose text has the colour of the page around it."""
+    return _Chart(history).draw()
+
+
+class _Chart:
+    """Draws from top to bottom. `top` is where the next part begins."""
+
+    def __init__(self, history: QueueHistory) -> None:
+        self.history = history
+        self.lanes = _lanes(history)
+        self.peak = max(lane.peak() for lane in self.lanes) or 1
+        self.is_roomy = len(self.lanes) <= _MAX_LANES // 2
+        self.choosers = {interval.qmgr for interval in history.intervals}
+        largest = sorted(history.changes, key=lambda change: -change.size)[:_MAX_CHANGES]
+        self.changes = sorted(largest, key=lambda change: change.at)
+        self.top = 0.0
+
+    def draw(self) -> Element:
+        parts = [*self._heading()]
+        # Leave room above the lanes for the changes' numbers. They are drawn after the lanes,
+        # because their lines reach down to the last one.
+        marks_top = self.top
+        self.top += 2 * _MARK_RADIUS + 4 if self.changes else 0
+        for lane in self.lanes:
+            parts += self._lane(lane)
+        parts += self._marks(marks_top)
+        parts += self._axis()
+        parts += self._key()
+
+        changes = "".join(
+            f" {_time(change.at, self.history.zone)}: {change.text}." for change in self.changes
+        )
+        label = f"Arrivals per host for {self.history.name}.{changes}"
+        return document(parts, _WIDTH, self.top + 4, label)
+
+    def _place(self, at: datetime) -> float:
+        """Return the horizontal position of a time, kept within the ends of the axis."""
+        history = self.history
+        fraction = (at - history.start) / (history.end - history.start)
+        return _LEFT + (_RIGHT - _LEFT) * min(1.0, max(0.0, fraction))
+
+    def _heading(self) -> Iterator[Element]:
+        """Draw the title, a line on the scale, and a legend of the colours at the right."""
+        history = self.history
+        (title,) = wrapped(history.name, _WIDTH / 2, 1) or [""]
+        yield text_at(0, 14, bold(title), ": arrivals per host", font_size=14)
+        chosen_on = (
+            join_names(self.choosers)
+            if len(self.choosers) == 1
+            else counted(len(self.choosers), "queue manager")
+        )
+        scale = f"Bars: puts per {_length(history.width)}, up to {format_amount(self.peak)}"
+        yield text_at(
+            0, 30, f"Chosen on {chosen_on}. {scale}. Times in {history.zone}.", opacity=0.75
+        )
+
+        right = float(_RIGHT)
+        totals = results_of(history.intervals)
+        for result in reversed([result for result in RESULTS if totals[result]]):
+            right -= measure(_WORDS[result]) + 14
+            yield element("rect", x=right, y=5, width=9, height=9, fill=_COLOURS[result])
+            yield text_at(right + 13, 13.5, _WORDS[result])
+            right -= 8
+        self.top = 38
+
+    def _lane(self, lane: _Lane) -> Iterator[Element]:
+        """Draw a lane's name, episodes and bars, and move `top` below it."""
+        top = self.top
+        tracks = _tracks(lane.episodes)
+        names = self._lane_names(lane)
+        bar_height = 44 if self.is_roomy else 26
+        drawing_height = max(1, len(tracks)) * _TRACK_HEIGHT + bar_height
+        bottom = top + max(drawing_height, len(names) * _LINE) + 4
+
+        for number, name in enumerate(names, 1):
+            yield text_at(0, top + number * _LINE, name)
+        yield from self._episode_tracks(tracks, top, bottom)
+        if lane.hosts > 1:
+            yield text_at(_LEFT + 3, top + _LINE, "Their average", opacity=0.75)
+        yield from self._bars(lane, bottom, bar_height)
+        yield element("path", d=f"M0 {bottom:g}H{_RIGHT}", stroke=_GREY, stroke_width=0.7)
+        self.top = bottom + 1
+
+    def _episode_tracks(
+        self, tracks: Sequence[Sequence[Episode]], top: float, bottom: float
+    ) -> Iterator[Element]:
+        """Draw a lane's episodes, one track per row, between the heights `top` and `bottom`."""
+        for number, track in enumerate(tracks):
+            track_top = top + number * _TRACK_HEIGHT
+            for episode in track:
+                # A host with no share has no bars here, so the label can use the lane's full
+                # height.
+                is_empty = len(tracks) == 1 and not episode.share
+                lines = int((bottom - track_top) / _LINE) if is_empty else 2
+                yield self._episode(episode, track_top, bottom, lines)
+
+    def _lane_names(self, lane: _Lane) -> list[Element | str]:
+        """Return the lines at a lane's left: the host's name in bold, then its totals by result."""
+        totals = results_of(lane.intervals)
+        # Late messages count as arrived here, so that the totals match the view `traffic`.
+        totals["arrived"] += totals.pop("delayed")
+        amounts = [
+            f"{format_amount(count)} {_WORDS[result]}" for result, count in totals.items() if count
+        ]
+        names = wrapped(lane.label, _LEFT - 8, 5)
+        return [*map(bold, names), *(amounts or ["0 arrived"])]
+
+    def _episode(self, episode: Episode, top: float, bottom: float, lines: int) -> Element:
+        """Shade a time in which a host was out or in trouble, and write its share and reason.
+
+        The episode's area runs from `top` to `bottom`, and its label can have up to `lines` lines.
+        """
+        left = self._place(episode.starts_at)
+        width = max(1.0, self._place(episode.ends_at) - left)
+        share = _percent(episode.share)
+        text = f"{share} {episode.main.reason}"
+        if episode.choosers != self.choosers:
+            text += f" (on {_names_or_count(episode.choosers)})"
+        area = {"x": left, "y": top, "width": width, "height": bottom - top}
+        start = _time(episode.starts_at, self.history.zone)
+        end = _time(episode.ends_at, self.history.zone)
+        parts = [
+            element("title", f"{start} to {end}: {text}"),
+            element("rect", **_shading(episode), **area),
+        ]
+        if width >= measure(share):
+            label = _label_lines(text, width - 4, lines) or [share]
+            parts += _episode_label(label, share, left + 3, top)
+        return element("g", *parts)
+
+    def _bars(self, lane: _Lane, bottom: float, height: float) -> Iterator[Element]:
+        """Draw a stacked bar for each interval, with its counts as a tooltip.
+
+        The bars stand on `bottom`, and the highest one of the whole chart has this `height`.
+        """
+        for start, results in lane.bars().items():
+            left = self._place(start)
+            # Leave a gap before the next bar.
+            width = 0.86 * (self._place(start + self.history.width) - left)
+            top = bottom
+            amounts = []
+            parts = []
+            for result, count in results.items():
+                if count:
+                    # A lane of several hosts shows their average. Even a tiny count gets a pixel.
+                    size = max(1.0, height * count / lane.hosts / self.peak)
+                    top -= size
+                    area = {"x": left, "y": top, "width": width, "height": size}
+                    parts.append(element("rect", fill=_COLOURS[result], **area))
+                    amounts.append(f"{format_amount(count)} {_WORDS[result]}")
+            yield element(
+                "g",
+                element("title", f"{_time(start, self.history.zone)}: {', '.join(amounts)}"),
+                *parts,
+            )
+
+    def _marks(self, top: float) -> Iterator[Element]:
+        """Draw a line through all lanes at each change. Numbers that would collide move aside.
+
+        The numbers are drawn at `top`, and the lines run down to the end of the last lane.
+        """
+        spacing = 2 * _MARK_RADIUS + 1
+        centre = float(_LEFT - spacing)
+        for number, change in enumerate(self.changes, 1):
+            left = self._place(change.at)
+            # This is as far right as the number can go, and still leave room for the later ones.
+            last_free = _WIDTH - _MARK_RADIUS - spacing * (len(self.changes) - number)
+            centre = min(max(left, centre + spacing), last_free)
+            line = f"M{centre:.1f} {top + 2 * _MARK_RADIUS:g}L{left:.1f} {top + spacing + 3:g}"
+            style = {"stroke": "currentColor", "stroke_dasharray": "3 2", "fill": "none"}
+            yield element("path", d=f"{line}V{self.top:g}", opacity=0.7, **style)
+            yield _number(number, centre, top + _MARK_RADIUS)
+
+    def _axis(self) -> Iterator[Element]:
+        """Draw the time axis. Its ticks are at round times, and the first of a day has the date."""
+        history = self.history
+        spacing = _tick_spacing(history.end - history.start)
+        tick = _first_tick(history.start.astimezone(history.zone), spacing)
+        previous_day = None
+        while tick < history.end:
+            left = self._place(tick.astimezone(UTC))
+            yield element("path", d=f"M{left:.1f} {self.top:g}v4", stroke=_GREY)
+            labels = _tick_labels(tick, spacing, is_new_day=tick.date() != previous_day)
+            for number, label in enumerate(labels, 1):
+                centre = min(left, _WIDTH - measure(label) / 2)
+                yield text_at(centre, self.top + 2 + number * _LINE, label, text_anchor="middle")
+            previous_day = tick.date()
+            tick += spacing
+        self.top += 2 * _LINE + 8
+
+    def _key(self) -> Iterator[Element]:
+        """List the numbered changes below the chart, each with its effect."""
+        indent = 2 * _MARK_RADIUS + 6
+        for number, change in enumerate(self.changes, 1):
+            yield _number(number, _MARK_RADIUS + 1, self.top + _MARK_RADIUS + 1)
+            for line in self._change_lines(change, _WIDTH - indent):
+                self.top += _LINE
+                yield text_at(indent, self.top, line)
+            self.top += 5
+        smaller = len(self.history.changes) - len(self.changes)
+        if smaller:
+            self.top += _LINE
+            note = f"{counted(smaller, 'smaller change')} not marked. Select a shorter period."
+            yield text_at(indent, self.top, note, opacity=0.75)
+
+    def _change_lines(self, change: Change, width: float) -> list[Element | str]:
+        """Return the lines that describe a change below the chart: a bold heading, then its effect.
+
+        If only some of the chart's choosing queue managers saw the change, the heading says which,
+        or how many.
+        """
+        choosers = {row.qmgr for row in change.after}
+        where = "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
+        heading = wrapped(
+            f"{_time(change.at, self.history.zone)} · {change.text}{where}", _WIDTH - 80, 2
+        )
+        return [*map(bold, heading), *wrapped(_effect(change), width, 3)]
+
+
+def _shading(episode: Episode) -> dict[str, str | float]:
+    """Return an episode's fill: red if messages failed or waited, orange if the host was out.
+
+    A host is out if the workload rules gave it no share.
+    """
+    colour = _COLOURS["failed"] if episode.is_troubled else _COLOURS["waiting"]
+    # Any other episode gets a transparent area, which still shows the tooltip.
+    is_shaded = episode.is_troubled or episode.is_excluded
+    return {"fill": colour, "opacity": 0.16 if is_shaded else 0}
+
+
+def _episode_label(lines: Sequence[str], share: str, left: float, top: float) -> Iterator[Element]:
+    """Draw the lines of a label that begins with `share`, which is written in bold."""
+    first, *others = lines
+    yield text_at(left, top + _LINE, bold(share), first.removeprefix(share))
+    for number, line in enumerate(others, 2):
+        yield text_at(left, top + number * _LINE, line)
+
+
+def _tick_spacing(axis_length: timedelta) -> timedelta:
+    """Return the shortest round spacing that does not give too many ticks."""
+    spacings = (timedelta(minutes=minutes) for minutes in _TICK_MINUTES)
+    fitting = (spacing for spacing in spacings if axis_length / spacing <= _MAX_TICKS)
+    return next(fitting, axis_length / _MAX_TICKS)
+
+
+def _first_tick(start: datetime, spacing: timedelta) -> datetime:
+    """Return the next multiple of the spacing, or the next midnight if it is longer than a day."""
+    # Arithmetic within one zone follows its clocks, so the ticks stay round when those change.
+    epoch = datetime(1970, 1, 1, tzinfo=start.tzinfo)
+    return start + (epoch - start) % min(spacing, timedelta(days=1))
+
+
+def _tick_labels(tick: datetime, spacing: timedelta, *, is_new_day: bool) -> list[str]:
+    """Return the lines below a tick: only the date if ticks are days apart, or else the time.
+
+    The first time of each day gets the date below it.
+    """
+    if spacing >= timedelta(days=1):
+        return [f"{tick:%d %b}"]
+    time = f"{tick:%H:%M}"
+    return [time, f"{tick:%a} {tick.day} {tick:%b}"] if is_new_day else [time]
+
+
+def _tracks(episodes: Sequence[Episode]) -> list[list[Episode]]:
+    """Arrange a host's episodes in rows. They overlap if its senders had different reasons.
+
+    Troubled and then busy episodes are placed first. Those that fit in none of the first
+    `_MAX_TRACKS` rows are left out.
+    """
+    tracks: list[list[Episode]] = []
+    for episode in sorted(episodes, key=lambda episode: (not episode.is_troubled, -episode.total)):
+        for track in tracks:
+            if not any(_overlap(episode, other) for other in track):
+                track.append(episode)
+                break
+        else:
+            tracks.append([episode])
+    return tracks[:_MAX_TRACKS]
+
+
+def _overlap(first: Episode, second: Episode) -> bool:
+    """Return whether two episodes overlap by so much that their labels would collide.
+
+    Senders notice one outage minutes apart, so a small overlap is ignored.
+    """
+    shared = min(first.ends_at, second.ends_at) - max(first.starts_at, second.starts_at)
+    shorter = min(episode.ends_at - episode.starts_at for episode in (first, second))
+    return shared > shorter / 10
+
+
+def _names_or_count(qmgrs: set[str]) -> str:
+    """Return the name of a single queue manager, or the number of several."""
+    return counted(len(qmgrs), "queue manager") if len(qmgrs) > 1 else join_names(qmgrs)
+
+
+def _number(number: int, centre: float, middle: float) -> Element:
+    """Draw a change's number in a circle, whose centre is at `centre` and `middle`."""
+    ring = element(
+        "circle", cx=centre, cy=middle, r=_MARK_RADIUS - 0.5, fill="none", stroke="currentColor"
+    )
+    return element("g", ring, text_at(centre, middle + 4, bold(str(number)), text_anchor="middle"))
+
+
+def _effect(change: Change) -> str:
+    """Return a sentence on the hosts' new shares, and one on any delayed or failed messages.
+
+    The second quotes the explanation of the row with the most failed or waiting messages.
+    """
+    shares = ", ".join(map(_move_text, _notable_moves(change)))
+    results = results_of(change.after)
+    troubles = [
+        f"{format_amount(results[result])} {_WORDS[result]}"
+        for result in ("delayed", "waiting", "failed")
+        if results[result]
+    ]
+    if not troubles:
+        return f"{shares}."
+    worst = max(change.after, key=lambda row: row.failed + row.waiting)
+    detail = f": {worst.detail}" if worst.detail else ""
+    return f"{shares}. {', '.join(troubles)}{detail}."
+
+
+def _notable_moves(change: Change) -> list[Move]:
+    """Return the few hosts' share changes that are worth quoting for a change, the main one first.
+
+    The main one is always kept. If there are too many others, those whose share hardly moved are
+    dropped first.
+    """
+    first, *others = change.moves()
+    if len(others) >= _MAX_MOVES:
+        others = [move for move in others if move.distance >= _LEAST_MOVE]
+    return [first, *others][:_MAX_MOVES]
+
+
+def _move_text(move: Move) -> str:
+    """Return a host and its new share, after its earlier share if that reads differently."""
+    host = move.host or "no host"
+    after = _percent(move.after)
+    if move.before is None or _percent(move.before) == after:
+        return f"{host} {after}"
+    return f"{host} {_percent(move.before)} → {after}"

@@ -1,0 +1,206 @@
+"""Write the HTML report: the explorer's documents about the routed messages, in one file."""
+
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from html import escape
+from pathlib import Path
+from typing import Final
+
+from clwl_spark.cli.screen.output_files import html_page, write_page
+from clwl_spark.cli.screen.wording import counted
+from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.counts.dispositions import format_amount
+from clwl_spark.lakehouse.summary.skipped_snapshots import skipped_text, watching_skipped
+from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
+from clwl_spark.routing.options import route_options
+from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.filesystem.locations import Location
+from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tools.report.causes import ListedCause
+from clwl_spark.tools.report.charts import main_queues, read_charts
+from clwl_spark.tools.report.data import ReportData
+from clwl_spark.tools.report.estate import Inventory, map_estate
+from clwl_spark.tools.report.history import History, read_history
+from clwl_spark.tools.report.page import (
+    conformity_section,
+    report_page,
+    route_document,
+    route_findings,
+    surprise_json,
+)
+from clwl_spark.tools.report.reading import read_report
+from clwl_spark.tools.report.repairs import Status
+from clwl_spark.tools.report.traffic import Traffic, WholePaths
+from clwl_spark.tools.what_if.grid_chart import report_grid
+
+_MAX_CAUSES: Final = 20
+"""The causes that have their own map in the file, and are listed without JavaScript."""
+_HEADINGS: Final = {
+    Status.BROKEN: "Broken now:",
+    Status.UNPROVEN: "Not proven repaired:",
+    Status.REPAIRED: "Repaired:",
+    "minor": "Other findings in the latest snapshot:",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class ReportResult:
+    """The report's file and its content."""
+
+    file: Location
+    data: ReportData
+    traffic: WholePaths
+    surprises: list[Finding]
+    seconds: float
+
+    @property
+    def causes(self) -> list[Finding]:
+        """The causes of delivery problems in the latest snapshot, most important first."""
+        return self.traffic.diagnosis.causes if self.traffic.diagnosis else []
+
+    def to_json(self) -> Row:
+        """Return the report's path, verdict, causes and findings, for `clwl report --json`."""
+        conformity = self.data.conformity
+        counts = ("seen", "compared", "agree")
+        return {
+            **self.traffic.dispositions.to_json(),
+            **self.traffic.history_json(),
+            **self.traffic.assessment.to_json(),
+            "causes": [cause.to_json() for cause in self.causes],
+            "report": str(self.file),
+            "outcomes": self.data.head.outcomes,
+            "surprises": [*map(surprise_json, self.surprises)],
+            "conformity": None
+            if conformity is None
+            else {name: getattr(conformity, name) for name in counts},
+            "seconds": self.seconds,
+        }
+
+
+def write_report(
+    context: Context,
+    folder: Location,
+    moves: Sequence[ChoiceChange] | None = None,
+    *,
+    sweeps: bool = False,
+) -> ReportResult:
+    """Write report.html into a folder, which is created if necessary.
+
+    `moves` are the changes of choice, if the caller has listed them already. With `sweeps`, the
+    report has the load under each failure even if no declared limit asks for that.
+
+    Raises:
+        MissingLakeError: the lake has neither outcomes nor messages.
+        NothingRoutedError: no messages have been routed yet.
+    """
+    started = time.monotonic()
+    warning = _skipped_snapshots_warning(context)
+    # Read the routed messages, and check their causes against the latest snapshot.
+    data = read_report(context.lake, route_options(context.settings), moves)
+    head = data.head
+    findings = route_findings(data)
+    history = read_history(context, data.endings, data.paths, owns_paths=True)
+    first_hops = Traffic(head.outcomes, head.failed, data.puts, data.failures)
+    traffic = WholePaths.of(first_hops, history)
+    charts = read_charts(context.lake, main_queues(data.endings.flows), data.all_shares)
+    # The page runs the explorer's scripts. These are the answers to their requests, by path.
+    documents: dict[str, Row] = {
+        "lake": {"has_messages": True, "reasons": {**REASON_TEXTS}, "tiers": {**STATUS_TIERS}},
+        "report": route_document(data, findings, warning),
+        "traffic": traffic.to_json(),
+        "traffic/hosts": charts.to_json(),
+        **_maps(context, history),
+    }
+    if history.present:
+        documents["traffic/grid"] = report_grid(context, data.paths, is_asked_for=sweeps).to_json()
+    lead = _paragraphs_without_scripts(data, history, traffic, warning)
+    title = f"Routing report: {Path(head.lake).name}"
+    file = folder / "report.html"
+    html = report_page(title, documents, lead, conformity_section(data))
+    write_page(file, html, "report")
+    return ReportResult(file, data, traffic, findings, round(time.monotonic() - started, 3))
+
+
+def write_text_report(folder: Location, paragraphs: Sequence[str]) -> Location:
+    """Write a report.html that has only some text, for a period without routed messages."""
+    body = "".join(f"<p>{escape(paragraph)}</p>" for paragraph in paragraphs)
+    file = folder / "report.html"
+    write_page(file, html_page("Routing report", "", f"<h1>Routing report</h1>{body}"), "report")
+    return file
+
+
+def _skipped_snapshots_warning(context: Context) -> str:
+    """Name the snapshots that routing skips because they failed validation; "" if none did."""
+    with watching_skipped(context) as skipped:
+        if context.lake.exists(SNAPSHOTS.name):
+            snapshot_catalog(context.lake).note_skipped()  # This adds them to `skipped`.
+        snapshots = skipped()
+        return skipped_text(context, snapshots) if snapshots else ""
+
+
+def _paragraphs_without_scripts(
+    data: ReportData, history: History, traffic: WholePaths, warning: str
+) -> list[str]:
+    """Return the report's text for a browser in which scripts do not run."""
+    paragraphs = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
+    paragraphs += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
+    paragraphs += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
+    return [*filter(None, paragraphs)]
+
+
+def _maps(context: Context, history: History) -> dict[str, Row]:
+    """Return the maps to embed in the report, by the request that the explorer would make."""
+    maps = {"traffic/flows": history.flow_map().to_json()}
+    for cause in history.causes[:_MAX_CAUSES]:
+        maps[f"traffic/flows?cause={cause.id}"] = history.flow_map(cause.id).to_json()
+    # These maps show the latest valid snapshot, so they are left out if the lake has none.
+    present = history.present
+    if present:
+        network = present.paths.network
+        objects = Inventory(context.source, network.snapshot_id)
+        maps["traffic/flows?estimate=true"] = history.flow_map(estimate=True).to_json()
+        maps["estate"] = map_estate(objects, network, present.diagnosis.findings).to_json()
+    return maps
+
+
+def cause_lines(history: History, most: int) -> Iterator[str]:
+    """Yield the causes as text, with a heading and at most `most` causes for each status."""
+    for status, heading in _HEADINGS.items():
+        causes = [cause for cause in history.causes if cause.group == status]
+        if causes:
+            yield heading
+        for number, cause in enumerate(causes[:most], 1):
+            yield f"  {number}. {_cause_text(cause)}"
+        if causes[most:]:
+            yield f"  and {len(causes) - most:,} more"
+
+
+def _cause_text(cause: ListedCause) -> str:
+    """Describe a cause, with its fix if it is broken, or why its repair is not proven."""
+    # A cause without flows was found in the latest snapshot, but no routed message met it.
+    size = f" ({counted(round(cause.messages), 'message')})" if cause.flows else ""
+    advice_by_status = {Status.BROKEN: cause.finding.fix, Status.UNPROVEN: cause.standing.why}
+    advice = advice_by_status.get(cause.standing.status, "")
+    return f"{cause.finding.name}{size}: {cause.finding.summary} {advice}".rstrip()
+
+
+def totals_text(data: ReportData) -> str:
+    """Return sentences on how many messages were routed, how they ended, and the rejects."""
+    head = data.head
+    dispositions = data.endings.counts
+    text = f"{counted(head.messages, 'message')} produced {counted(head.outcomes, 'outcome')}."
+    totals = [
+        f"{format_amount(messages)} {disposition.value.replace('_', ' ')}"
+        for disposition, messages in dispositions.totals.items()
+    ]
+    if totals:
+        # Dispositions are expected if a subscription forwards copies to a choice of hosts.
+        kind = "Expected final" if dispositions.is_expected else "Final"
+        text += f" {kind} dispositions: {', '.join(totals)}."
+    if head.rejected:
+        text += f" Routing rejected {counted(head.rejected, 'message')}."
+    return text

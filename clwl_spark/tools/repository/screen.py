@@ -1,0 +1,206 @@
+"""A queue manager's cluster repository, a simulation of it and refresh costs, for a terminal."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import timedelta
+from typing import Final
+
+from rich.console import Group, RenderableType
+from rich.padding import Padding
+from rich.text import Text
+
+from clwl_spark.cli.screen.snapshots import attribute_text
+from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.mq import commands
+from clwl_spark.mq.attributes import KEYWORDS, column_default
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.tools.repository.knowledge import Knowledge
+from clwl_spark.tools.repository.model import Cluster
+from clwl_spark.tools.repository.view import GONE, OBJECT_TABLES, RepositoryView
+
+MAX_TABLE_ROWS: Final = 40
+"""The rows that a table shows; `--json` has all of them."""
+
+
+_TABLES: Final = {kind.value: table for table, kind, *_ in OBJECT_TABLES}
+_ALWAYS_SHOWN: Final = (c.QTYPE, c.DEFBIND, c.CLROUTE)
+_BOOLEANS: Final = {"true": True, "false": False}
+
+
+def render_repository_view(view: RepositoryView) -> RenderableType:
+    """Render the cluster objects that a queue manager sees, misses or has out of date."""
+    roles = ", ".join(f"{role.lower()} in {name}" for name, role in view.repositories.items())
+    headline = (
+        f"{view.qmgr} ({roles or 'in no cluster'}) sees {len(view.known)} objects at "
+        f"{format_timestamp(view.at, 'seconds')}"
+    )
+    parts: list[RenderableType] = [
+        Text(headline, style="bold"),
+        Text(_basis_text(view), style="dim"),
+    ]
+    for headings, rows in (
+        ("kind, name, queue manager, cluster, seen as", map(_visible_row, view.known)),
+        ("not seen, name, queue manager, cluster, why", map(_missing_row, view.missing)),
+        ("out of date, name, queue manager, cluster, differs, since", map(_stale_row, view.stale)),
+    ):
+        parts += _table_with_overflow(headings, list(rows))
+    parts += [Text(_refresh_cost_text(row), style="dim") for row in view.refresh]
+    return Group(*parts)
+
+
+def _basis_text(view: RepositoryView) -> str:
+    """Name the snapshot, and whose views show the objects of other queue managers."""
+    # A row's observer is the queue manager whose view it came from, or `*` for the full
+    # repositories.
+    observers = {row["observer"] for row in view.known if row["qmgr"] != view.qmgr}
+    sources = []
+    if view.qmgr in observers:
+        sources.append("its own view")
+    if observers - {view.qmgr}:
+        sources.append("the full repositories' view")
+    basis = f", based on {' and '.join(sources)}" if sources else ""
+    return f"snapshot {view.snapshot_id}{basis}"
+
+
+def _refresh_cost_text(row: Row) -> str:
+    # If the cluster is not known, `...` is written as a placeholder for the reader to fill in.
+    command = commands.command("REFRESH", "CLUSTER", row["cluster"] or ...)
+    return (
+        f"{command} would send at most {row['at_once']:,} messages immediately, and "
+        f"{row['total']:,} in total to rebuild the repository"
+    )
+
+
+def render_simulation(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType:
+    """Render what each queue manager's repository holds at the end of a simulation."""
+    parts: list[RenderableType] = [
+        Text(f"cluster {cluster.name} at {format_timestamp(cluster.now, 'seconds')}", style="bold")
+    ]
+    for knowledge in views:
+        role = "full" if knowledge.full else "partial"
+        parts.append(Text(f"{knowledge.qmgr}, {role} repository", style="bold"))
+        for headings, rows in (
+            (
+                "kind, name, queue manager, source, published, expires",
+                map(_simulated_row, knowledge.known),
+            ),
+            (
+                "not known, name, queue manager, why, where to check",
+                map(_simulated_missing_row, knowledge.missing),
+            ),
+            (
+                "out of date, name, queue manager, change, age",
+                map(_simulated_stale_row, knowledge.stale),
+            ),
+        ):
+            parts += _table_with_overflow(headings, list(rows))
+        parts += [Text(row["text"], style="yellow") for row in knowledge.overdue[:MAX_TABLE_ROWS]]
+    counts = ", ".join(f"{count:,} {kind}" for kind, count in sorted(cluster.sent.items()))
+    parts.append(Text(f"repository messages sent: {counts}", style="dim"))
+    return Group(*parts)
+
+
+def render_refresh_costs(rows: Sequence[Row], full: int, queues: int) -> RenderableType:
+    """Render how many messages REFRESH CLUSTER sends, for clusters of several sizes.
+
+    The clusters have `full` full repositories, and each partial one hosts and uses `queues` queues.
+    """
+    headings = {
+        "qmgrs": "queue managers",
+        "client": "unused, one",
+        "client_on_all": "unused, all",
+        "server": "used, one",
+        "server_on_all": "used, all",
+        "pubsub": "pub/sub, one",
+        "pubsub_on_all": "pub/sub, all",
+    }
+    cells = []
+    for row in rows:
+        counts = [f"{row[name]:,}" for name in headings]
+        cells.append(counts)
+    table = Listing([*headings.values()], cells, headings.values())
+    subtitle = (
+        f"{full} full repositories; each partial repository hosts {queues} queues and uses "
+        f"{queues}.\nunused, used: no other partial repository uses its queues, or all of them "
+        "do.\npub/sub: like unused, but the cluster has a cluster topic."
+    )
+    return Group(
+        Text(
+            "Messages sent by REFRESH CLUSTER on one partial repository, or on all of them",
+            style="bold",
+        ),
+        Text(subtitle, style="dim"),
+        Padding(table, (1, 0, 0, 0)),
+    )
+
+
+def _table_with_overflow(headings: str, rows: Sequence[Sequence[str]]) -> list[RenderableType]:
+    """Return a table with comma-separated `headings`, and a count of the rows that it omits."""
+    if not rows:
+        return []
+    more = [f"and {len(rows) - MAX_TABLE_ROWS:,} more: see --json"] if rows[MAX_TABLE_ROWS:] else []
+    return ["", Listing(headings.split(", "), rows[:MAX_TABLE_ROWS]), *more]
+
+
+def _visible_row(row: Row) -> tuple[str, ...]:
+    """Return table cells for a cluster object that a queue manager sees, with MQSC attributes."""
+    table = _TABLES[row["kind"]]
+    attributes = " ".join(_notable_attributes(table, row["attributes"]))
+    return row["kind"], row["name"], row["qmgr"], row["cluster"], attributes
+
+
+def _notable_attributes(table: str, attributes: Mapping[str, str]) -> Iterator[str]:
+    """Yield as MQSC the attributes that are not at MQ's default, and those always shown."""
+    for name, text in attributes.items():
+        default = column_default(table, name)
+        if not text:
+            continue
+        # The attributes are text here. The type of the default says how to convert them back.
+        value = _BOOLEANS[text] if isinstance(default, bool) else text
+        if name in _ALWAYS_SHOWN or str(value) != str(default):
+            yield attribute_text(table, name, int(text) if type(default) is int else value)
+
+
+def _missing_row(row: Row) -> tuple[str, ...]:
+    """Return table cells for a cluster object that a queue manager does not see, with why."""
+    last = f" (last seen {row['last_seen']})" if row["last_seen"] else ""
+    # `stopped` says how far the definition got, as in "between QM1 and the full repositories".
+    where = row.get("stopped") or ""
+    stopped = f"; {where}" if where else ""
+    if where.startswith("between"):
+        stopped = f"; check the channels {where}"
+    return row["kind"], row["name"], row["qmgr"], row["cluster"], row["text"] + last + stopped
+
+
+def _stale_row(row: Row) -> tuple[str, ...]:
+    """Return table cells for an outdated repository record: what differs, and since when."""
+    # `differs` has the columns that differ, or GONE. A queue's type has no keyword of its own.
+    keywords = (KEYWORDS[_TABLES[row["kind"]]].get(column, "TYPE") for column in row["differs"])
+    what = "no longer defined" if row["differs"] == [GONE] else ", ".join(sorted(keywords))
+    age = _duration_text(row["age_seconds"])
+    # `at_least` means that the record was already out of date in the earliest snapshot.
+    since = f"{row['since']}, {'at least ' if row['at_least'] else ''}{age}"
+    return row["kind"], row["name"], row["qmgr"], row["cluster"], what, since
+
+
+def _simulated_row(row: Row) -> tuple[str, ...]:
+    """Return the cells for an object in a simulated repository, with its source and expiry."""
+    how = str(row["how"]).lower().replace("_", " ")
+    return row["kind"], row["name"], row["qmgr"], how, row["published"], row["expires"] or "-"
+
+
+def _simulated_missing_row(row: Row) -> tuple[str, ...]:
+    """Return the cells for an object that a simulated repository lacks, with the reason."""
+    return row["kind"], row["name"], row["qmgr"], row["text"], row["stopped"]
+
+
+def _simulated_stale_row(row: Row) -> tuple[str, ...]:
+    """Return the cells for a simulated object that its owner has since altered or deleted."""
+    owner = "deleted by owner" if row["defined"] is None else "altered by owner"
+    return row["kind"], row["name"], row["qmgr"], owner, _duration_text(row["age_seconds"])
+
+
+def _duration_text(seconds: int) -> str:
+    """Format seconds as a duration, such as "0:05:00" or "2 days"."""
+    return str(timedelta(seconds=seconds)).removesuffix(", 0:00:00")

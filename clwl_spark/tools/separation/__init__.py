@@ -1,0 +1,1 @@
+"""Find the queues that share a channel or a transmission queue."""

@@ -1,0 +1,114 @@
+"""The queues that share a channel or a transmission queue, for a terminal."""
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from rich.console import Group, RenderableType
+from rich.padding import Padding
+from rich.text import Text
+
+from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.cli.screen.wording import counted
+from clwl_spark.tables import columns as c
+from clwl_spark.tools.separation.separation import (
+    BESIDE,
+    CHANNELS,
+    NAMES,
+    NEXT_XMITQ,
+    ON_CHANNEL,
+    ON_XMITQ,
+    QUEUES,
+    XMITQS,
+    Separation,
+)
+
+_NO_CHANNEL: Final = "(set by a definition)"
+
+
+def separation_headline(separation: Separation) -> str:
+    """Return the title of `clwl separation`: the snapshot, and how many channels it lists."""
+    whose = f"{separation.qmgr}, snapshot" if separation.qmgr else "snapshot"
+    count = f"{counted(separation.lines_total, 'channel')} on transmission queues"
+    more = (
+        f", showing the first {len(separation.lines):,}"
+        if separation.lines_total > len(separation.lines)
+        else ""
+    )
+    return f"{whose} {separation.snapshot_id}: {count}{more}"
+
+
+def render_separation(separation: Separation) -> RenderableType:
+    """Render which queues share a cluster channel or a transmission queue."""
+    parts: list[RenderableType] = [Text(separation_headline(separation), style="bold")]
+    if separation.lines:
+        parts.append(_channels_table(separation.lines, with_qmgr=not separation.qmgr))
+    if separation.queues:
+        parts += [
+            Text("\nQueues that share a channel or transmission queue", style="bold"),
+            _queues_table(separation.queues),
+        ]
+    elif not separation.qmgr and separation.lines:
+        parts.append(
+            Padding(
+                "Add --qmgr QM to see what each queue shares on one queue manager.", (1, 0, 0, 0)
+            )
+        )
+    return Group(*parts)
+
+
+def _channels_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> Listing:
+    """Return a table of each channel's transmission queue, and the queues that use it.
+
+    BESIDE counts the other queues on the same transmission queue. The queue manager's column is
+    shown only `with_qmgr`.
+    """
+    numbers = ("queues", "other queues")
+    rows = [
+        (
+            line[c.QMGR] if with_qmgr else "",
+            _xmitq_text(line),
+            line[c.CHANNEL] or _NO_CHANNEL,
+            line[c.DEST_QMGR],
+            f"{line[QUEUES]:,}",
+            f"{line[BESIDE]:,}",
+            _names_with_rest(line[NAMES], line[QUEUES]),
+        )
+        for line in lines
+    ]
+    head = ("queue manager", "transmission queue", "channel", "to", *numbers, "queue names")
+    return Listing(head, rows, numbers)
+
+
+def _xmitq_text(line: dict[str, Any]) -> str:
+    """Return a channel's transmission queue, and the one after its next start if that differs."""
+    if line[NEXT_XMITQ] == line[c.XMITQ]:
+        return str(line[c.XMITQ])
+    return f"{line[c.XMITQ]} ({line[NEXT_XMITQ]} after the next start)"
+
+
+def _queues_table(queues: Sequence[dict[str, Any]]) -> Listing:
+    """Return a table of the queues that each queue shares a channel or transmission queue with."""
+    head = (
+        "queue",
+        "channel",
+        "transmission queue",
+        "shares a channel with",
+        "shares only a transmission queue with",
+    )
+    rows = [
+        (
+            queue[c.QUEUE],
+            ", ".join(queue[CHANNELS]) or _NO_CHANNEL,
+            ", ".join(queue[XMITQS]),
+            _names_with_rest(queue[f"{ON_CHANNEL}_{NAMES}"], queue[ON_CHANNEL]),
+            _names_with_rest(queue[f"{ON_XMITQ}_{NAMES}"], queue[ON_XMITQ]),
+        )
+        for queue in queues
+    ]
+    return Listing(head, rows)
+
+
+def _names_with_rest(names: Sequence[str], count: int) -> str:
+    """Join names with commas, and say how many of `count` are not listed."""
+    more = f" and {count - len(names):,} more" if count > len(names) else ""
+    return f"{', '.join(names)}{more}" if names else "none"

@@ -1,0 +1,1 @@
+"""What several tools need: replays, expected shares, loads, and the MQSC interpreter."""

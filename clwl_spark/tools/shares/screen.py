@@ -1,0 +1,124 @@
+"""The result of `shares` for a terminal.
+
+A *request* is the puts to one object. A route's SHARE is its share when all the objects are used
+together, and its EXPECTED_SHARE that when its object is used alone. Its `step` is the whole part of
+1000 / CLWLWGHT.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from rich.console import RenderableType
+
+from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.mq.vocabulary import REASON_TEXTS
+from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
+from clwl_spark.rows import Row
+from clwl_spark.tables import columns as c
+from clwl_spark.tools.shared.expected_shares import SHARE
+from clwl_spark.tools.shares.balance import Balance, equivalent_weights
+from clwl_spark.tools.shares.lake_shares import TrafficSharesResult
+
+_MAX_ROWS: Final = 40
+
+
+def render_shares(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]:
+    """Render the long-run share of each object's routes, and the totals if there are several."""
+    several = len(shares.requests) > 1
+    title = f"{qmgr}, snapshot {snapshot_id}: long-run shares, starting with no previous puts"
+    lines: list[RenderableType] = [title, *_unbalanced_objects(shares)]
+    lines += _routes_table(shares, several=several)
+    if several:
+        lines += ["", _totals_table(shares.queue_managers, "queue manager")]
+        lines += ["", _totals_table(shares.channels, "channel")]
+    return [*lines, *_share_notes(shares)]
+
+
+def _unbalanced_objects(shares: Balance) -> Iterator[str]:
+    """Yield a line for each object whose puts fail, or are not workload balanced."""
+    for request in shares.requests:
+        name = request[c.OBJECT_NAME]
+        reason = request[c.REASON]
+        if reason != 0:
+            yield f"{name} fails with {reason} {REASON_TEXTS.get(reason, '')}".rstrip()
+        elif not request["routes"]:
+            yield f"{name} is not workload balanced: it resolves to kind {request[c.KIND]}"
+
+
+def _routes_table(shares: Balance, *, several: bool) -> list[RenderableType]:
+    """Render the routes' shares. With `several` objects, each also has its share if used alone."""
+    rows = [
+        _route_row(str(request[c.OBJECT_NAME]), route, several=several)
+        for request in shares.requests
+        for route in request["routes"]
+    ]
+    if not rows:
+        return []
+    headings = ["object", "route", "channel", "weight", "step", "share"]
+    if several:
+        headings.append("if alone")
+    return ["", Listing(headings, rows, {"weight", "step", "share", "if alone"})]
+
+
+def render_traffic(load: TrafficSharesResult) -> Iterator[RenderableType]:
+    """Render the message counts of the busiest destinations and channels."""
+    basis = f"on snapshot {load.snapshot_id}" if load.is_simulated else "as they were routed"
+    title = f"{load.messages:,.0f} messages {basis}, counted on each hop that routes them"
+    for loads, heading in ((load.queue_managers, "queue manager"), (load.channels, "channel")):
+        rows = [
+            (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row['expected']:,.0f}", f"{row[SHARE]:.2%}")
+            for row in loads[:_MAX_ROWS]
+        ]
+        headings = (heading, "expected messages" if load.is_simulated else "messages", "share")
+        yield from (title, Listing(headings, rows, headings[1:]))
+        # The second table gets a blank line instead of the title.
+        title = ""
+    if load.is_simulated:
+        yield "This is a simulation on one snapshot, from an empty balancing history."
+    else:
+        yield "To see why a host got its share, use clwl ask host-shares."
+
+
+def _route_row(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
+    """Return table cells for a route's channel, weight and share of an object's messages.
+
+    With `several` objects, a last cell has the share if only this object were used.
+    """
+    cells = (
+        name,
+        route[c.DEST_QMGR],
+        "(local)" if route[c.IS_LOCAL] else route[c.CHANNEL],
+        str(route[c.CLWLWGHT]),
+        str(route["step"]),
+        f"{route[SHARE]:.2%}",
+    )
+    return (*cells, f"{route[EXPECTED_SHARE]:.2%}") if several else cells
+
+
+def _totals_table(rows: Sequence[Row], grouping: str) -> RenderableType:
+    """Return a table of each queue manager's or channel's share of all messages, largest first."""
+    cells = [
+        (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row[SHARE]:.2%}")
+        for row in sorted(rows, key=lambda row: -row[SHARE])
+    ]
+    return Listing((f"all, by {grouping}", "share"), cells, {"share"})
+
+
+def _share_notes(shares: Balance) -> list[RenderableType]:
+    """Return notes on weights that MQ treats as equal, and on shares that are estimates."""
+    notes: list[RenderableType] = []
+    weights = {
+        f"{route[c.CHANNEL]} ({route[c.CLWLWGHT]})": route[c.CLWLWGHT]
+        for request in shares.requests
+        for route in request["routes"]
+    }
+    notes += [
+        f"{', '.join(names)} have the same effective weight: MQ uses only the whole part of "
+        "1000 / CLWLWGHT"
+        for names in equivalent_weights(weights)
+    ]
+    if not shares.is_exact:
+        notes.append(
+            "These shares are estimates: the round-robin cycle is too long to calculate exactly"
+        )
+    return notes

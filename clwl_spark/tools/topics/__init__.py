@@ -1,0 +1,1 @@
+"""The conflicts and costs of a snapshot's cluster topics."""

@@ -1,0 +1,230 @@
+"""A trace for a terminal: the hops, the loops, the final queues.
+
+A hop's `place` is its put. A `RouteEnd` is where a route leads according to the definitions,
+whether or not messages get there. The trace's `flow` says whether they do. A loop is *closed* if no
+message ever leaves it.
+"""
+
+from collections.abc import Iterator
+from math import isfinite
+from typing import Final
+
+from rich.console import Group, RenderableType
+from rich.padding import Padding
+from rich.text import Text
+
+from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.cli.screen.verdicts import dispositions_table, problem_lines, verdict_lines
+from clwl_spark.cli.screen.wording import counted_or_no
+from clwl_spark.mq.vocabulary import End, ObjectType, PlanKind, Via, reason_text
+from clwl_spark.routing.paths.model import Hop, Put, RouteEnd
+from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
+from clwl_spark.tables import columns as c
+from clwl_spark.tools.trace.trace import StreamCopy, Trace
+
+_HEADINGS: Final = ("hop", "at", "put to", "reached by", "share", "next", "via")
+
+
+def trace_headline(trace: Trace) -> str:
+    """Return a sentence on where a put's messages end, what share is lost, and any loops."""
+    ends = _ends_text(trace)
+    # `dead_ends` has all ends other than a queue or topic. Only DEAD_END is a failed put. At the
+    # others, the path could not be followed any further. Messages in a closed loop are lost too.
+    dead = sum(share for ending, share in trace.dead_ends() if ending.end == End.DEAD_END)
+    dead += sum(loop.share for loop in trace.chances.loops if loop.is_closed)
+    unknown = sum(share for ending, share in trace.dead_ends() if ending.end != End.DEAD_END)
+    text = f"{_put_text(trace.request.place, trace.request.place.qmgr)}: {ends} in snapshot "
+    text += trace.snapshot_id
+    if dead > 0:
+        text += f"; {dead:.1%} never reach a queue"
+    if unknown > 0:
+        text += f"; {unknown:.1%} could not be traced to the end"
+    if trace.chances.loops:
+        text += f"; {counted_or_no(len(trace.chances.loops), 'loop')} found"
+    return text
+
+
+def _subscribing_qmgrs(trace: Trace) -> set[str]:
+    """Return the queue managers that have a subscriber for a traced publication."""
+    # MQ sends a copy to another queue manager only if that one has a subscriber, even if the
+    # snapshot does not list it. A copy that stays on its queue manager proves no such thing.
+    sent_to = {
+        ending.qmgr
+        for hop in trace.hops
+        for ending, _ in hop.endings
+        if _is_remote_copy(ending, hop)
+    }
+    return sent_to | {subscription.qmgr for subscription in trace.subscriptions}
+
+
+def _ends_text(trace: Trace) -> str:
+    """Return a phrase that counts a traced put's final queues and subscribing queue managers."""
+    queues = {(ending.qmgr, ending.object_name) for ending in trace.ends if ending.end == End.QUEUE}
+    qmgrs = _subscribing_qmgrs(trace)
+    parts = []
+    # For a plain put, even "no final queues" is worth saying. For a publication, it is normal.
+    if queues or not _is_published(trace):
+        parts.append(counted_or_no(len(queues), "final queue"))
+    if not parts or qmgrs:
+        parts.append(f"subscriptions on {counted_or_no(len(qmgrs), 'queue manager')}")
+    return " and ".join(parts)
+
+
+def _is_published(trace: Trace) -> bool:
+    """Return whether the put is a publication, or becomes one on its path."""
+    is_topic = trace.request.place.object_type == ObjectType.TOPIC
+    return is_topic or any(ending.end == End.TOPIC for ending in trace.ends)
+
+
+def _is_remote_copy(ending: RouteEnd, hop: Hop) -> bool:
+    """Return whether a hop sends this copy of a publication to another queue manager."""
+    return ending.end is End.TOPIC and ending.qmgr != hop.place.qmgr
+
+
+def render_trace(trace: Trace) -> RenderableType:
+    """Render a trace's verdict and path, and the paths of its STREAMQ copies and replies."""
+    parts: list[RenderableType] = [*verdict_lines(trace.assessment), Text(), _render_path(trace)]
+    others = [(stream_copy_heading(copy), copy.trace) for copy in trace.copies]
+    others += [(f"Reply from {reply.request.place.qmgr}:", reply) for reply, _ in trace.replies]
+    for title, other in others:
+        parts += [Text(), Text(title), Padding(_render_path(other), (0, 0, 0, 2))]
+    if trace.fix_check:
+        parts += [Text(), Text(trace.fix_check.text)]
+    return Group(*parts)
+
+
+def _render_path(trace: Trace) -> RenderableType:
+    """Render a traced put's hops, loops, final results, subscriptions and notes."""
+    parts: list[RenderableType] = [Text(trace_headline(trace), style="bold")]
+    parts.append(Padding(_hops_table(trace), (1, 0, 1, 0)))
+    parts += [Text(words, style="yellow") for words in _loop_lines(trace)]
+    parts.append(dispositions_table(trace.flow))
+    if _is_published(trace):
+        parts.append(Padding(_subscriptions_table(trace), (1, 0, 0, 0)))
+    remarks = [Text(line) for line in trace_cause_lines(trace)]
+    remarks += [Text(note, style="dim") for note in trace.findings.notes]
+    remarks += [Text(f"warning: {warning}", style="yellow") for warning in trace.findings.warnings]
+    if remarks:
+        parts += [Text(), *remarks]
+    return Group(*parts)
+
+
+def trace_cause_lines(trace: Trace) -> Iterator[str]:
+    """Yield the cause of each failure on a traced put's path, the message's fate, and the fix."""
+    for ending, _ in trace.dead_ends():
+        for cause in trace.findings.causes.get(ending, ()):
+            yield f"{cause.reason} on {ending.qmgr}: {cause.summary}"
+            yield from (f"  {line}" for line in cause.advice)
+    # Add the flow's other problems, such as a channel that is down, without repeating those above.
+    explained = {
+        (ending.qmgr, cause.reason, cause.object)
+        for ending, causes in trace.findings.causes.items()
+        for cause in causes
+    }
+    yield from problem_lines(trace.flow, explained)
+
+
+def stream_copy_heading(copy: StreamCopy) -> str:
+    """Return the heading for the trace of a streaming queue's copies."""
+    qmgr = copy.trace.request.place.qmgr
+    return f"STREAMQ copies of {copy.queue} on {qmgr} ({copy.share:.1%} of the messages):"
+
+
+def _put_text(put: Put, qmgr: str) -> str:
+    """Return "QMGR puts to NAME", with the object queue manager if the put names one.
+
+    `qmgr` is the queue manager on which the put is made.
+    """
+    on = f" on {put.object_qmgr}" if put.object_qmgr else ""
+    return f"{qmgr} puts to {put.object_name}{on}"
+
+
+def _hops_table(trace: Trace) -> Listing:
+    """Return a table of a traced put's hops, with the share that goes to each next destination."""
+    rows = []
+    for hop, level, visits in zip(trace.hops, trace.levels, trace.chances.visits, strict=True):
+        labels = (str(level), hop.place.qmgr, _request_text(hop), _visits_text(visits))
+        for line in _hop_rows(hop):
+            rows.append((*labels, *line))
+            labels = ("", "", "", "")  # Only a hop's first row has them.
+    return Listing(_HEADINGS, rows, ("hop", "share", "reached by"))
+
+
+def _request_text(hop: Hop) -> str:
+    """Return a label for a traced hop's target, such as "ORDERS on QM2 (via cluster)"."""
+    # At a topic host, a publication's object queue manager is the one that sent it.
+    word = "from" if hop.place.object_type == ObjectType.TOPIC else "on"
+    on = f" {word} {hop.place.object_qmgr}" if hop.place.object_qmgr else ""
+    came = " (via cluster)" if hop.place.via == Via.CLUSTER else ""
+    return f"{hop.place.object_name}{on}{came}"
+
+
+def _visits_text(visits: float) -> str:
+    """Format how often a message reaches a hop as a percentage, or "endless" in a closed loop."""
+    return f"{visits:.1%}" if isfinite(visits) else "endless"
+
+
+def _hop_rows(hop: Hop) -> list[tuple[str, str, str]]:
+    """Return (share, destination, channel) for each place that a traced hop sends messages to."""
+    # If a definition names the transmission queue, that is shown instead of cluster channels.
+    xmitq = f"transmission queue {hop.plan[c.XMITQ]}" if hop.plan[c.KIND] == PlanKind.XMITQ else ""
+    lines = [
+        (f"{share:.1%}", put.qmgr, xmitq or _channels_to(hop, put.qmgr))
+        for put, share in hop.onward
+    ]
+    for ending, share in hop.endings:
+        channel = _channels_to(hop, ending.qmgr) if _is_remote_copy(ending, hop) else ""
+        amount = "copy" if ending.end == End.TOPIC else f"{share:.1%}"
+        lines.append((amount, _ending_text(ending), channel))
+    return lines
+
+
+def _channels_to(hop: Hop, qmgr: str) -> str:
+    """Return the channels that carry a hop's messages to a queue manager, joined by commas."""
+    routes = [route for route in hop.routes if route[c.DEST_QMGR] == qmgr and not route[c.IS_LOCAL]]
+    return ", ".join(dict.fromkeys(route[c.CHANNEL] for route in routes if route[EXPECTED_SHARE]))
+
+
+def _ending_text(ending: RouteEnd) -> str:
+    """Describe where a traced message stops: a queue, subscriptions, unknown, or a reason code."""
+    on = f" on {ending.object_qmgr}" if ending.object_qmgr else ""
+    texts = {
+        End.QUEUE: f"queue {ending.object_name} on {ending.qmgr}",
+        End.TOPIC: f"subscriptions on {ending.qmgr}",
+        End.LEAVES: f"{ending.object_name}{on} via {ending.xmitq}, whose destination is unknown",
+        End.MORE_HOPS: f"{ending.qmgr}, where the hop limit is reached",
+    }
+    reason = reason_text(ending.reason)
+    return texts.get(ending.end, f"fails with {reason}")
+
+
+def _loop_lines(trace: Trace) -> list[str]:
+    """Return a line for each routing loop, with its queue managers and share of the messages."""
+    lines = []
+    for loop in trace.chances.loops:
+        names = [trace.hops[at].place.qmgr for at in loop.places]
+        ends = "never ends" if loop.is_closed else "messages may circle before they leave"
+        lines.append(f"loop: {' > '.join([*names, names[0]])}, {ends} ({loop.share:.1%} enter it)")
+    return lines
+
+
+def _subscriptions_table(trace: Trace) -> RenderableType:
+    """Render the subscriptions that get the publication, or a sentence that none does."""
+    if not trace.subscriptions:
+        return Text("No subscription in the snapshot receives this publication.", style="dim")
+    rows = []
+    for subscription in trace.subscriptions:
+        on = (
+            f" on {subscription.dest_qmgr}"
+            if subscription.dest_qmgr not in ("", None, subscription.qmgr)
+            else ""
+        )
+        rows.append(
+            (
+                subscription.sub_name,
+                subscription.qmgr,
+                subscription.topicstr,
+                f"{subscription.dest or 'unknown'}{on}",
+            )
+        )
+    return Listing(("subscription", "at", "topic string", "destination"), rows)

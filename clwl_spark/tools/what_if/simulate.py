@@ -1,0 +1,404 @@
+"""Apply a proposed change to a lake's snapshot, and compare the flows before and after it.
+
+`Sides` has the snapshot before and after the change, and an `Effect` has the paths under both. A
+`ScriptRun` has the MQSC commands that were run. A possible put is one that the definitions allow,
+whether or not any message makes it.
+"""
+
+import time
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+import pyarrow as pa
+from pyspark.sql import DataFrame
+
+from clwl_spark.checks.binding_notes import binding_notes
+from clwl_spark.lakehouse.backlogs.basis import had_outage
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.store.history import table_states
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.text.lists import join_names
+from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.routing.options import route_options
+from clwl_spark.routing.paths.changes.apply import NO_EFFECT, Sides, sides_from_snapshots
+from clwl_spark.routing.paths.changes.blocks import with_blocked_channels
+from clwl_spark.routing.paths.changes.effect import Effect, unchanged_paths
+from clwl_spark.routing.paths.changes.operations import NothingHitError
+from clwl_spark.routing.paths.changes.parser import parse_change
+from clwl_spark.routing.paths.compare import FlowComparison
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.paths.network import Network, open_network
+from clwl_spark.routing.paths.put_volume import PutVolume
+from clwl_spark.routing.paths.queues import maxmsgl_limits
+from clwl_spark.routing.paths.verdicts import Assessment, Verdict
+from clwl_spark.routing.plans.class_counts import added_names, with_names
+from clwl_spark.routing.plans.classes import collect_puts
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.snapshot import Memo, Snapshot
+from clwl_spark.snapshots.views import check_qmgr
+from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
+from clwl_spark.time_options import TimeOption
+from clwl_spark.tools.assertions.intent import declared_standbys
+from clwl_spark.tools.assertions.results import AssertionReport
+from clwl_spark.tools.explain.explain import LakeVersion, PlanCache
+from clwl_spark.tools.review.inputs import read_script_files, simulated_change
+from clwl_spark.tools.review.result import Review
+from clwl_spark.tools.review.review import Criteria, review_change
+from clwl_spark.tools.shared.mqsc.changes import has_effect, run_changes
+from clwl_spark.tools.shared.mqsc.findings import Kind
+from clwl_spark.tools.shared.mqsc.scripts import ScriptRun
+from clwl_spark.tools.what_if.comparison import Moves, compare_by_replay
+from clwl_spark.tools.what_if.on_plans import (
+    SMALL_NETWORK_QMGRS,
+    Basis,
+    PlanDetails,
+    Workload,
+    compare_plans,
+    count_lake_puts,
+    possible_workload,
+)
+from clwl_spark.tools.what_if.options import WhatIfMethod
+from clwl_spark.tools.what_if.result import OUTAGE_HINT, WhatIf, advise_added_hosts
+
+
+@dataclass(frozen=True, slots=True)
+class Proposal:
+    """A change, and the snapshot to apply it to.
+
+    Attributes:
+        commands: MQSC commands, which are applied in order after the `scripts`.
+        to: a stored snapshot that is the changed configuration, instead of commands and scripts.
+    """
+
+    commands: Sequence[str] = ()
+    scripts: Sequence[str | Path] = ()
+    to: str | None = None
+    snapshot: str | None = None
+    at: TimeOption | None = None
+
+    def __post_init__(self) -> None:
+        # Report typing errors before an engine is started.
+        for command in self.commands:
+            parse_change(command)
+
+    @property
+    def described(self) -> tuple[str, ...]:
+        """The change as it was given, without passwords."""
+        if self.to is not None:
+            return (f"snapshot {self.to}",)
+        return (*map(str, self.scripts), *map(without_passwords, self.commands))
+
+
+class _Applied(NamedTuple):
+    """A proposal that was applied in memory. `run` is None if the change is another snapshot."""
+
+    sides: Sides
+    effect: Effect
+    run: ScriptRun | None
+
+
+def simulate_change(
+    context: Context,
+    proposal: Proposal,
+    puts: Sequence[PutVolume],
+    method: str,
+    check_assertions: Callable[[Paths], AssertionReport] | None = None,
+) -> WhatIf:
+    """Predict how an MQ configuration change affects the paths of puts. The lake is not changed.
+
+    The counts by route come from a replay of the lake's messages by default. If puts are given
+    or the lake has no messages, they come from long-run shares. `check_assertions` checks the
+    user's assertions against the changed configuration.
+
+    Raises:
+        NothingHitError: a command names an unknown object, or changes nothing.
+        UnknownQueueManagerError: a put names a queue manager that the snapshot does not define.
+        MissingLakeError: a replay is requested, and the lake has no messages table.
+    """
+    started = time.monotonic()
+    lake = context.lake
+    applied = _run_proposal(context, proposal)
+    sides, effect, _ = applied
+    if method == WhatIfMethod.REPLAY:
+        lake.expect(MESSAGES.name)
+
+    context.progress("planning", 0, 1)
+    workload = traffic_workload(lake, effect.before, puts, sides.changed)
+    workload = workload or possible_workload(effect)
+    flows, findings, assessment = _judge(context, proposal, applied, workload)
+    # A put that is only possible blocks no channel.
+    counted = with_blocked_channels(effect, flows, flows) if workload.basis.is_traffic else flows
+    if counted.new_harm and not flows.new_harm:
+        assessment = counted.assessment
+    assertions = check_assertions(effect.after) if check_assertions else None
+    if assertions:
+        assessment = assertions.applied_to(assessment)
+    context.progress("planning", 1, 1)
+
+    moves, details = _count_moves(context, effect, workload, flows, method)
+    snapshot_id = sides.original.snapshot_id
+    by_object = moves.by_object
+    new_hosts = advise_added_hosts(lake, snapshot_id, sides, by_object, effect.before.rule_set)
+    if new_hosts:
+        # The advice would make a standby an equal host.
+        given = [result.assertion for result in assertions.results] if assertions else ()
+        standbys = declared_standbys(lake, given)
+        new_hosts = [new for new in new_hosts if not standbys.has(new.place.object_name, new.new)]
+    return WhatIf(
+        snapshot_id=snapshot_id,
+        said=proposal.described,
+        moves=moves,
+        new_hosts=new_hosts,
+        seconds=round(time.monotonic() - started, 3),
+        down=sides.down,
+        commands=sides.commands,
+        plans=details,
+        flows=counted,
+        assessment=assessment,
+        findings=findings,
+        not_simulated=_not_simulated(findings, sides, workload),
+        had_outage=workload.basis == Basis.MESSAGES and had_outage(lake),
+        notes=_binding_notes(flows),
+        assertions=assertions,
+    )
+
+
+def _judge(
+    context: Context, proposal: Proposal, applied: _Applied, workload: Workload
+) -> tuple[FlowComparison, list[Finding], Assessment]:
+    """Compare a workload's flows and review the change. Return the flows, findings and verdict."""
+    sides, effect, run = applied
+    messages = _judged_messages(workload, sides)
+    has_chosen_puts = workload.basis == Basis.PUTS
+
+    def compare() -> FlowComparison:
+        return effect.comparison(messages, all_matter=has_chosen_puts, known=workload.flows)
+
+    # The review is limited to the workload if the user chose the puts. It is also limited if the
+    # change ends a queue manager, which a review cannot do, so that is judged as a sweep judges it.
+    only = None
+    if has_chosen_puts or sides.down:
+        only = compare()
+    elif len(effect.before.network.defined) <= SMALL_NETWORK_QMGRS:
+        # The review follows the possible puts. Planning has mostly fixed costs, so do it once.
+        effect.before.explore([*messages, *effect.possible_puts()])
+
+    traffic = workload.messages if workload.basis.is_traffic else {}
+    review = _review_proposal(context, proposal, run, effect, traffic, only)
+    flows = only or compare()  # The review has planned these puts among all the others.
+    assessment = _assessment(review, flows, counts_flows=only is not None)
+    return flows, _reported_findings(review), assessment
+
+
+def _judged_messages(workload: Workload, sides: Sides) -> dict[Put, float]:
+    """Return a workload's messages, without the merely possible puts of an ended queue manager."""
+    # A stopped queue manager can make no puts. That is harm only if it is known to have traffic.
+    if workload.basis.is_traffic:
+        return dict(workload.messages)
+    return {put: count for put, count in workload.messages.items() if put.qmgr not in sides.down}
+
+
+def _reported_findings(review: Review) -> list[Finding]:
+    """Return a review's problems, and its harmless findings about delays and rejected commands."""
+    return [
+        finding
+        for finding in review.concerns
+        if finding.verdict != Verdict.OK or finding.kind in (Kind.STOPPED, Kind.REJECTED)
+    ]
+
+
+def _not_simulated(findings: Sequence[Finding], sides: Sides, workload: Workload) -> list[str]:
+    """Return a phrase for each possible effect of a change that the simulation cannot show."""
+    unchecked = [finding.summary for finding in findings if finding.kind == Kind.NOT_CHECKED]
+    if sides.down and not workload.basis.is_traffic:
+        unchecked.append(
+            f"replies addressed to {join_names(sides.down)}, as no messages are loaded"
+        )
+    return unchecked
+
+
+def _count_moves(
+    context: Context, effect: Effect, workload: Workload, flows: FlowComparison, method: str
+) -> tuple[Moves, PlanDetails | None]:
+    """Count the messages on each route on both sides, by a replay or from long-run shares."""
+    replays_by_default = method == WhatIfMethod.AUTO and workload.basis == Basis.MESSAGES
+    if method == WhatIfMethod.REPLAY or replays_by_default:
+        options = route_options(context.settings)
+        moves = compare_by_replay(context.lake, effect, flows.changes, options, context.progress)
+        return moves, None
+    return compare_plans(effect, workload, flows.changes)
+
+
+def _binding_notes(flows: FlowComparison) -> list[str]:
+    """Name the puts that a change moves and that bind on open, before or after it."""
+    changed = [change for change in flows.changes if change.is_changed]
+    before = [change.before for change in changed]
+    notes = binding_notes([*before, *(change.after for change in changed)])
+    if binding_notes(before):
+        notes.append("A handle that is already open stays bound to its host until it is closed.")
+    return notes
+
+
+def _review_proposal(
+    context: Context,
+    proposal: Proposal,
+    run: ScriptRun | None,
+    effect: Effect,
+    traffic: Mapping[Put, float],
+    only: FlowComparison | None,
+) -> Review:
+    """Judge a what-if's change as `clwl review` does, reusing the routes already computed.
+
+    Args:
+        run: the commands that were run; None if the change is another stored snapshot.
+        traffic: the number of messages of each real put. It is empty if there is no traffic.
+        only: flows that are already compared, to which the review is then limited. With None, it
+            examines every put that the change can affect, and the whole configuration.
+    """
+    # `only_verdict` skips the expensive checks that can only add information. The states between
+    # commands are checked only if there can be several: with a script, or more than one command.
+    criteria = Criteria(
+        effect.before.rule_set,
+        traffic,
+        only_verdict=True,
+        checks_order=bool(proposal.scripts or proposal.commands[1:]),
+    )
+    return review_change(simulated_change(context, effect, run), criteria, effect, only)
+
+
+def _assessment(review: Review, flows: FlowComparison, *, counts_flows: bool) -> Assessment:
+    """Return a what-if's overall verdict (ok, harm or unknown) on a change, with its summary.
+
+    The review decides the verdict. If the comparison of paths in `flows` has the same one, its
+    summary is used. `counts_flows` means that the review was limited to `flows`, and the worse of
+    the two verdicts then counts.
+    """
+    compared = flows.assessment
+    reviewed = review.assessment
+    worst_first = list(Verdict)
+    is_as_bad = worst_first.index(compared.verdict) <= worst_first.index(reviewed.verdict)
+    if counts_flows and is_as_bad:
+        return compared
+    return compared if compared.verdict == reviewed.verdict else reviewed
+
+
+def lake_version(context: Context) -> LakeVersion:
+    """Return the catalog of stored configuration snapshots, cached in a long-lived process."""
+    cached = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
+    return cached or LakeVersion(snapshot_catalog(context.source))
+
+
+def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]:
+    """Apply a what-if's MQSC to a snapshot in memory; return both versions and their comparison."""
+    sides, effect, _ = _run_proposal(context, proposal)
+    return sides, effect
+
+
+def _run_proposal(context: Context, proposal: Proposal) -> _Applied:
+    """Apply a proposal to its snapshot. A long-lived context keeps the recent results."""
+    version = lake_version(context)
+    # With --at or --until, the snapshot is the one in force then. Otherwise None means the latest.
+    is_timed = proposal.at or context.lake.span.until
+    name = context.snapshot(proposal.snapshot, proposal.at) if is_timed else proposal.snapshot
+    snapshot = version.snapshot(context.source, name)
+    paths, cache = unchanged_paths(open_network(snapshot, snapshot.snapshot_id), context.rule_set())
+
+    def apply() -> _Applied:
+        sides, run = _changed_sides(version, snapshot, proposal)
+        effect = Effect(paths, Network(sides.changed, paths.network.stated))
+        applied = _Applied(sides, effect, run)
+        _require_effect(context, proposal, applied)
+        return applied
+
+    # A proposal with scripts is not cached, because a file may have been edited since.
+    if proposal.scripts:
+        return apply()
+    return cache.get((tuple(proposal.commands), proposal.to), apply)
+
+
+def _changed_sides(
+    version: LakeVersion, snapshot: Snapshot, proposal: Proposal
+) -> tuple[Sides, ScriptRun | None]:
+    """Return a snapshot before and after a proposal, with the commands if it has any."""
+    if proposal.to is not None:
+        other = version.catalog.chosen(proposal.to)
+        sides = sides_from_snapshots(snapshot, snapshot.snapshot_id, other)
+        sides.changed.check()
+        return sides, None
+    scripts = read_script_files(list(map(Path, proposal.scripts)))
+    return run_changes(snapshot, list(map(parse_change, proposal.commands)), scripts)
+
+
+def _require_effect(context: Context, proposal: Proposal, applied: _Applied) -> None:
+    """Raise NothingHitError if a proposal's commands change nothing that is simulated.
+
+    There is no error if the review fails them anyway, so that the user sees its findings.
+    """
+    sides, effect, run = applied
+    is_idle = run and not (run.concerns or has_effect(sides, run))
+    if is_idle and not _review_proposal(context, proposal, run, effect, {}, None).failed:
+        hint = f". {OUTAGE_HINT}" if had_outage(context.lake) else ""
+        raise NothingHitError(NO_EFFECT + hint)
+
+
+def _has_messages(lake: Lake) -> bool:
+    return lake.exists(MESSAGES.name) and lake.count(MESSAGES.name) > 0
+
+
+def traffic_workload(
+    lake: Lake, paths: Paths, puts: Sequence[PutVolume], changed: Snapshot
+) -> Workload | None:
+    """Return a what-if's message counts by put: `puts`, else the lake's messages, else None.
+
+    `paths` are those before the change, and `changed` is the snapshot after it. The MAXMSGL values
+    of both decide into which ranges of length the messages are grouped.
+    """
+    snapshot = paths.network.snapshot
+    snapshot_id = paths.network.snapshot_id
+    counts: dict[Put, float] = defaultdict(float)
+    for put in puts:
+        check_qmgr(put.qmgr, snapshot.qmgrs() | changed.qmgrs(), snapshot_id)
+        counts[Put.of(put.request(snapshot_id))] += put.messages
+    if counts:
+        return Workload(Basis.PUTS, counts, paths)
+    workload = _lake_workload(lake, paths, changed) if _has_messages(lake) else None
+    if workload is None or not any(put.persistence for put in workload.messages):
+        return workload
+    return _merged_by_persistence(workload, paths, changed)
+
+
+def _lake_workload(lake: Lake, paths: Paths, changed: Snapshot) -> Workload | None:
+    """Count the lake's messages by the puts that either side tells apart; None if none is valid."""
+    snapshot = paths.network.snapshot
+    limits = maxmsgl_limits(snapshot, changed)
+    added = added_names(snapshot, changed)
+
+    def collect_by_class(counts: DataFrame) -> pa.Table:
+        return collect_puts(counts, with_names(snapshot, added), paths.rule_set).rows
+
+    def read() -> Workload | None:
+        messages = count_lake_puts(lake, snapshot.snapshot_id, limits, collect_by_class)
+        return Workload(Basis.MESSAGES, messages, paths) if messages else None
+
+    # The snapshot caches the latest counts for as long as these tables are unchanged. Without known
+    # versions, nothing is cached.
+    versions = table_states(lake, [MESSAGES.name, REJECTED_MESSAGES.name])
+    latest = snapshot.memo.get("traffic", lambda: Memo(1))
+    if versions is None:
+        return read()
+    names = frozenset((table, *row) for table, rows in added.items() for row in as_tuples(rows))
+    return latest.get((versions, lake.span, limits, names, id(paths)), read)
+
+
+def _merged_by_persistence(workload: Workload, paths: Paths, changed: Snapshot) -> Workload:
+    """Keep persistent and nonpersistent messages apart only where that matters to their paths."""
+    merged = paths.merged_by_persistence(workload.messages, Network(changed))
+    # The workload is cached, with its flows, by the puts that still have a persistence.
+    apart = frozenset(put for put in merged if put.persistence)
+    return workload.memo.get(("merged", apart), lambda: Workload(workload.basis, merged, paths))

@@ -1,0 +1,1 @@
+"""Find a routed message, and locate it at a given time."""

@@ -1,0 +1,535 @@
+"""Simulate a channel's switch of transmission queue on a lake's messages.
+
+The channel's messages must keep their order, so they are one task. A message needs about 100 bytes
+of memory. Times are in microseconds since the epoch.
+
+In step 1, the switch moves messages from the old queue to the new one, while new messages still go
+to the old queue. Step 2 begins when that is empty. A message is placed in one of four ways: LEFT on
+the old queue, SWITCHED, REBALANCED to another channel by reallocation, or PUT_ON_NEW in step 2.
+
+Source: SEMANTICS 7, P27; IBM's page on transmission queues (steps 1 and 2, reallocation during a
+switch, AMQ7341).
+"""
+
+import uuid
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.materialize import persisted
+from clwl_spark.tables import (
+    REALLOCATIONS,
+    SWITCHED_MESSAGES,
+    SWITCHES,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import REACHED_AT
+from clwl_spark.tables.portable import apply_in_arrow
+from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
+from clwl_spark.tables.waiting import (
+    ARRIVED_AT,
+    DUPLICATE,
+    FROM_XMITQ,
+    HOW,
+    MESSAGE_KEY,
+    OUTCOME,
+    PLACED_AT,
+    POSITION,
+    SWITCH_ID,
+    TO_XMITQ,
+    WAITING,
+    WAITING_BY,
+    Placement,
+    Reallocation,
+)
+from clwl_spark.tools.reallocate.blocks import BLOCK_SCHEMA, block_rows, block_totals, to_blocks
+from clwl_spark.tools.reallocate.events import (
+    ALL_WAIT,
+    ChannelEvent,
+    WaitingFilter,
+    missing_backlog_note,
+    no_backlog_note,
+    resolve_events,
+    senders_frame,
+    waiting_filters,
+)
+from clwl_spark.tools.reallocate.reallocate import reallocation_blocks
+from clwl_spark.tools.reallocate.waiting import (
+    XMITQ_ORDER,
+    outcomes_on_channels,
+    sort_nulls_first,
+    unsent_outcomes,
+)
+from clwl_spark.tools.xmitq.associations import Association
+from clwl_spark.tools.xmitq.steps import (
+    LEFT,
+    NEVER,
+    PUT_ON_NEW,
+    REBALANCED,
+    SWITCHED,
+    Codes,
+    Interruptions,
+    Longs,
+    Pace,
+    greatest_depth,
+    reallocation_times,
+    switch_in_steps,
+)
+
+_IS_REALLOCATED: Final = "goes"
+IS_LATER: Final = "is_later"
+_PLACEMENT_NAMES: Final = {
+    LEFT: Placement.LEFT.value,
+    SWITCHED: Placement.SWITCHED.value,
+    REBALANCED: Placement.REBALANCED.value,
+    PUT_ON_NEW: Placement.PUT_ON_NEW.value,
+}
+COUNTS: Final = {
+    "switched": SWITCHED,
+    "rebalanced": REBALANCED,
+    "put_on_new": PUT_ON_NEW,
+    "left_on_old": LEFT,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class SwitchRequest:
+    """The channel, timing and speed of a switch to simulate.
+
+    Attributes:
+        interruptions: (stop, start) pairs; start is None if the channel stays stopped.
+        stopped_at: an earlier stop, which starts reallocation; None = do not simulate one.
+        since: messages put after this time are waiting; None = not specified.
+        backlog: the last N messages are waiting; None = not specified.
+    """
+
+    qmgr: str
+    snapshot_id: str
+    association: Association
+    pace: Pace
+    interruptions: tuple[tuple[int, int | None], ...] = ()
+    stopped_at: int | None = None
+    stopped_status: str = "STOPPED"
+    rebalanced_per_second: int = 10_000
+    since: int | None = None
+    backlog: int | None = None
+
+    @property
+    def looked_at(self) -> int:
+        """The time at which the backlog is read: the channel's earlier stop, or else the switch."""
+        return self.pace.start if self.stopped_at is None else self.stopped_at
+
+
+def _make_switch_worker(request: SwitchRequest, switch_id: str) -> Callable[[pa.Table], pa.Table]:
+    """Return the `applyInArrow` function that simulates an xmitq switch on a channel's messages."""
+
+    def play(messages: pa.Table) -> pa.Table:
+        return to_blocks(
+            [_switch(_sort_for_switch(messages), request, switch_id)] if messages.num_rows else []
+        )
+
+    return play
+
+
+def _sort_for_switch(messages: pa.Table) -> pa.Table:
+    """Sort messages for an xmitq switch: the backlog in queue order (P27), then later arrivals."""
+    # IS_LATER marks the messages that arrive after the switch has started.
+    is_later = messages[IS_LATER]
+    arrival = pc.if_else(is_later, messages[ARRIVED_AT], 0)
+    return sort_nulls_first(
+        messages, is_later, arrival, *(messages[column] for column in XMITQ_ORDER)
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _Placements:
+    """The messages' arrival times, followed by the results of `switch_in_steps`."""
+
+    arrived: Longs
+    placed: Longs
+    how: Codes
+    step_2: int
+    rolled_back: int
+
+
+def _interruption_arrays(request: SwitchRequest) -> Interruptions:
+    """Convert the channel's stops and restarts to the kernel's arrays."""
+    stops = [stop for stop, _ in request.interruptions]
+    starts = [NEVER if start is None else start for _, start in request.interruptions]
+    return Interruptions(np.array(stops, dtype=np.int64), np.array(starts, dtype=np.int64))
+
+
+def _switch(messages: pa.Table, request: SwitchRequest, switch_id: str) -> tuple[pa.Table, Row]:
+    """Simulate a switch, and return its rows of `switched_messages` and its totals."""
+    arrived = messages[ARRIVED_AT].to_numpy()
+    # If the channel stopped earlier, find when reallocation takes each message that it moves away.
+    taken_at = np.full(len(arrived), NEVER, dtype=np.int64)
+    if request.stopped_at is not None:
+        reached_at = reallocation_times(arrived, request.stopped_at, request.rebalanced_per_second)
+        taken_at = np.where(messages[_IS_REALLOCATED].to_numpy(), reached_at, NEVER)
+    stopped = _interruption_arrays(request)
+    placed = _Placements(arrived, *switch_in_steps(arrived, taken_at, request.pace, stopped))
+    rows = _placement_rows(messages, placed, request.association)
+    constants = {
+        SWITCH_ID: switch_id,
+        c.QMGR: request.qmgr,
+        c.CHANNEL: request.association.channel,
+    }
+    for name, value in constants.items():
+        rows = rows.append_column(name, pa.repeat(value, rows.num_rows))
+    schema = SWITCHED_MESSAGES.arrow(SWITCHED_MESSAGES.names)
+    return rows.select(schema.names).cast(schema), _switch_metrics(placed, request.pace.start)
+
+
+def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
+    """Return an xmitq switch's message counts, when it finished, and the old queue's depth."""
+    was_on_old = placement.how != PUT_ON_NEW
+    arrived = placement.arrived[was_on_old]
+    # LEFT marks a message that stays on the old queue, so it never departs.
+    left_old_at = np.where(placement.how == LEFT, NEVER, placement.placed)[was_on_old]
+    depth, deepest, deepest_at = greatest_depth(arrived, left_old_at, start)
+    return {
+        WAITING: int((placement.arrived <= start).sum()),
+        **{name: int((placement.how == code).sum()) for name, code in COUNTS.items()},
+        "rolled_back": int(placement.rolled_back),
+        "step_2_at": None if placement.step_2 == NEVER else int(placement.step_2),
+        "arrived_in_step_1": int((arrived > start).sum()),
+        "last_arrival_in_step_1": int(arrived.max(initial=start)),
+        "depth_at_start": depth,
+        "deepest": deepest,
+        "deepest_at": deepest_at,
+    }
+
+
+def _placement_rows(
+    messages: pa.Table, placement: _Placements, association: Association
+) -> pa.Table:
+    """Build a table of how and when each message reached which xmitq in a simulated switch."""
+    names = pa.array([_PLACEMENT_NAMES[code] for code in sorted(_PLACEMENT_NAMES)])
+    queues = pa.array([association.current, association.next], pa.string())
+    # This is an index into `queues`. A reallocated message has its own queue in TO_XMITQ instead.
+    on_new = pa.array(
+        ((placement.how == SWITCHED) | (placement.how == PUT_ON_NEW)).astype(np.int32)
+    )
+    is_rebalanced = pa.array(placement.how == REBALANCED)
+    return pa.table(
+        {
+            POSITION: np.arange(len(placement.arrived), dtype=np.int64),
+            c.PUT_SEQ: messages[c.PUT_SEQ],
+            c.MESSAGE_ID: messages[c.MESSAGE_ID],
+            ARRIVED_AT: placement.arrived,
+            PLACED_AT: placement.placed,
+            HOW: pa.DictionaryArray.from_arrays(placement.how, names).cast(pa.string()),
+            c.XMITQ: pc.if_else(is_rebalanced, messages[TO_XMITQ], queues.take(on_new)),
+        }
+    )
+
+
+def _metrics_without_messages(request: SwitchRequest) -> dict[str, Any]:
+    """Return the figures of a switch that has no messages to move.
+
+    All counts are 0. Step 2 begins as soon as the channel runs, which an interruption can delay.
+    """
+    step_2_at = request.pace.start
+    for stop, start in request.interruptions:
+        if stop <= step_2_at:
+            step_2_at = NEVER if start is None else max(step_2_at, start)
+    counts = dict.fromkeys((WAITING, *COUNTS, "rolled_back", "arrived_in_step_1"), 0)
+    depths = {
+        "depth_at_start": 0,
+        "deepest": 0,
+        "deepest_at": step_2_at,
+        "last_arrival_in_step_1": step_2_at,
+    }
+    return {**counts, **depths, "step_2_at": None if step_2_at == NEVER else step_2_at}
+
+
+SWITCH_TABLES: Final = (SWITCHES, SWITCHED_MESSAGES)
+
+
+@dataclass(frozen=True, slots=True)
+class SwitchSummary:
+    """The result of a simulated switch.
+
+    Attributes:
+        switch_id: identifies its rows in `switches` and `switched_messages`.
+        figures: message counts, depths of the old queue, and `step_2_at` (None = not reached).
+        note: a warning that no messages wait, or that the lake lacks part of the backlog.
+    """
+
+    switch_id: str
+    request: SwitchRequest
+    figures: dict[str, Any]
+    waits: WaitingFilter = ALL_WAIT
+    note: str | None = None
+
+    @property
+    def outrun(self) -> bool:
+        """True if, during the switch, the old xmitq grew by more than one transaction's worth."""
+        start = self.figures["depth_at_start"]
+        return bool(self.figures["deepest"] > start + self.request.pace.batch)
+
+    @property
+    def is_short(self) -> bool:
+        """True if the channel's backlog is larger than its waiting messages in the lake."""
+        return bool(self.waits.missing(self.figures[WAITING]))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the output of `clwl xmitq --start-at ... --json`."""
+        end = self.figures["step_2_at"]
+        request = self.request
+        return {
+            SWITCH_ID: self.switch_id,
+            c.QMGR: request.qmgr,
+            c.CHANNEL: request.association.channel,
+            c.SNAPSHOT_ID: request.snapshot_id,
+            FROM_XMITQ: request.association.current,
+            TO_XMITQ: request.association.next,
+            "started_at": from_epoch_micros(request.pace.start).isoformat(),
+            "step_2_at": None if end is None else from_epoch_micros(end).isoformat(),
+            **{name: self.figures[name] for name in (WAITING, *COUNTS, "rolled_back")},
+            "outrun": self.outrun,
+            "arrived_in_step_1": self.figures["arrived_in_step_1"],
+            "deepest": self.figures["deepest"],
+            WAITING_BY: self.waits.by.value,
+            "note": self.note,
+        }
+
+
+def simulate_switch(lake: Lake, request: SwitchRequest, rule_set: RuleSet) -> SwitchSummary:
+    """Simulate a channel's switch of transmission queue, and store where each message ends up.
+
+    It covers the messages routed to the channel, except those sent before it stopped, or else
+    before it starts (SEMANTICS 8, "Who waits"). For an earlier stop, reallocation is calculated but
+    not stored, and can raise the errors of `resolve_events`.
+    """
+    lake.create(SWITCH_TABLES)
+    switch_id = uuid.uuid4().hex
+    stop = _stop_event(request)
+    (waits,) = waiting_filters(lake, [stop])
+    messages = _messages_to_switch(lake, request, waits, rule_set)
+    worker = _make_switch_worker(request, switch_id)
+    # Without grouping columns, all messages go to one task. There are no totals if there are none.
+    with persisted(apply_in_arrow(messages, [], worker, BLOCK_SCHEMA)) as blocks:
+        (figures,) = block_totals(blocks) or [_metrics_without_messages(request)]
+        note = _backlog_note(lake, stop, waits, figures[WAITING])
+        summary = SwitchSummary(switch_id, request, figures, waits, note)
+        lake.append(SWITCHED_MESSAGES.name, block_rows(blocks, SWITCHED_MESSAGES))
+        lake.append(SWITCHES.name, lake.arrow_rows(SWITCHES.name, [_switches_row(summary)]))
+    return summary
+
+
+def _stop_event(request: SwitchRequest) -> ChannelEvent:
+    """Return the channel stop that determines which messages wait when an xmitq switch begins."""
+    return ChannelEvent(
+        request.qmgr,
+        request.association.channel,
+        request.stopped_status,
+        request.looked_at,
+        request.since,
+        request.backlog,
+    )
+
+
+def _backlog_note(lake: Lake, stop: ChannelEvent, waits: WaitingFilter, waiting: int) -> str | None:
+    """Return a warning if an xmitq switch has no backlog or the lake lacks part of it.
+
+    `waits` selects the unsent messages, and `waiting` is how many of them the lake has.
+    """
+    if not waits.is_known:
+        snapshot_id = str(snapshot_catalog(lake).in_force(stop.at))
+        return no_backlog_note(
+            stop, snapshot_id, "the switch moves only messages that are put later"
+        )
+    missing = waits.missing(waiting)
+    return missing_backlog_note(stop, missing, waiting) if missing else None
+
+
+def _messages_to_switch(
+    lake: Lake, request: SwitchRequest, waits: WaitingFilter, rules: RuleSet
+) -> DataFrame:
+    """Return the channel's unsent messages, marking those that reallocation would move away.
+
+    Events after `request.looked_at` are ignored.
+
+    Grain: one row per outcome, with `arrived_at`, `is_later` (it arrives after the start), `goes`
+    (reallocation would move it) and `to_xmitq` (the queue that it would move to).
+    """
+    sender = (request.qmgr, request.association.channel)
+    at = request.looked_at
+    channels = senders_frame(lake.spark, [sender])
+    # A message arrives when it takes this route, which can be later than its put.
+    arrived = F.coalesce(REACHED_AT, F.unix_micros(c.PUT_TIME))
+    messages = (
+        unsent_outcomes(outcomes_on_channels(lake, channels, at), {sender: waits}, at)
+        .withColumn(ARRIVED_AT, arrived)
+        .select(*XMITQ_ORDER, ARRIVED_AT)
+        .withColumn(IS_LATER, F.col(ARRIVED_AT) > request.pace.start)
+    )
+    if request.stopped_at is None or not waits.is_known:
+        return messages.withColumns(
+            {_IS_REALLOCATED: F.lit(False), TO_XMITQ: F.lit(None).cast("string")}
+        )
+    events = resolve_events(lake, [_stop_event(request)])
+    chosen = block_rows(reallocation_blocks(lake, events, rules), REALLOCATIONS)
+    moved = chosen.where(F.col(OUTCOME) == Reallocation.MOVED.value).select(
+        MESSAGE_KEY, DUPLICATE, TO_XMITQ, F.lit(True).alias(_IS_REALLOCATED)
+    )
+    return messages.join(moved, [MESSAGE_KEY, DUPLICATE], "left").fillna({_IS_REALLOCATED: False})
+
+
+def _switches_row(summary: SwitchSummary) -> tuple[Any, ...]:
+    """Build the `switches` table's row for a simulated transmission queue switch."""
+    figures = summary.figures
+    request = summary.request
+    end = figures["step_2_at"]
+    values = {
+        SWITCH_ID: summary.switch_id,
+        c.QMGR: request.qmgr,
+        c.CHANNEL: request.association.channel,
+        c.SNAPSHOT_ID: request.snapshot_id,
+        FROM_XMITQ: request.association.current,
+        TO_XMITQ: request.association.next,
+        "started_at": from_epoch_micros(request.pace.start),
+        "step_2_at": None if end is None else from_epoch_micros(end),
+        **{name: figures[name] for name in (WAITING, *COUNTS, "rolled_back")},
+    }
+    return tuple(values[name] for name in SWITCHES.names)
+
+
+def describe_switch(summary: SwitchSummary) -> list[str]:
+    """Return sentences that tell an xmitq switch in time order, with each step and interruption."""
+    end = summary.figures["step_2_at"]
+    pairs = summary.request.interruptions
+    in_step_1 = [
+        _describe_interruption(stop, start) for stop, start in pairs if end is None or stop < end
+    ]
+    in_step_2 = [
+        f"{_time_text(stop)} Interrupted in step 2: nothing is left to move."
+        for stop, _ in pairs
+        if end is not None and stop >= end
+    ]
+    return [
+        *_describe_reallocation(summary),
+        _describe_step_1(summary),
+        *in_step_1,
+        *_describe_rollbacks(summary),
+        *_describe_queue_growth(summary),
+        _describe_step_2(summary),
+        *in_step_2,
+    ]
+
+
+def _amq7341_message(channel: str, queue: str) -> str:
+    """Return the AMQ7341 text that MQ logs when a channel has switched transmission queue."""
+    return f"AMQ7341: The transmission queue for channel {channel} is {queue}."
+
+
+def _describe_reallocation(summary: SwitchSummary) -> list[str]:
+    """Say how many messages were reallocated before an xmitq switch, if the channel had stopped."""
+    request = summary.request
+    if request.stopped_at is None:
+        return []
+    text = (
+        f"{_time_text(request.stopped_at)} The channel stops ({request.stopped_status}). Its "
+        f"messages go through workload balancing again at {request.rebalanced_per_second:,} per "
+        f"second, and {summary.figures['rebalanced']:,} are reallocated to other channels before "
+        "the switch reaches them."
+    )
+    return [text]
+
+
+def _describe_step_1(summary: SwitchSummary) -> str:
+    """Describe the first step of an xmitq switch, which moves the backlog to the new queue."""
+    xmitqs = summary.request.association
+    figures = summary.figures
+    later = figures["arrived_in_step_1"]
+    return (
+        f"{_time_text(summary.request.pace.start)} Step 1: the channel starts. The switch moves "
+        f"its messages from {xmitqs.current} to {xmitqs.next} in order, at "
+        f"{summary.request.pace.per_second:,} per second. New messages ({later:,}) still go to "
+        f"{xmitqs.current}, which is the queue shown in the channel status."
+    )
+
+
+def _describe_interruption(stop: int, start: int | None) -> str:
+    """Describe a channel stop that interrupts an xmitq switch while it is moving messages."""
+    goes_on = (
+        "The channel stays stopped." if start is None else f"Step 1 resumes at {_time_text(start)}."
+    )
+    return f"{_time_text(stop)} Interrupted: the current transaction is rolled back. {goes_on}"
+
+
+def _describe_rollbacks(summary: SwitchSummary) -> list[str]:
+    """Say how many message moves of an xmitq switch were rolled back by channel stops, if any."""
+    rolled_back = summary.figures["rolled_back"]
+    if not rolled_back:
+        return []
+    return [
+        f"Interruptions rolled back {rolled_back:,} moves, leaving those messages on the old queue."
+    ]
+
+
+def _describe_queue_growth(summary: SwitchSummary) -> list[str]:
+    """Warn if messages arrive faster than an xmitq switch moves them; say if it can finish."""
+    if not summary.outrun:
+        return []
+    figures = summary.figures
+    pace = summary.request.pace
+    old = summary.request.association.current
+    seconds = max(figures["last_arrival_in_step_1"] - pace.start, 1) / SECOND
+    rate = figures["arrived_in_step_1"] / seconds
+    text = (
+        f"Messages arrive faster than they are moved: {old} grows from "
+        f"{figures['depth_at_start']:,} to {figures['deepest']:,} messages by "
+        f"{_time_text(figures['deepest_at'])}"
+    )
+    if figures["step_2_at"] is None:
+        return [f"{text}."]
+    if rate < pace.per_second:
+        return [
+            (
+                f"{text}; the average arrival rate is only {rate:,.1f} per second, so step 1 "
+                "still finishes."
+            )
+        ]
+    end = (
+        f"the average arrival rate is {rate:,.1f} per second. At that rate step 1 never finishes. "
+        "It finishes here only because arrivals in the lake stop or slow down."
+    )
+    return [f"{text}; {end}"]
+
+
+def _describe_step_2(summary: SwitchSummary) -> str:
+    """Say when an xmitq switch starts putting new messages on the new queue, if it ever does."""
+    xmitqs = summary.request.association
+    end = summary.figures["step_2_at"]
+    if end is None:
+        return (
+            f"Step 2 is not reached: {summary.figures['left_on_old']:,} messages are still on "
+            f"{xmitqs.current}. The switch resumes when the channel starts."
+        )
+    new = summary.figures[Placement.PUT_ON_NEW.value.lower()]
+    # `is_short` means that the channel's real backlog is larger than the lake's.
+    left = (
+        "none of the messages in the lake are left" if summary.is_short else "no messages are left"
+    )
+    return (
+        f"{_time_text(end)} Step 2: {left} on {xmitqs.current}. New messages ({new:,}) go "
+        f"straight to {xmitqs.next}. {_amq7341_message(xmitqs.channel, xmitqs.next)}"
+    )
+
+
+def _time_text(microseconds: int) -> str:
+    """Format microseconds since 1970 as a timestamp."""
+    return format_timestamp(from_epoch_micros(microseconds))

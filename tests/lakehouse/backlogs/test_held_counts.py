@@ -1,0 +1,129 @@
+"""Each held message is counted once, whatever happens to the tables around it."""
+
+import shutil
+from dataclasses import replace
+
+import duckdb
+import pytest
+from deltalake import DeltaTable
+from pyspark.errors import PySparkException
+from support.estates.outage_estate import Capture, at, load, put
+from support.lakes.counted_progress import progress_of, stored_progress
+from support.lakes.lake_rows import table_folder
+
+import clwl_spark as cw
+from clwl_spark.cli import main
+from clwl_spark.lakehouse.backlogs.release import release_backlogs
+from clwl_spark.lakehouse.counts.reading import read_counts
+from clwl_spark.lakehouse.store.marks import current_versions, read_mark, write_mark
+from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.lakehouse.validate.progress import miscounted_messages
+from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS
+from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS
+from clwl_spark.time_options import TimeSpan
+
+pytestmark = pytest.mark.core
+
+
+@pytest.fixture(scope="module")
+def outage(spark, tmp_path_factory):
+    """A lake in which two messages have arrived, and four wait since minutes 11 to 22."""
+    folder = tmp_path_factory.mktemp("held")
+    puts = [
+        put(minute, "SHOP", "ORDERS", msg_length=500, application="till")
+        for minute in (1, 2, 11, 12, 21, 22)
+    ]
+    with cw.lake(folder / "lake", spark=spark) as lake:
+        Capture(0).ingest(lake, folder)
+        Capture(10, {"SHOP.GATE": "RETRYING"}).ingest(lake, folder)
+        load(lake, folder, puts)
+        lake.route(hops=8)
+    return folder / "lake"
+
+
+@pytest.fixture
+def folder(outage, tmp_path):
+    return shutil.copytree(outage, tmp_path / "lake")
+
+
+@pytest.fixture
+def lake(spark, folder):
+    with cw.lake(folder, spark=spark) as opened:
+        yield opened
+
+
+def double(folder, table):
+    DeltaTable(table_folder(folder, table.name)).update({"messages": "messages * 2"})
+
+
+def mark_as_valid(lake, marks, table):
+    """Hide a change from the marks, as if a fault in clwl had written those rows."""
+    mark = read_mark(lake.tables, marks)
+    versions = mark.versions | current_versions(lake.tables, [table])
+    write_mark(lake.tables, marks, replace(mark, versions=versions, number=mark.number + 1))
+
+
+def test_a_release_announces_and_returns_only_the_times_that_it_changes(lake, folder, tmp_path):
+    announced = []
+
+    def announce(times):
+        announced.append((times, stored_progress(folder)))
+
+    Capture(30).ingest(lake, tmp_path)
+    waited = TimeRanges.during(TimeSpan(at(10), at(30)))
+    assert release_backlogs(lake.tables, announce=announce) == waited
+    # Another capture of that day makes the release follow the same messages again.
+    Capture(60).ingest(lake, tmp_path)
+    assert release_backlogs(lake.tables, announce=announce) == NEVER
+    assert announced == [(waited, {"arrived": 2, "waiting": 4})]
+
+
+def test_deleted_messages_leave_the_views_before_the_next_job(lake, folder):
+    for table in ("messages", "outcomes", "hops"):
+        DeltaTable(folder / table).delete("put_seq > 7000")
+    assert progress_of(lake) == {"arrived": 2, "waiting": 1}
+    release_backlogs(lake.tables)
+    assert stored_progress(folder) == {"arrived": 2, "waiting": 1}
+
+
+def test_a_wait_ends_once_although_its_put_was_deleted(lake, folder, tmp_path):
+    DeltaTable(folder / "messages").delete("put_seq > 7000")
+    cut = lake.ask("arrivals", since=at(11.5))
+    assert (cut["messages"][0], cut["waiting"][0]) == (3, 3)
+    Capture(30).ingest(lake, tmp_path)
+    release_backlogs(lake.tables)
+    assert stored_progress(folder) == {"arrived": 2, "arrived_late": 4}
+
+
+def test_a_negative_count_is_an_error_in_sql_until_the_next_job(lake, folder):
+    double(folder, HELD_COUNTS)
+    with pytest.raises(duckdb.Error, match="clwl maintain"):
+        stored_progress(folder)
+    assert progress_of(lake) == {"arrived": 2, "waiting": 4}
+    release_backlogs(lake.tables)
+    assert stored_progress(folder) == {"arrived": 2, "waiting": 4}
+
+
+def test_a_negative_count_is_an_error_in_views_and_commands(lake, folder, capsys):
+    double(folder, HELD_COUNTS)
+    mark_as_valid(lake, HELD_MARKS, HELD_COUNTS)
+    with pytest.raises(PySparkException, match="clwl maintain"):
+        lake.view("traffic").collect()
+    assert main(["ask", "arrivals", "--lake", str(folder)]) == 2
+    assert "clwl maintain" in capsys.readouterr().err
+
+
+def test_doubled_counts_fail_the_gate(lake, folder):
+    double(folder, PATH_COUNTS)
+    mark_as_valid(lake, COUNT_MARKS, PATH_COUNTS)
+    result = lake.validate(outcomes=True)
+    assert result.failed
+    assert "outcomes.progress" in set(result.findings["gate"])
+
+
+@pytest.mark.parametrize(("copies", "counted"), [(0, [2]), (1, []), (2, [10])])
+def test_the_gate_finds_lost_and_repeated_endings(lake, folder, copies, counted):
+    endings = DeltaTable(folder / "hop_endings")
+    endings.update({"copies": f"copies * {copies}"}, predicate="disposition = 'waiting'")
+    found = miscounted_messages(read_counts(lake.tables)).collect()
+    assert [row.counted for row in found] == counted

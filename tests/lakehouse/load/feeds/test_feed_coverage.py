@@ -1,0 +1,119 @@
+"""A feed covers the periods that it has delivered. Its holes fail the jobs that need them."""
+
+import re
+from itertools import count
+from types import SimpleNamespace
+
+import pandas as pd
+import pytest
+from support.kills.pipeline_lakes import START, write_cluster
+from support.kills.writes import killed_before
+
+import clwl_spark as cw
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.coverage.feeds import feed_periods
+from clwl_spark.lakehouse.migrations.format_11.feeds import accept_gaps
+from clwl_spark.lakehouse.runs.staleness import record_change
+from clwl_spark.settings import read_settings
+from clwl_spark.tables.runs import ChangeKind
+
+pytestmark = pytest.mark.core
+
+
+@pytest.fixture
+def lake(spark, tmp_path):
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as opened:
+        cluster = write_cluster(tmp_path / "cluster", 50)
+        opened.ingest(cluster, "only", valid_from=START, observer="{stem}")
+        yield opened
+
+
+def march(day):
+    """The first of March is a Sunday."""
+    return f"2026-03-{day:02}"
+
+
+def puts(*days):
+    times = pd.to_datetime([f"{march(day)}T12:00Z" for day in (1, *days)])
+    return pd.DataFrame({"qmgr": "A", "object_name": "Q", "put_time": times})[1:]
+
+
+def deliver(lake, *days):
+    for day in days:
+        lake.load_frame(puts(day), feed="orders", period=march(day))
+
+
+def night(lake, day):
+    return lake.daily(records=puts(day), feed="orders", period=march(day))
+
+
+def holes(lake, quiet_days=()):
+    settings = read_settings().model_copy(update={"volume_quiet_days": quiet_days})
+    periods = feed_periods(Context(lake.tables, settings))
+    return sorted((period.since.day, period.until.day) for period in periods if period.hole)
+
+
+@pytest.mark.slow
+def test_a_missed_night_fails_the_later_ones_but_not_a_backfill(lake):
+    days = [1, 5, 6, 3, 1, 4, 7, 2, 8]
+    verdicts = [night(lake, day).verdict for day in days]
+    assert [day for day, verdict in zip(days, verdicts, strict=True) if verdict != "ok"] == [
+        5,
+        6,
+        7,
+    ]
+
+
+def test_a_hole_can_be_given_up_as_its_doubt_says(lake):
+    deliver(lake, 1)
+    (doubt,) = night(lake, 4).to_json()["doubts"]
+    assert doubt["kind"] == "FEED_GAP"
+    lake.unload(*re.findall(r"`clwl unload (.*?)`", doubt["remedy"]))
+    assert night(lake, 4).verdict == "ok"
+
+
+def test_unloaded_and_expired_periods_are_no_holes(lake):
+    deliver(lake, 1, 3, 4, 5, 7)
+    lake.unload(f"orders@{march(4)}")
+    assert holes(lake) == [(2, 3), (6, 7)]
+    record_change(lake.tables, ChangeKind.EXPIRED, START + pd.Timedelta(days=2), "retention")
+    assert holes(lake) == [(6, 7)]
+
+
+def test_a_day_without_puts_is_a_hole_unless_it_is_stated(lake):
+    lake.load_frame(puts(2, 4, 6), feed="orders", period=(march(2), march(7)))
+    lake.load_frame(puts(), feed="orders", period=march(7))
+    lake.load_frame(puts(), feed="orders", period=(march(9), f"{march(9)}T06:00Z"))
+    assert holes(lake) == [(3, 4), (5, 6), (7, 8), (8, 9)]
+    deliver(lake, 3)
+    assert holes(lake, ("Saturday", "Sunday", pd.Timestamp(march(5)).date())) == []
+
+
+def test_a_stated_weekday_may_be_empty(spark, lake, tmp_path):
+    deliver(lake, 6)
+    empty = {"records": puts(), "feed": "orders", "period": march(7)}
+    assert lake.daily(**empty).verdict == "unknown"
+    settings = {"volume_quiet_days": ["sat", "Sunday"]}
+    with cw.lake(tmp_path / "lake", spark=spark, settings=settings) as stated:
+        assert not stated.daily(**empty).failed
+        assert stated.daily(**empty | {"period": march(8)}).verdict == "ok"
+        assert night(stated, 9).verdict == "ok"
+        assert stated.daily(**empty | {"period": march(10)}).verdict == "unknown"
+
+
+@pytest.mark.full
+def test_a_killed_delivery_covers_nothing(lake):
+    deliver(lake, 1, 3)
+    for write in count(1):
+        with killed_before(write) as kill:
+            deliver(lake, 2)
+        assert holes(lake) == [(2, 3)] or lake.tables.count("messages") == 3
+        if not kill.happened:
+            break
+    assert (holes(lake), lake.tables.count("messages")) == ([], 3)
+
+
+def test_an_upgrade_accepts_the_gaps_that_a_feed_has(lake):
+    deliver(lake, 6, 9)
+    accept_gaps(SimpleNamespace(lake=lake.tables))
+    assert holes(lake) == []
