@@ -18,7 +18,7 @@ DAILY_JOB_TESTS = (
     "tests/lakehouse/coverage",
     "tests/lakehouse/events",
     "tests/lakehouse/ingest",
-    "tests/lakehouse/ledger",
+    "tests/lakehouse/runs",
     "tests/lakehouse/maintenance",
     "tests/lakehouse/restate",
     "tests/lakehouse/route",
