@@ -55,11 +55,11 @@ def store_doubts(
     current = _with_times_found(_unexpired(lake, doubts), stored)
     if current != stored:
         _replace_all(lake, current)
-    _store_coverage(lake, inquiry.coverage)
+    store_coverage(lake, inquiry.coverage)
     return current
 
 
-def _store_coverage(lake: Lake, periods: Sequence[SourcePeriod]) -> None:
+def store_coverage(lake: Lake, periods: Sequence[SourcePeriod]) -> None:
     """Replace the rows behind the view `coverage`."""
     rows = [period.to_row() for period in periods]
     table = pa.Table.from_pylist(rows, lake.arrow_schema(STORED_COVERAGE.name))
