@@ -6,6 +6,7 @@ from clwl_spark.lakehouse.derived import Derived, Inputs, refresh
 from clwl_spark.lakehouse.migrations.format_11 import (
     acceptances,
     checkpoint_state,
+    coverage,
     faults,
     feeds,
     hop_progress,
@@ -64,6 +65,7 @@ STEPS: Final = (
     faults.record_forwarded_puts,
     ledger.drop_copied_tables,
     refresh_derived,
+    coverage.store_periods,
     old_tables.drop_views,
     old_tables.record_replaced_tables,
 )
