@@ -216,6 +216,16 @@ def test_maintenance_deletes_the_old_files_and_commits_with_a_rejected_text(spar
         assert lake.table("load_rejects").count() == 1
 
 
+def test_an_upgraded_lake_shows_its_coverage_before_the_next_job(spark, tmp_path):
+    folder = unpacked(RELEASES / "071c1c8c.tar.xz", tmp_path)
+    with cw.lake(folder, spark=spark) as lake:
+        lake.upgrade()
+        upgraded = lake.view("coverage").collect()
+        assert upgraded
+        lake.validate(outcomes=True)
+        assert Counter(lake.view("coverage").collect()) == Counter(upgraded)
+
+
 def test_an_old_default_is_not_passed_on_to_new_runs(tmp_path):
     folder = unpacked(RELEASES / "071c1c8c.tar.xz", tmp_path)
     release_lake.route_the_same_puts_again(folder)
