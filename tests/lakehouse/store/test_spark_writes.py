@@ -4,10 +4,9 @@ import pytest
 from deltalake import DeltaTable
 from pyspark.errors import PySparkException
 from pyspark.sql import functions as F
-from support.lakes.templates import lake_with
 
 from clwl_spark.lakehouse.store import spark_tables as writes
-from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.delta_tables import DeltaTables
 from clwl_spark.lakehouse.store.protocol import Transaction
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import frame_from_rows
@@ -24,18 +23,18 @@ MOMENTS = "spark.sql.parquet.outputTimestampType"
 
 
 @pytest.fixture
-def lake(spark, tmp_path) -> Lake:
-    """Its history has ROWS."""
-    lake = lake_with(spark, tmp_path, [HISTORY.name])
+def lake(spark, tmp_path) -> DeltaTables:
+    """Its history is a Delta table of its own, with ROWS."""
+    lake = DeltaTables(spark, str(tmp_path))
     lake.append(HISTORY.name, lake.arrow_rows(HISTORY.name, ROWS))
     return lake
 
 
-def frame(lake: Lake, *rows: tuple):
+def frame(lake: DeltaTables, *rows: tuple):
     return frame_from_rows(lake.spark, rows, HISTORY.schema)
 
 
-def stored(lake: Lake) -> list[tuple]:
+def stored(lake: DeltaTables) -> list[tuple]:
     rows = DeltaTable(lake.path(HISTORY.name)).to_pyarrow_dataset().to_table()
     return sorted(tuple(x.values()) for x in rows.to_pylist())
 
@@ -59,7 +58,7 @@ def test_another_failure_is_not_taken_for_a_transaction_that_is_not_there(spark,
     (log / f"{0:020}.json").write_text("no commit")
     with pytest.raises(PySparkException):
         writes.has_transaction_by_spark(
-            Lake(spark, str(tmp_path)), HISTORY, Transaction("routing", 0)
+            DeltaTables(spark, str(tmp_path)), HISTORY, Transaction("routing", 0)
         )
 
 

@@ -134,7 +134,8 @@ def test_every_reader_has_the_same_verdict_and_doubts(lake, capsys, monkeypatch,
     routed = command("route", "--hops=8")
     # The new puts are routed with the stale ones, which then meet the disabled queue.
     assert routed["verdict"] == ("harm" if "STALE" in expected else verdict)
-    assert kinds(routed["doubts"]) == expected - {"NOT_ROUTED", "STALE"}
+    # That also explains the failure which MQ recorded.
+    assert kinds(routed["doubts"]) == expected - {"NOT_ROUTED", "STALE", "RECORDED_FAILURES"}
 
 
 @pytest.mark.core
