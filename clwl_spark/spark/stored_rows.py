@@ -19,7 +19,6 @@ from pyspark.sql.types import (
 
 from clwl_spark.errors import EngineError
 from clwl_spark.spark.conf import serverless_folder
-from clwl_spark.spark.files import delete_or_warn, escape_glob
 from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow, with_rows
 from clwl_spark.spark.internals import has_jvm
 from clwl_spark.spark.java_errors import Py4JError
@@ -63,6 +62,8 @@ def copy_rows(frame: DataFrame, cleanup: ExitStack | None) -> DataFrame:
 
 def copy_to_folder(frame: DataFrame, parent: str, cleanup: ExitStack) -> DataFrame:
     """Write a frame as Parquet, and read it back without inferring its schema."""
+    from clwl_spark.spark.files import delete_or_warn, escape_glob  # noqa: PLC0415  (rarely needed)
+
     spark, folder = frame.sparkSession, f"{parent}/{uuid.uuid4().hex}"
     cleanup.callback(delete_or_warn, spark, folder)
     frame.write.parquet(folder)

@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import (
@@ -20,7 +20,6 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PlannedPut
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.applications import ApplicationFinding, find_unbalanced_applications
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import (
     APPLICATION_STATUS,
@@ -30,6 +29,9 @@ from clwl_spark.tables import (
     QUEUES,
 )
 from clwl_spark.tables import columns as c
+
+if TYPE_CHECKING:
+    from clwl_spark.snapshots.applications import ApplicationFinding
 
 _MAX_APPLICATIONS: Final = 5
 
@@ -200,7 +202,7 @@ def reader_notes(snapshot: Snapshot, readers: Sequence[InstanceReaders]) -> list
 
 def suspect_applications(
     snapshot: Snapshot, readers: Sequence[InstanceReaders]
-) -> list[ApplicationFinding]:
+) -> list["ApplicationFinding"]:
     """Return the unbalanced applications that may explain why some queues have no reader.
 
     DISPLAY APSTATUS does not show which queues an application opens, so these are only suspects.
@@ -211,6 +213,9 @@ def suspect_applications(
     statuses = snapshot.lookup(APPLICATION_STATUS, c.STATUS_TYPE, ("APPL", "QMGR", "LOCAL"))
     if not statuses:
         return []
+
+    # Few snapshots have the status of applications, so routing does not load this for the others.
+    from clwl_spark.snapshots.applications import find_unbalanced_applications  # noqa: PLC0415
 
     # Applications are balanced over a whole cluster, so all of its members count.
     clusters = {row[c.CLUSTER] for row in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, hosts)}
