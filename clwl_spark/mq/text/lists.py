@@ -12,3 +12,8 @@ def join_names(names: Iterable[str]) -> str:
     if len(items) > _MAX_NAMES:
         items[_MAX_NAMES - 1 :] = [f"{len(items) - _MAX_NAMES + 1} more"]
     return " and ".join(filter(None, (", ".join(items[:-1]), *items[-1:])))
+
+
+def and_more(unlisted: int) -> str:
+    """Return " and 3 more" for the end of a list that was cut; blank if nothing is left out."""
+    return f" and {unlisted:,} more" if unlisted > 0 else ""
