@@ -28,6 +28,7 @@ from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.routing.router import Router
 from clwl_spark.routing.transport.blocks import CLASS_ID, NAMES
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand
 from clwl_spark.tables import ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -111,7 +112,7 @@ def _used_requests(router: Router, results: DataFrame) -> DataFrame:
     heads = timeline_heads(router.refs)
     schema = f"{PLANNED_IN} string, {c.SNAPSHOT_ID} string"
     used = results.select(hop.alias(HOP), *put_columns).withColumnRenamed(c.SNAPSHOT_ID, PLANNED_IN)
-    used = used.join(F.broadcast(frame_from_rows(spark, heads.items(), schema)), PLANNED_IN)
+    used = used.join(broadcast(frame_from_rows(spark, heads.items(), schema)), PLANNED_IN)
     used = used.drop(PLANNED_IN).distinct()
 
     combinations = [
@@ -119,7 +120,7 @@ def _used_requests(router: Router, results: DataFrame) -> DataFrame:
         for (step, head), via, scope in product(heads.items(), Via, (None, Reach.QMGR.value))
     ]
     candidates = frame_from_rows(spark, combinations, f"{schema}, {c.VIA} string, {c.SCOPE} string")
-    tried = used.join(F.broadcast(candidates), c.SNAPSHOT_ID)
+    tried = used.join(broadcast(candidates), c.SNAPSHOT_ID)
     return tried.where(F.xxhash64(PLANNED_IN, *REQUEST[1:]) == F.col(c.PLAN_ID))
 
 

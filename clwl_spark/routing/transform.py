@@ -74,7 +74,7 @@ from clwl_spark.routing.walk.sorter import KIND_RUN
 from clwl_spark.routing.walk.stages import TimeSlice, Walk, highest_put_seqs
 from clwl_spark.routing.walk.steps import join_steps
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.spark.conf import setting
+from clwl_spark.spark.conf import broadcast, setting
 from clwl_spark.spark.frames import repartition_by_number
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
@@ -347,7 +347,7 @@ def _route_stream(
     blocks: DataFrame, facts: DataFrame, options: BucketOptions, rows_per_byte: float
 ) -> DataFrame:
     """Route each bucket of a stream in the stateful operator. The result has padding rows."""
-    rows = blocks.join(F.broadcast(facts), c.QMGR, "left").select(BUCKET, *_INPUT_COLUMNS)
+    rows = blocks.join(broadcast(facts), c.QMGR, "left").select(BUCKET, *_INPUT_COLUMNS)
     return apply_with_state(
         rows.groupBy(BUCKET),
         bucket_state_function(options, rows_per_byte),

@@ -31,6 +31,7 @@ from clwl_spark.snapshots.views import (
     status_tier,
     with_channel_status,
 )
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, is_known_empty
 from clwl_spark.spark.materialize import Materialize, broadcast_if_small
 from clwl_spark.tables import SNAPSHOT_RESETS
@@ -71,7 +72,7 @@ class SnapshotDifferences:
         """
         both = self.pairs.select(*PAIR, F.explode(F.array(*PAIR)).alias(_FROM_SNAPSHOT))
         rows = table.withColumnRenamed(c.SNAPSHOT_ID, _FROM_SNAPSHOT)
-        return rows.join(F.broadcast(both), _FROM_SNAPSHOT)
+        return rows.join(broadcast(both), _FROM_SNAPSHOT)
 
     def viewers(self, *tables: str) -> DataFrame:
         """List the queue managers whose view of `tables` changed since the previous snapshot."""

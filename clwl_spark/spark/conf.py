@@ -22,7 +22,8 @@ from typing import Final
 from weakref import WeakKeyDictionary
 
 from pyspark.errors import PySparkException
-from pyspark.sql import SparkSession
+from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import functions as F
 
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.internals import active_in_jvm, has_jvm, keeping_active_session
@@ -293,13 +294,23 @@ _PARTITIONS: Final = ("spark.sql.shuffle.partitions", "spark.sql.leafNodeDefault
 _FEW_PARTITIONS: Final = 16
 _INTERPRETED_ROWS: Final = 20_000
 _ROWS_PER_TASK: Final = 125_000
+_NO_HINTS: Final = "spark.sql.optimizer.disableHints"
 _ONE_JOB: Final = {
     "spark.sql.adaptive.enabled": "false",
     "spark.sql.optimizer.runtime.bloomFilter.enabled": "false",
     "spark.sql.autoBroadcastJoinThreshold": "-1",
-    "spark.sql.optimizer.disableHints": "true",
+    _NO_HINTS: "true",
 }
 _ONE_TASK: Final = {**_ONE_JOB, **INTERPRETED, **dict.fromkeys(_PARTITIONS, "1")}
+
+
+def broadcast(frame: DataFrame) -> DataFrame:
+    """Mark a frame as small enough to broadcast, unless the session has turned hints off."""
+    spark = frame.sparkSession
+    # Spark would drop the hint too, but it logs a warning for each one.
+    if has_jvm(spark) and setting(spark, _NO_HINTS, "false") == "true":
+        return frame
+    return F.broadcast(frame)  # noqa: TID251
 
 
 def max_driver_rows(spark: SparkSession) -> int:

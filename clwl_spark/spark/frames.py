@@ -15,7 +15,7 @@ from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType, DataType, MapType, StringType, StructField, StructType
 
-from clwl_spark.spark.conf import may_be_restricted
+from clwl_spark.spark.conf import broadcast, may_be_restricted
 from clwl_spark.spark.embedded import is_embedded, new_scratch_folder
 from clwl_spark.spark.internals import (
     collect_with_schema,
@@ -158,7 +158,7 @@ def where_in(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int
     if len(values) <= _MAX_IN_LIST:
         return frame.where(F.col(column).isin(list(values)))
     keys = frame_from_rows(frame.sparkSession, ([x] for x in values), frame.select(column).schema)
-    return frame.join(F.broadcast(keys), column, "left_semi")
+    return frame.join(broadcast(keys), column, "left_semi")
 
 
 def where_greatest(rows: pa.Table, column: str) -> pa.Table:

@@ -20,7 +20,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
-from clwl_spark.spark.conf import serverless_folder, with_settings
+from clwl_spark.spark.conf import broadcast, serverless_folder, with_settings
 from clwl_spark.spark.embedded import is_embedded, new_scratch_folder, scratch_released
 from clwl_spark.spark.frames import (
     frame_from_arrow,
@@ -257,7 +257,7 @@ def broadcast_if_small(frame: DataFrame, keep: Materialize) -> DataFrame:
     if keep is not checkpoint:
         return frame
     stored = keep(frame)
-    return F.broadcast(stored) if stored.count() <= BROADCAST_ROWS else stored
+    return broadcast(stored) if stored.count() <= BROADCAST_ROWS else stored
 
 
 def materializer_for(rows: int) -> Materialize:

@@ -30,7 +30,7 @@ from clwl_spark.lakehouse.backlogs.task_input import HOP_HASH, KEY, OWN_COLUMNS,
 from clwl_spark.lakehouse.counts.recount import put_key
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
-from clwl_spark.spark.conf import with_settings
+from clwl_spark.spark.conf import broadcast, with_settings
 from clwl_spark.spark.frames import (
     frame_from_arrow,
     repartition_by_number,
@@ -131,7 +131,7 @@ def follow_messages(
     rounds = []
     for first in range(0, ticks.slices.max(initial=-1) + 1, slices_at_once):
         own = ticks.of_slices(first, first + slices_at_once)
-        slices = F.broadcast(frame_from_arrow(lake.spark, own.table))
+        slices = broadcast(frame_from_arrow(lake.spark, own.table))
         puts = _touched_puts(lake, own.times, touched).withColumn(_TICK, own.tick)
         puts = slices.join(puts, _TICK).select(PUT, SLICE)
         rows = _hops_and_options(lake, own.times, touched, puts)
@@ -238,7 +238,7 @@ def _hops(lake: Lake, times: TimeRanges, touched: pa.Table) -> DataFrame:
 
 def _touched_hops(lake: Lake, times: TimeRanges, touched: pa.Table) -> DataFrame:
     hashes = frame_from_arrow(lake.spark, touched).select(hop_hash(F.col(c.PLAN_ID)))
-    return F.broadcast(hashes.distinct()).join(_hops(lake, times, touched), HOP_HASH)
+    return broadcast(hashes.distinct()).join(_hops(lake, times, touched), HOP_HASH)
 
 
 def _touched_puts(lake: Lake, times: TimeRanges, touched: pa.Table) -> DataFrame:

@@ -41,6 +41,7 @@ from clwl_spark.routing.paths.verdicts import (
 from clwl_spark.routing.plans.class_counts import Collect
 from clwl_spark.routing.plans.classes import COUNT
 from clwl_spark.rows import Row
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import distinct_rows, frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.tables import HOP_ENDINGS, HOPS
 from clwl_spark.tables import columns as c
@@ -483,7 +484,7 @@ def _with_unfollowed_endings(
 
     added = (ENDS, ENDING_ID, *FINAL)
     table = pa.Table.from_pylist(results, pa.schema(HOPS.arrow((c.QMGR, c.REASON, *added))))
-    ends = F.broadcast(frame_from_arrow(hops.sparkSession, table))
+    ends = broadcast(frame_from_arrow(hops.sparkSession, table))
     return weighted_columns(ends.join(hops.drop(*added), [c.QMGR, c.REASON]), HOPS), endings
 
 

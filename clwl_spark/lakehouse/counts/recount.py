@@ -19,6 +19,7 @@ from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
 from clwl_spark.routing.paths.model import HARMFUL
 from clwl_spark.routing.plans.classes import RENAMED
 from clwl_spark.routing.transport.blocks import NAMES
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, PATHS, ROUTE_PLANS, Table
@@ -202,7 +203,7 @@ def _by_class(lake: Lake, times: TimeRanges, rows: DataFrame) -> DataFrame:
     plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, class_ids, names=(c.PLAN_ID, *NAMES))
     plans = plans.group_by(plans.column_names).aggregate([])  # Arrow's form of `distinct`.
     plans = plans.rename_columns([_FIRST_CLASS, *(f"class_{name}" for name in NAMES)])
-    rows = F.broadcast(frame_from_arrow(lake.spark, plans)).join(rows, _FIRST_CLASS, "right")
+    rows = broadcast(frame_from_arrow(lake.spark, plans)).join(rows, _FIRST_CLASS, "right")
     # RENAMED lists the columns that can repeat each name of the first put.
     for name, targets in RENAMED.items():
         rows = substitute(rows, targets, old=f"real_{name}", new=f"class_{name}")

@@ -30,6 +30,7 @@ from clwl_spark.lakehouse.store.periods import PERIOD_COLUMNS
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, has_row
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import LOADS, MESSAGES
@@ -279,5 +280,5 @@ def _other_puts(
     schema = ", ".join(f"{name} string" for name in _PROBLEM)
     changed = frame_from_rows(lake.spark, [tuple(problem) for problem in wanted], schema)
     results = others.join(_results(lake), list(PERIOD_COLUMNS), "left").fillna("", [_RESULT])
-    changed_puts = results.join(F.broadcast(changed), list(_PROBLEM)).select(*PERIOD_COLUMNS)
+    changed_puts = results.join(broadcast(changed), list(_PROBLEM)).select(*PERIOD_COLUMNS)
     return others.select(*PERIOD_COLUMNS).join(changed_puts, list(PERIOD_COLUMNS), "left_anti")

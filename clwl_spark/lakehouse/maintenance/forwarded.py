@@ -51,6 +51,7 @@ from clwl_spark.routing.plans.plan_cache import InMemoryPlans
 from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.routing.state import Forwarded, RoutingState
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.tables import HOPS, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS, RUNS
 from clwl_spark.tables import columns as c
@@ -73,7 +74,7 @@ def outcomes_with_runs(lake: Lake) -> DataFrame:
     """Return `outcomes` with each row's `hop_limit` and batch, which is 0 if it is unknown."""
     runs = lake.in_memory(RUNS.name, names=[c.RUN_ID, BATCH, HOP_LIMIT])
     rows = lake.read_or_empty(OUTCOMES.name)
-    rows = rows.join(F.broadcast(frame_from_arrow(lake.spark, runs)), c.RUN_ID, "left")
+    rows = rows.join(broadcast(frame_from_arrow(lake.spark, runs)), c.RUN_ID, "left")
     return rows.withColumn(BATCH, F.coalesce(BATCH, F.lit(0)))
 
 
@@ -253,7 +254,7 @@ class ForwardedReplay:
             for qmgr, state in before.items()
         ]
         schema = f"{hop_columns.AT_QMGR} string, arrivals bigint, highest bigint, newest bigint"
-        bounds = F.broadcast(frame_from_rows(self._lake.spark, reached, schema))
+        bounds = broadcast(frame_from_rows(self._lake.spark, reached, schema))
         # Forwarded puts are numbered by arrival, and a queue manager's own ones by put_seq. An own
         # put that came out of order has a low number, so it follows the state if its time does.
         last_seq = F.when(F.col(hop_columns.HOP) > 1, F.col("arrivals")).otherwise(F.col("highest"))

@@ -16,6 +16,7 @@ import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.tables import Table
 from clwl_spark.tables import columns as c
@@ -92,7 +93,7 @@ def with_patches(
     """
     spark = stored.sparkSession
     patch_rows = [(patch.snapshot_id, patch.root, patch.place) for patch in selected]
-    patches = F.broadcast(frame_from_rows(spark, patch_rows, _PATCHES))
+    patches = broadcast(frame_from_rows(spark, patch_rows, _PATCHES))
 
     # Each selected snapshot starts as a copy of its root.
     roots = sorted({patch.root for patch in selected})

@@ -26,6 +26,7 @@ from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.mq.vocabulary import RouteSource
 from clwl_spark.routing.paths.model import HARMFUL
 from clwl_spark.rows import Row
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import HOPS, ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
@@ -168,7 +169,7 @@ def _uses(
     """Find the hops that use a channel or queue manager while it is silent; sum them by plan."""
     # HAPPENS is false for a hop that the message never reaches, because it stops earlier.
     silence_rows = frame_from_arrow(inquiry.lake.spark, _as_table(silences))
-    hops_with_silences = hops.where(HAPPENS).join(F.broadcast(silence_rows), AT_QMGR)
+    hops_with_silences = hops.where(HAPPENS).join(broadcast(silence_rows), AT_QMGR)
 
     may_use_channel = _is_used() | _is_bound_elsewhere()
     leaves_in_silence = _is_silent(_first_departure()) | _is_silent(_last_departure())

@@ -11,6 +11,7 @@ from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.coverage.periods import HoleKind
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import HOPS
 from clwl_spark.tables import columns as c
@@ -57,7 +58,7 @@ def needed_status_holes(inquiry: Inquiry) -> Iterator[Doubt]:
     first_use = F.unix_micros(F.coalesce(DELAYED_UNTIL, c.PUT_TIME))
     last_use = F.unix_micros(F.coalesce(DELAYED_UNTIL, LAST_PUT))
     totals = (
-        sent.join(F.broadcast(periods), AT_QMGR)
+        sent.join(broadcast(periods), AT_QMGR)
         .where((last_use >= F.col("since")) & (first_use < F.col("until")))
         .groupBy(_HOLE)
         .agg(F.min(F.unix_micros(c.PUT_TIME)), F.max(F.unix_micros(LAST_PUT)), F.sum(WEIGHT))

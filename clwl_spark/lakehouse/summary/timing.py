@@ -27,6 +27,7 @@ from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.silences import met_silences
 from clwl_spark.lakehouse.summary.unplaced import DELETION, unplaced_changes
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import Condition, frame_from_arrow, is_known_empty, where
 from clwl_spark.tables import HOPS, TIMELINE_GAPS
 from clwl_spark.tables import columns as c
@@ -207,7 +208,7 @@ def _sum_by_gap(hops: DataFrame, gaps: DataFrame) -> DataFrame:
     first_use = F.coalesce(DELAYED_UNTIL, FIRST_PUT)
     last_use = F.coalesce(DELAYED_UNTIL, LAST_PUT)
     return (
-        hops.join(F.broadcast(gaps), c.QMGR)
+        hops.join(broadcast(gaps), c.QMGR)
         .where(is_used & (last_use >= since) & (first_use < until))
         .groupBy(c.SNAPSHOT_ID, c.KIND, c.QMGR, c.OBJECT)
         .agg(F.min(since), F.min(FIRST_PUT), F.max(LAST_PUT), F.sum(WEIGHT))

@@ -38,6 +38,7 @@ from clwl_spark.routing.links.legs import NO_STATUS
 from clwl_spark.routing.results.answers import decode_dictionaries, possible_answers
 from clwl_spark.routing.router import Router
 from clwl_spark.routing.transport.blocks import NAMES
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import HOPS
@@ -124,7 +125,7 @@ class BatchComparison:
             return []
         schema = f"{ENDING_ID} bigint, {DETAIL} string"
         details = frame_from_rows(replay.results.sparkSession, list(doubts.items()), schema)
-        in_doubt = replay.results.join(F.broadcast(details), ENDING_ID)
+        in_doubt = replay.results.join(broadcast(details), ENDING_ID)
         return first_examples(rows_in(in_doubt, self.batch.results, MESSAGE_KEY))
 
     def _other_puts(self) -> DataFrame:

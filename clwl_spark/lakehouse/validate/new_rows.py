@@ -24,6 +24,7 @@ from clwl_spark.lakehouse.validate.reconcile import Accounts, reconcile_lake
 from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows, is_known_empty
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import GATE_MARKS, HOPS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_PLANS
@@ -101,7 +102,7 @@ def _days_with_same_keys(lake: Lake, times: TimeRanges) -> TimeRanges:
     others = others.withColumn("sender", F.xxhash64(c.QMGR))
     bounds = frame_from_rows(lake.spark, ranges, "sender bigint, low bigint, high bigint")
     is_in_range = F.col(c.PUT_SEQ).between(F.col("low"), F.col("high"))
-    overlapping = F.broadcast(bounds).join(others, "sender").where(is_in_range)
+    overlapping = broadcast(bounds).join(others, "sender").where(is_in_range)
     return _days(overlapping.select(F.floor(F.unix_micros(c.PUT_TIME) / DAY)).distinct())
 
 

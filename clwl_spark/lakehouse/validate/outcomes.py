@@ -51,6 +51,7 @@ from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, RouteSource, Via
 from clwl_spark.routing.plans.classes import RENAMED
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.snapshots.views import with_clwlmruc
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, has_row, is_known_empty
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
@@ -208,7 +209,7 @@ def _outcomes_in_gaps(lake: Lake) -> DataFrame:
     ends = (F.min(c.PUT_SEQ).alias("first_seq"), F.max(c.PUT_SEQ).alias("last_seq"))
     ranges = outcomes.groupBy(c.QMGR).agg(*ends)
     adjacent = TimeRanges.during(_with_adjacent_days(lake).span) & ~TimeRanges.during(lake.span)
-    near = lake.read_times(OUTCOMES.name, adjacent).join(F.broadcast(ranges), c.QMGR)
+    near = lake.read_times(OUTCOMES.name, adjacent).join(broadcast(ranges), c.QMGR)
     is_between = F.col(c.PUT_SEQ).between(F.col("first_seq"), F.col("last_seq"))
     return near.where(is_between).select(*outcomes.columns)
 
@@ -243,7 +244,7 @@ def _settled_turns(outcomes: DataFrame | None, candidates: DataFrame) -> DataFra
     first_turns = turns.groupBy(c.PLAN_ID, "way").agg(F.min(c.PUT_SEQ).alias(c.PUT_SEQ))
     settled = first_turns.groupBy(c.PLAN_ID).agg(F.max(c.PUT_SEQ).alias("settled_seq"))
     picks = F.count_if(F.col(c.PUT_SEQ) > F.col("settled_seq")).alias("picks")
-    return turns.join(F.broadcast(settled), c.PLAN_ID).groupBy(c.PLAN_ID, "way").agg(picks)
+    return turns.join(broadcast(settled), c.PLAN_ID).groupBy(c.PLAN_ID, "way").agg(picks)
 
 
 def _way() -> Column:

@@ -15,6 +15,7 @@ from pyspark.sql import Column, DataFrame, Window, WindowSpec
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType, MapType, StructField, StructType, UserDefinedType
 
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.user_frames import quoted_column
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -101,7 +102,7 @@ def with_put_seq(
         return numbered
 
     starts = last.select(F.col(c.QMGR).alias(_LAST_SENDER), LAST_PUT_SEQ)
-    joined = numbered.join(F.broadcast(starts), sender == F.col(_LAST_SENDER), "left")
+    joined = numbered.join(broadcast(starts), sender == F.col(_LAST_SENDER), "left")
     put_seq = F.col(c.PUT_SEQ) + F.coalesce(LAST_PUT_SEQ, F.lit(0))
     return joined.withColumn(c.PUT_SEQ, put_seq).drop(_LAST_SENDER, LAST_PUT_SEQ)
 

@@ -41,6 +41,7 @@ from clwl_spark.snapshots.views import (
     present_view_columns,
     remote_rows_after_first_open,
 )
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import has_row
 from clwl_spark.spark.internals import set_cached_schema
 from clwl_spark.spark.materialize import Materialize, inline, is_known_unique, map_batches
@@ -217,7 +218,7 @@ def visible_qmgrs(
     viewers = senders.select(*VIEW_KEY, CLUSTERS, *view_columns)
     channels = topology.cluster_channels.withColumn(NAME, F.col(c.QMGR))
     if names is not None:
-        channels = channels.join(F.broadcast(names.select(NAME).distinct()), NAME, "left_semi")
+        channels = channels.join(broadcast(names.select(NAME).distinct()), NAME, "left_semi")
     qmgrs = remote_rows_after_first_open(viewers, channels, view_columns, (NAME, ())).where(
         in_clusters(c.CLUSTER)
     )

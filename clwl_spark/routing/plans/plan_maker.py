@@ -54,6 +54,7 @@ from clwl_spark.snapshots.views import (
     describe_viewers,
     in_clusters,
 )
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, where
 from clwl_spark.spark.materialize import (
     Materialize,
@@ -400,7 +401,7 @@ class PlanMaker:
         rows = [(qmgr, snapshot_id, count) for (qmgr, snapshot_id), count in counts.items()]
         if not rows:
             return plans.withColumn(c.RESET_EPOCH, F.lit(0).cast("bigint"))
-        epochs = F.broadcast(frame_from_rows(self._source.spark, rows, _EPOCHS))
+        epochs = broadcast(frame_from_rows(self._source.spark, rows, _EPOCHS))
         return plans.join(epochs, [c.QMGR, c.SNAPSHOT_ID], "left").fillna({c.RESET_EPOCH: 0})
 
     def _count_resets(self, requests: Iterable[Request]) -> dict[tuple[str, str], int]:

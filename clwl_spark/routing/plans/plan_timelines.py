@@ -15,7 +15,6 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 import pyarrow.compute as pc
-from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, ChannelType
@@ -24,6 +23,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.history_resets import AVAILABLE_TIER
 from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import CHANNEL_STATUS, ROUTE_CANDIDATES, SNAPSHOT_CHANGES
 from clwl_spark.tables import columns as c
@@ -224,7 +224,7 @@ class PlanTimelines:
             self.lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string"
         )
         statuses = self.lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, heads)
-        matching = statuses.join(F.broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
+        matching = statuses.join(broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
         for row in to_arrow(matching.select(*_STATUS_COLUMNS)).to_pylist():
             by_head[row[c.SNAPSHOT_ID]].append(_StatusRow.of(row))
         return by_head

@@ -15,6 +15,7 @@ from clwl_spark.mq.vocabulary import LARGEST_STEP, Algorithm, DefBind, reason_te
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS, STATUS_EVENTS
 from clwl_spark.tables import columns as c
@@ -342,7 +343,7 @@ def _choices_before(lake: TableSource, firsts: Sequence[tuple[str, int]]) -> Dat
     `firsts` has the sender and the put_seq of each such message. A bound put makes no choice, and
     is left out. `is_current` marks the choices since the sender's counters were last reset.
     """
-    bounds = F.broadcast(frame_from_rows(lake.spark, firsts, f"{c.QMGR} string, {FIRST_SEQ} long"))
+    bounds = broadcast(frame_from_rows(lake.spark, firsts, f"{c.QMGR} string, {FIRST_SEQ} long"))
     epochs = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESET_EPOCH)
     puts = lake.read(OUTCOMES.name).join(bounds, c.QMGR).where(F.col(c.PUT_SEQ) <= F.col(FIRST_SEQ))
     # RESET_EPOCH counts the resets, up to and including the put at the bound.
@@ -431,7 +432,7 @@ def _status_events(
 def _events_of_channels(lake: TableSource, channels: Collection[tuple[str, str]]) -> DataFrame:
     """Return the status events of some (queue manager, channel) pairs, in order of `micros`."""
     keys = frame_from_rows(lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string")
-    events = lake.read(STATUS_EVENTS.name).join(F.broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
+    events = lake.read(STATUS_EVENTS.name).join(broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
     names = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)
     return events.select(F.unix_micros(AT).alias("micros"), *names).orderBy("micros", *names)
 

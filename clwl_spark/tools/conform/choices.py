@@ -20,6 +20,7 @@ from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.put_plans import candidate_order
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import read_topology
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -192,7 +193,7 @@ def read_plans(lake: Lake, tally: Sequence[Row]) -> dict[int, Plan]:
     if not tally:
         return {}
     plan_ids = {(record[c.PLAN_ID],) for record in tally}
-    ids = F.broadcast(frame_from_rows(lake.spark, plan_ids, f"{c.PLAN_ID} long"))
+    ids = broadcast(frame_from_rows(lake.spark, plan_ids, f"{c.PLAN_ID} long"))
     plan_rows = lake.read_or_empty(ROUTE_PLANS.name).join(ids, c.PLAN_ID, "left_semi")
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name).join(ids, c.PLAN_ID, "left_semi")
 

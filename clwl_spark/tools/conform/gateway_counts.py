@@ -16,6 +16,7 @@ from clwl_spark.lakehouse.counts.held import has_held, without_held
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.routing.paths.model import ARRIVED
 from clwl_spark.rows import Row
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import OBSERVED_ROUTES, QUEUES
 from clwl_spark.tables import columns as c
@@ -122,7 +123,7 @@ def _message_visits(messages: DataFrame, hops: DataFrame, visits: Sequence[Row])
     """Return a row for each visit of each message. `chooses` marks a simulated choice."""
     unbound_hops = hops.where((F.col(hop_columns.HOP) > 1) & ~F.col(c.BOUND))
     chosen = unbound_hops.select(*_KEY, hop_columns.AT_QMGR).distinct()
-    visits_by_kind = F.broadcast(frame_from_rows(messages.sparkSession, visits, _VISITS))
+    visits_by_kind = broadcast(frame_from_rows(messages.sparkSession, visits, _VISITS))
     rows = messages.join(visits_by_kind, [*KIND])
     rows = rows.join(chosen.withColumn("chooses", F.lit(True)), chosen.columns, "left")
     # Only with DEFBIND(GROUP) does each message group have a lane of its own.

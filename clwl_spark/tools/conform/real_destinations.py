@@ -33,6 +33,7 @@ from clwl_spark.routing.paths.model import ARRIVED, Put
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import QUEUE_MANAGERS, REPEATED_PUTS, ROUTE_PLANS
@@ -144,7 +145,7 @@ class RealDestinations:
 
         # Work out once for each kind of message what its end shows, and join that to the messages.
         readings = frame_from_rows(puts.sparkSession, self._read_kinds(puts), _READINGS)
-        puts = puts.join(F.broadcast(readings), list(_KIND), "left")
+        puts = puts.join(broadcast(readings), list(_KIND), "left")
         puts = puts.withColumn(WHY_NOT, F.coalesce(WHY_NOT, "skipped"))
 
         # Keep the routes through gateways for `with_routes`.

@@ -28,6 +28,7 @@ from clwl_spark.routing.paths.put_plans import PutPlan, topic_string
 from clwl_spark.routing.planning.topic_strings import PATTERN, join_subscriptions
 from clwl_spark.snapshots.diff import KEY, TABLE
 from clwl_spark.snapshots.views import TopologyFrames
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -271,7 +272,7 @@ def _object_outcomes(lake: Lake, puts: PutFilter) -> DataFrame:
     relevant = plans.where(resolves_to_object | (F.col(c.VIA) != Via.LOCAL.value)).distinct()
     return (
         lake.read_or_empty(OUTCOMES.name)
-        .join(F.broadcast(relevant), c.PLAN_ID, "left")
+        .join(broadcast(relevant), c.PLAN_ID, "left")
         .fillna({c.VIA: Via.LOCAL.value})
         # A put without a destination queue, such as a failed one, is matched by its resolved name.
         .withColumn(c.DEST_OBJECT, F.coalesce(c.DEST_OBJECT, c.RESOLVED_OBJECT))

@@ -42,6 +42,7 @@ from clwl_spark.snapshots.views import (
     read_topology,
     status_tier,
 )
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.filesystem.locations import has_credentials
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import (
@@ -178,7 +179,7 @@ def read_sender_statuses(
     rows = (
         lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, snapshot_ids)
         .where(F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
-        .join(F.broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
+        .join(broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
         .groupBy(c.SNAPSHOT_ID, c.QMGR, c.CHANNEL)
         .agg(F.min(status_tier(status)).alias("tier"), F.sum(c.BACKLOG).alias(c.BACKLOG), in_doubt)
     )
@@ -222,7 +223,7 @@ def _channels_with_messages(lake: TableSource, senders: DataFrame) -> DataFrame:
     """Keep the (qmgr, channel) pairs to which messages were ever routed."""
     pairs = senders.select(c.QMGR, c.CHANNEL).distinct()
     used = lake.read(OUTCOMES.name).select(c.QMGR, c.CHANNEL)
-    return used.join(F.broadcast(pairs), [c.QMGR, c.CHANNEL], "left_semi").distinct()
+    return used.join(broadcast(pairs), [c.QMGR, c.CHANNEL], "left_semi").distinct()
 
 
 def _cluster_senders(senders: DataFrame, topology: TopologyFrames) -> DataFrame:

@@ -31,6 +31,7 @@ from clwl_spark.snapshots.history_resets import (
     pair_rows,
 )
 from clwl_spark.snapshots.views import VIEWER, read_topology
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import Materialize
 from clwl_spark.tables import (
@@ -252,7 +253,7 @@ def _stored_verdicts(lake: Lake, transitions: Sequence[_Transition]) -> dict[_Tr
     wanted = frame_from_rows(lake.spark, transitions, _TRANSITION_SCHEMA)
     keys = [c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID]
     stored = lake.read_or_empty(SNAPSHOT_RESETS.name).join(
-        F.broadcast(wanted.withColumnRenamed(VIEWER, c.QMGR)), keys, "left_semi"
+        broadcast(wanted.withColumnRenamed(VIEWER, c.QMGR)), keys, "left_semi"
     )
     return _reset_verdicts(stored.select(*keys, c.IS_RESET))
 

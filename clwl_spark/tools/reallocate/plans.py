@@ -8,7 +8,6 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from pyspark.sql import DataFrame, SparkSession
-from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.backlogs.routes import PlannedRoutes, RouteTable, ineligible_reason
 from clwl_spark.lakehouse.counts.later_plans import replan_hops
@@ -33,6 +32,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.snapshots.views import VIEWER
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import Materialize, checkpoint, materializer_for
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
@@ -129,7 +129,7 @@ def _plan_variants(
     """
     bases, stops = _bases_and_stops(plan_ids, spark)
     draft = planner.draft(bases, {request.object_type for request, _ in plan_ids})
-    variants = F.broadcast(stops.select(BASE_ID, c.PLAN_ID))
+    variants = broadcast(stops.select(BASE_ID, c.PLAN_ID))
     candidates = keep(patch_candidates(draft.candidates, variants, stops.drop(BASE_ID)))
     plans = copy_for_variants(draft.plans, variants)
     planned = planner.finish(replace(draft, plans=plans, candidates=candidates))

@@ -22,6 +22,7 @@ from clwl_spark.lakehouse.backlogs.routes import plan_privately
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import MESSAGES, ROUTE_PLANS
@@ -93,7 +94,7 @@ def outcomes_on_channels(lake: Lake, channels: DataFrame, at: int | None = None)
 
     Grain: one row per leg, with the columns of `with_puts` and `turn`.
     """
-    outcomes = queued_legs(lake).join(F.broadcast(channels), [c.QMGR, c.CHANNEL], "left_semi")
+    outcomes = queued_legs(lake).join(broadcast(channels), [c.QMGR, c.CHANNEL], "left_semi")
     if at is not None:
         # GONE_AT is when MQ really reallocated the message from this route, or null if it did not.
         outcomes = outcomes.where(F.isnull(GONE_AT) | (F.col(GONE_AT) >= at))
@@ -146,7 +147,7 @@ def unsent_outcomes(
     schema = (
         f"{c.QMGR} string, {c.CHANNEL} string, {_PUT_FROM} bigint, {_LAST} bigint, stored boolean"
     )
-    limits = F.broadcast(frame_from_rows(outcomes.sparkSession, bounds, schema))
+    limits = broadcast(frame_from_rows(outcomes.sparkSession, bounds, schema))
     rows = outcomes.join(limits, [c.QMGR, c.CHANNEL])
     is_unsent = F.col(_PUT_FROM).isNull() | (F.col(PUT_AT) >= F.col(_PUT_FROM))
     if any(waiting.last is not None for waiting in waits.values()):
@@ -204,9 +205,7 @@ def messages_to_reallocate(lake: Lake, channels: DataFrame, rules: RuleSet) -> D
     rows = checkpoint(rows, on_disk=True)
     codes = _ineligible_by_kind(lake, rows, rules)
     return (
-        F.broadcast(codes)
-        .join(rows, _KIND)
-        .drop(_KIND, c.SNAPSHOT_ID, c.BIND, c.LOGICAL_ORDER, HOP)
+        broadcast(codes).join(rows, _KIND).drop(_KIND, c.SNAPSHOT_ID, c.BIND, c.LOGICAL_ORDER, HOP)
     )
 
 
@@ -288,7 +287,7 @@ def _bind_options(lake: Lake, channels: DataFrame) -> DataFrame:
 
     The queue managers are those in `channels`. `identity` is the hash from `_message_hash`.
     """
-    qmgrs = F.broadcast(channels.select(c.QMGR).distinct())
+    qmgrs = broadcast(channels.select(c.QMGR).distinct())
     messages = lake.read(MESSAGES.name).join(qmgrs, c.QMGR, "left_semi")
     # Fill in the defaults that routing applies, so that the hash equals that of the outcome.
     defaulted = (

@@ -31,6 +31,7 @@ from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.subscriptions import Subscription
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.materialize import Materialize, checkpoint, inline
 from clwl_spark.tables import MESSAGES, OUTCOMES, SIGHTINGS
 from clwl_spark.tables import columns as c
@@ -305,7 +306,7 @@ def _busiest_topics(aggregate: OutcomeSums) -> list[_TopicOutcomes]:
     )
     total = F.sum(COUNT).alias(COUNT)
     top = arrived.groupBy(*key).agg(total).orderBy(F.desc(COUNT), *key).limit(TOP_TOPICS)
-    routes = arrived.join(F.broadcast(top.drop(COUNT)), list(key))
+    routes = arrived.join(broadcast(top.drop(COUNT)), list(key))
     rows = routes.groupBy(*key, c.DEST_QMGR, c.CHANNEL).agg(total).collect()
     by_key: dict[_TopicKey, _TopicOutcomes] = {}
     for row in sorted(rows, key=lambda row: (row[c.DEST_QMGR], row[c.CHANNEL] or "")):

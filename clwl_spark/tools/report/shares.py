@@ -8,6 +8,7 @@ from typing import Final
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import greatest_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.report.aggregate import OutcomeSums
@@ -69,7 +70,7 @@ def busiest_objects(hosts: DataFrame) -> tuple[tuple[ObjectShares, ...], int, in
     # A host that should have got many messages is listed, even if it got none.
     order = (F.desc("total"), *_PAIR, F.greatest("messages", "expected").desc(), "host")
     by_pair: dict[tuple[str, str, int, int], list[ReportedShare]] = {}
-    for row in hosts.join(F.broadcast(busiest), [*_PAIR]).orderBy(*order).collect():
+    for row in hosts.join(broadcast(busiest), [*_PAIR]).orderBy(*order).collect():
         share = None if row.expected is None else row.expected / row.total
         listed = by_pair.setdefault((row.qmgr, row.at_object_name, row.total, row.hosts), [])
         listed.append(ReportedShare(row.host, row.messages, share))

@@ -38,6 +38,7 @@ from clwl_spark.snapshots.views import (
     in_clusters,
     remote_rows,
 )
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import inline
 from clwl_spark.tables import QUEUE_MANAGERS, VIEWS
@@ -435,7 +436,7 @@ def _explain_missing(row: Row, clusters: dict[str, str], complete_kinds: Collect
 def _snapshot_times(lake: TableSource, times: dict[str, datetime]) -> DataFrame:
     """Return each snapshot's ID and start time (`_when`) as a broadcast DataFrame."""
     schema = f"{c.SNAPSHOT_ID} string, {_WHEN} timestamp"
-    return F.broadcast(frame_from_rows(lake.spark, list(times.items()), schema))
+    return broadcast(frame_from_rows(lake.spark, list(times.items()), schema))
 
 
 def _repository_roles(current: DataFrame, observer_row: DataFrame, qmgr: str) -> dict[str, str]:

@@ -17,6 +17,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.load.compare.problems import Problems
 from clwl_spark.lakehouse.load.feeds.stored import SURPLUS, VALUES, Difference, StoredPeriod
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading
@@ -39,7 +40,7 @@ def describe_loss(stored: StoredPeriod, puts: DataFrame, difference: Difference)
 
 def _loss_in_a_part(stored: StoredPeriod, puts: DataFrame, difference: Difference) -> str:
     """Describe a part in which a sender has fewer puts, or lacks most of those to one object."""
-    parts = F.broadcast(_parts(stored, difference))
+    parts = broadcast(_parts(stored, difference))
     time = F.unix_micros(c.PUT_TIME)
     is_in_part = (F.col(_START) <= time) & (time < F.col(_END))
     key = [_START, _END, c.QMGR, c.OBJECT_NAME]

@@ -21,6 +21,7 @@ from clwl_spark.lakehouse.load.compare.overlap import IDENTITY, has_message_id
 from clwl_spark.lakehouse.load.feeds.model import Delivery
 from clwl_spark.lakehouse.load.model import LoadFile
 from clwl_spark.lakehouse.load.remote_puts import FILE_SHIFT
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -52,7 +53,7 @@ def describe_second_export(delivery: Delivery) -> str:
     schema = f"{_FILE} bigint, {_EXPORT} bigint"
     exports = frame_from_rows(delivery.puts.sparkSession, list(export_of.items()), schema)
     numbered = delivery.puts.withColumn(_FILE, F.shiftright(LINE, FILE_SHIFT))
-    puts = numbered.join(F.broadcast(exports), _FILE)
+    puts = numbered.join(broadcast(exports), _FILE)
     for one, other, equal, with_id in sorted(_count_equal_rows(puts).collect()):
         smaller, larger = sorted((sizes[one], sizes[other]))
         if equal <= max(smaller / 2, 1) or equal < min(_ENOUGH_ROWS, larger / 2):

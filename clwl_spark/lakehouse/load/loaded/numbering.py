@@ -54,6 +54,7 @@ from clwl_spark.lakehouse.runs.staleness import (
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import Period
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, where_in
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, Table, loading
@@ -447,7 +448,7 @@ def prefix_restarted_frame(
     # the period is null, and so is this condition.
     is_prefixed = ~micros.between(F.col("plain_from"), F.col("plain_to")) & (number < PREFIXED)
     prefix = F.when(is_prefixed, F.floor(micros / MINUTE) * _PER_MINUTE).otherwise(0)
-    joined = messages.join(F.broadcast(plain), c.QMGR, "left")
+    joined = messages.join(broadcast(plain), c.QMGR, "left")
     return joined.withColumn(c.PUT_SEQ, number + prefix).select(*messages.columns), restarts
 
 

@@ -29,6 +29,7 @@ from clwl_spark.lakehouse.load.loaded.numbering import (
 )
 from clwl_spark.lakehouse.load.model import CountedFrame
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import MESSAGES, REPEATED_PUTS
@@ -284,7 +285,7 @@ def _join_last_puts(puts: DataFrame, last: LastPuts) -> DataFrame:
     """Add the lake's highest put_seq and latest time for each put's queue manager."""
     rows = [(qmgr, put.put_seq, put.put_time) for qmgr, put in last.items()]
     types = f"{c.QMGR} string, {_HIGHEST} bigint, {_NEWEST} bigint"
-    return puts.join(F.broadcast(frame_from_rows(puts.sparkSession, rows, types)), c.QMGR, "left")
+    return puts.join(broadcast(frame_from_rows(puts.sparkSession, rows, types)), c.QMGR, "left")
 
 
 def _assign_put_seq(puts: DataFrame, last: LastPuts) -> DataFrame:

@@ -38,6 +38,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import Period
 from clwl_spark.routing.state import is_damaged
 from clwl_spark.rows import Row
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
@@ -279,7 +280,7 @@ def _count_followed(lake: Lake, hops: DataFrame, runs: pa.Table) -> DataFrame:
     of the second. Its batch ID is null unless one of `runs` has routed it.
     """
     batches = frame_from_arrow(lake.spark, runs.select([c.RUN_ID, BATCH_ID]))
-    outcomes = lake.read_or_empty(OUTCOMES.name).join(F.broadcast(batches), c.RUN_ID, "left")
+    outcomes = lake.read_or_empty(OUTCOMES.name).join(broadcast(batches), c.RUN_ID, "left")
     count = F.count(F.lit(1))
     batch = F.max(F.col(BATCH_ID)).alias(BATCH_ID)
     routed = outcomes.groupBy(*_MESSAGE).agg(count.alias("routed"), batch)

@@ -51,7 +51,7 @@ from clwl_spark.routing.plans.plan_maker import (
 from clwl_spark.routing.walk.slices import Slices, message_count, sample_batch
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
-from clwl_spark.spark.conf import INTERPRETED_REQUESTS, in_few_tasks, interpreting
+from clwl_spark.spark.conf import INTERPRETED_REQUESTS, broadcast, in_few_tasks, interpreting
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.internals import has_jvm
 from clwl_spark.spark.parallel import task_count
@@ -306,7 +306,7 @@ class PlanProvider:
         """
         messages = as_user_frame(self._lake.read(MESSAGES.name))
         counted = count_valid_puts(messages, self._run.refs, self._run.hop_limit)
-        missing = F.broadcast(self.missing.read())
+        missing = broadcast(self.missing.read())
         unplanned = counted.join(missing, plan_id() == F.col(c.PLAN_ID), "left_semi")
         puts = collect_puts(unplanned, self._lake, self._rule_set)
         self._plan(self._add_puts(puts))

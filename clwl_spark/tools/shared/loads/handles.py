@@ -31,6 +31,7 @@ from clwl_spark.routing.intake.messages import valid_messages
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Hop, Put
 from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -202,7 +203,7 @@ class Handles:
         is_own = (F.col(c.OBJECT_TYPE) == ObjectType.QUEUE.value) & (
             F.col(c.VIA) == Via.LOCAL.value
         )
-        messages = messages.where(is_own).join(F.broadcast(known), list(_TARGET))
+        messages = messages.where(is_own).join(broadcast(known), list(_TARGET))
 
         on_open = F.col("option") == Bind.ON_OPEN.value
         null_open = F.lit(None if self._are_opens_separate else "").cast("string")

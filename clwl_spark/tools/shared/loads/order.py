@@ -27,6 +27,7 @@ from clwl_spark.routing.intake.messages import valid_messages
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.planning.name_classes import QUEUE_PLACEHOLDER
 from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -97,7 +98,7 @@ def read_orders(
     parts = max(per_hour // _PUTS_PER_STRETCH, 1)
 
     cells = frame_from_rows(lake.spark, wanted, "senders int, start long, hour int")
-    rows = _numbered_puts(lake, groups).join(F.broadcast(cells), ["senders", "start"])
+    rows = _numbered_puts(lake, groups).join(broadcast(cells), ["senders", "start"])
     of_hour = Window.partitionBy("senders", "hour")
     in_order = of_hour.orderBy("time", c.QMGR, c.PUT_SEQ)
     rows = rows.withColumns(
@@ -139,7 +140,7 @@ def _numbered_puts(lake: Lake, groups: Sequence[Mapping[Put, ByHour]]) -> DataFr
         schema += f"{prefix}_senders int, {prefix}_put int, {prefix}_is_merged boolean"
         rows = [(*key, *values) for key, values in known.items()]
         frame = frame_from_rows(lake.spark, rows, schema)
-        messages = messages.join(F.broadcast(frame), list(keys), "left")
+        messages = messages.join(broadcast(frame), list(keys), "left")
     senders, put_index, is_merged = (
         F.coalesce(f"named_{name}", f"class_{name}") for name in ("senders", "put", "is_merged")
     )
