@@ -1,6 +1,6 @@
-"""The types of a table row and of a result on the driver, and how to group them."""
+"""The types of a table row and of a result on the driver, and how to group and select them."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable, Mapping
 from typing import Any, Protocol, TypeVar
 
 Row = dict[str, Any]
@@ -23,3 +23,21 @@ def group_by(items: Iterable[_Item], key: Callable[[_Item], _Key]) -> dict[_Key,
     for item in items:
         groups.setdefault(key(item), []).append(item)
     return groups
+
+
+def only_keys(mapping: Mapping[_Key, _Item], keys: Container[object]) -> dict[_Key, _Item]:
+    """Select the entries that have one of the keys, in the order of `mapping`."""
+    return {key: value for key, value in mapping.items() if key in keys}
+
+
+def without_keys(mapping: Mapping[_Key, _Item], keys: Container[object]) -> dict[_Key, _Item]:
+    return {key: value for key, value in mapping.items() if key not in keys}
+
+
+def without_nulls(mapping: Mapping[_Key, _Item | None]) -> dict[_Key, _Item]:
+    return {key: value for key, value in mapping.items() if value is not None}
+
+
+def without_empty(mapping: Mapping[_Key, _Item | None]) -> dict[_Key, _Item]:
+    """Drop the entries whose value is null, blank, zero or an empty collection."""
+    return {key: value for key, value in mapping.items() if value}
