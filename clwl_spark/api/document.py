@@ -2,11 +2,13 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from rich.console import RenderableType
 
 from clwl_spark.api.conversions import as_json, rows_to_pandas
+from clwl_spark.api.keywords import Keywords, current_keywords, with_keywords
 from clwl_spark.api.lazy import LazyModule
 from clwl_spark.errors import ClwlError, GateError, UsageError, did_you_mean
 from clwl_spark.rows import HasJson
@@ -36,11 +38,16 @@ class LakeAnswer:
 
     skipped_snapshots: Sequence["skipped.SkippedSnapshot"] = ()
     _period: "covered_period.CoveredPeriod | None" = None
+    _keywords: Keywords = MappingProxyType({})
+
+    def __post_init__(self) -> None:
+        vars(self)["_keywords"] = current_keywords()  # The results are frozen.
 
     def _plain_text(self, *parts: RenderableType) -> str:
         """Render a result's text, with its period after the verdict."""
         period = [self._period.text] if self._period else []
-        return notebook.render_plain_text(*parts[:1], *period, *parts[1:])
+        text = notebook.render_plain_text(*parts[:1], *period, *parts[1:])
+        return with_keywords(text, self._keywords)
 
     def _json(self, document: object) -> Any:  # noqa: ANN401  (an object or a list)
         """Convert a result to plain JSON values, and add the quarantined snapshots it skipped."""

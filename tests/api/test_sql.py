@@ -8,6 +8,8 @@ import pytest
 
 import clwl_spark as cw
 from clwl_spark.errors import MissingLakeError, UsageError
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.tables import HOP_ENDINGS
 
 pytestmark = pytest.mark.core
 
@@ -84,3 +86,25 @@ def test_queries_find_the_lakes_names_and_leave_the_session_alone(spark, tmp_pat
     del lake, other
     gc.collect()
     assert [frame.count() for frame in frames] == [1, 1, 4, 1]
+
+
+@pytest.mark.parametrize("name", ["load_rejects", "messages"])
+def test_a_table_has_the_same_columns_by_name_and_in_a_query(lake, name):
+    assert lake.sql(f"SELECT * FROM {name}").columns == lake.table(name).columns  # noqa: S608
+
+
+@pytest.mark.parametrize("view", ["traffic", "dispositions_per_hour"])
+def test_whole_counts_are_integers(lake, view):
+    total = lake.sql(f"SELECT sum(messages) FROM {view}").first()[0]  # noqa: S608
+    assert (total, type(total)) == (14, int)
+    assert dict(lake.view(view).dtypes)["messages"] == "bigint"
+
+
+def test_counts_stay_fractions_in_a_lake_with_expected_shares(spark, tmp_path):
+    lake = cw.lake(tmp_path / "lake", spark=spark, create=True)
+    blank = {"string": "", "boolean": False}
+    ending = {column.name: blank.get(column.type, 0) for column in HOP_ENDINGS.columns}
+    ending |= {"disposition": "delivered", "copies": 0.5, "is_expected": True}
+    lake.tables.create([HOP_ENDINGS])
+    lake.tables.append(HOP_ENDINGS.name, frame_from_rows(spark, [ending], HOP_ENDINGS.schema))
+    assert dict(lake.view("traffic").dtypes)["messages"] == "double"

@@ -451,7 +451,7 @@ def _empty_folder_lines(loaded: LoadResult | None) -> Iterator[str]:
 
 def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
     from clwl_spark.cli.screen import daily as text
-    from clwl_spark.cli.screen.wording import counted
+    from clwl_spark.mq.text.plurals import counted
 
     if read := result.ingest:
         inputs = counted(read.files, "file") if read.files else counted(len(read.rows), "table")

@@ -10,7 +10,6 @@ from clwl_spark.cli.screen.cells import format_cell
 from clwl_spark.cli.screen.gates import explain_failed_gates, gates_summary
 from clwl_spark.cli.screen.load import feed_text
 from clwl_spark.cli.screen.terminal import Listing
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.lakehouse.load.summary import LoadSummary
@@ -20,6 +19,7 @@ from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, Qmgr
 from clwl_spark.lakehouse.validate.new_warnings import NewWarning
 from clwl_spark.lakehouse.validate.results import GateVerdict, Severity, ValidationReport, row_text
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.model import StoredCause
 from clwl_spark.rows import Row
 

@@ -6,8 +6,8 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, format_amount
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.model import Ending
 
 

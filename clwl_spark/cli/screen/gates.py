@@ -15,7 +15,6 @@ from rich.text import Text
 
 from clwl_spark.cli.screen.output_files import html_page
 from clwl_spark.cli.screen.terminal import Listing
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.counts.dispositions import describe_undelivered, format_amount
 from clwl_spark.lakehouse.validate.results import (
@@ -27,6 +26,7 @@ from clwl_spark.lakehouse.validate.results import (
     sort_by_urgency,
 )
 from clwl_spark.lakehouse.validate.suites import Gate
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.rows import Row
 

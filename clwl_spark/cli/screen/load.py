@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from typing import Final
 
 from clwl_spark.cli.screen.terminal import Listing, count_table
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedChange
 from clwl_spark.lakehouse.load.summary import LoadSummary
+from clwl_spark.mq.text.plurals import counted
 
 MAX_LISTED_FILES: Final = 20
 

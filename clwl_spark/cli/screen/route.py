@@ -7,8 +7,8 @@ from rich.console import Group
 from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing, count_table
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.runs.run_record import RunSummary
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import reason_text
 
 

@@ -13,11 +13,11 @@ from typing import Any, Final
 from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing, count_table
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.stored_snapshots.listing import SnapshotEntry
 from clwl_spark.mq.attributes import ATTRIBUTES, effective_value
 from clwl_spark.mq.attributes import Text as Syntax
 from clwl_spark.mq.commands import parameter, stored_parameter
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.snapshots import diff
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.snapshots.definitions import value_text

@@ -3,6 +3,7 @@
 from typing import Final
 
 from clwl_spark.cli.screen.terminal import printable
+from clwl_spark.mq.text.plurals import plural
 
 MAX_NAME_LENGTH: Final = 80
 """Names in sentences are cut here; MQ's have at most 48 characters, topic strings 10,240."""
@@ -27,14 +28,9 @@ def format_count(number: float) -> str:
     return f"{number:,.0f}"
 
 
-def counted(number: int, noun: str) -> str:
-    """Return a number with its unit, such as "1 queue" or "1,200 queues"."""
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"
-
-
 def counted_or_no(number: int, noun: str) -> str:
     """Return a number with its unit, such as "2 loops", or "no loops" for 0."""
-    return f"{number or 'no'} {noun}{'' if number == 1 else 's'}"
+    return f"{number or 'no'} {plural(number, noun)}"
 
 
 def format_share(share: float) -> str:

@@ -31,6 +31,7 @@ from clwl_spark.lakehouse.validate.views import (
     snapshot_views,
     table_views,
 )
+from clwl_spark.mq.text.plurals import with_singulars
 from clwl_spark.snapshots.losses import ReadTable
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import (
@@ -177,6 +178,9 @@ def _run_rule(rule: SqlRule, tables: GateInput, max_rows: int) -> GateResult:
     started = time.monotonic()
     engine = tables.engine_for_rule(rule)
     finding = engine.failing(rule.words.sql, max_rows)
+    for row in finding.rows:
+        if isinstance(row.get("detail"), str):
+            row["detail"] = with_singulars(row["detail"])
     if rule.id == _PUT_DISABLED and tables.paths:
         finding = _without_standbys(finding, tables.paths.standbys)
     return GateResult(

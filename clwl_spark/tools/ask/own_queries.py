@@ -11,13 +11,14 @@ from sqlglot.errors import SqlglotError
 
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.questions.asking import open_view, require_lake
+from clwl_spark.lakehouse.questions.asking import require_lake
 from clwl_spark.lakehouse.validate.sql import table_names, with_lower_case_tables
 from clwl_spark.lakehouse.views.definitions import all_views
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import NamedFrames
 from clwl_spark.spark.internals import has_jvm
 from clwl_spark.tables import TABLES
+from clwl_spark.tools.ask.sources import users_table, users_view
 
 _QUERY_STARTS: Final = ("SELECT", "WITH", "FROM", "TABLE", "VALUES", "(")
 _LATE_BINDING: Final = "spark.sql.legacy.parameterSubstitution.constantsOnly"
@@ -73,9 +74,9 @@ def _register_sources(context: Context, query: str) -> tuple[NamedFrames, list[s
     other_names = []
     for name in sorted(table_names(query)):
         if name in all_views():
-            sources.add(name, open_view(context, name))
+            sources.add(name, users_view(context, name))
         elif name in TABLES:
-            sources.add(name, context.lake.read_or_empty(name))
+            sources.add(name, users_table(context.lake, name))
         else:
             other_names.append(name)
     return sources, other_names

@@ -13,10 +13,10 @@ from clwl_spark.cli.screen.cells import format_cell
 from clwl_spark.cli.screen.output_files import html_page
 from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.verdicts import verdict_lines
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.counts.dispositions import describe_undelivered
 from clwl_spark.lakehouse.questions.running import QueryResult
 from clwl_spark.lakehouse.views.definitions import View
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 

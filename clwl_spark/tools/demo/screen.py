@@ -9,8 +9,8 @@ from rich.padding import Padding
 from rich.text import Text
 
 from clwl_spark.cli.screen.verdicts import verdict_lines
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.counts.dispositions import format_amount
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.explain.explain import Explanation

@@ -17,9 +17,9 @@ from clwl_spark.cli.screen.dispositions import disposition_lines
 from clwl_spark.cli.screen.snapshots import change_location, group_changes_by_object, object_line
 from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.verdicts import verdict_lines
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.mq.commands import with_warning
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.verdicts import Verdict

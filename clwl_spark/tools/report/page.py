@@ -20,7 +20,6 @@ from typing import Any, Final, TypeVar
 
 from clwl_spark.cli.screen.terminal import printable
 from clwl_spark.cli.screen.wording import (
-    counted,
     display_name,
     format_count,
     format_share,
@@ -29,6 +28,7 @@ from clwl_spark.cli.screen.wording import (
 from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
 from clwl_spark.lakehouse.runs.run_record import own_opens_notes
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, EXIT, ORDER, PUT_ENABLED, RESUMED
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import ObjectType, RejectError, reason_text
 from clwl_spark.routing.paths.findings import Finding, Impact, finding_sort_key
 from clwl_spark.rows import Row

@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Final
 
 from clwl_spark.cli.screen.output_files import html_page, write_page
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.lakehouse.summary.skipped_snapshots import skipped_text, watching_skipped
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.paths.findings import Finding

@@ -8,7 +8,7 @@ from rich.padding import Padding
 from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
-from clwl_spark.cli.screen.wording import counted
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.separation.separation import (
     BESIDE,

@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
-from clwl_spark.cli.screen.wording import counted, format_count, format_share, object_at_qmgr
+from clwl_spark.cli.screen.wording import format_count, format_share, object_at_qmgr
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 
 if TYPE_CHECKING:  # `diagnose` runs without an engine, too.
     from clwl_spark.tools.shared.host_shares import HostShare, HostShares

@@ -11,10 +11,10 @@ from datetime import tzinfo
 from math import cos, radians, sin
 from typing import Final
 
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.changes.outages import Outage, OutageKind
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.network import open_network

@@ -14,10 +14,10 @@ from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.verdicts import verdict_lines
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.mq.commands import script
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.paths.compare import EndingImpact, FlowComparison
 from clwl_spark.routing.paths.findings import Finding

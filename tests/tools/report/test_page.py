@@ -9,10 +9,11 @@ import pytest
 from support.output.reports import saved_documents
 from tools.report.report_worlds import parcels, seen
 
-from clwl_spark.cli.screen.wording import counted, display_name, format_share
+from clwl_spark.cli.screen.wording import display_name, format_share
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, EndingCount
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.model import Account
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Algorithm, Disposition
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.model import Ending

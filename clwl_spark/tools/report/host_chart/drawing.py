@@ -14,9 +14,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final
 
-from clwl_spark.cli.screen.wording import counted
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.tools.report.host_chart.summary import (
     RESULTS,
     Change,
