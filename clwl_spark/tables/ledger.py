@@ -24,3 +24,6 @@ LEDGER: Final = Table(
 OWN_PREFIX: Final = "_clwl_"
 PLAIN_NAMES: Final = "plain_table_names"
 """The property of a lake whose internal tables have no OWN_PREFIX. Not every store can rename."""
+
+NEEDS_LEDGER: Final = {"clwl.ledger": LEDGER.name}
+"""A Delta property of `snapshots`. It shows that a missing ledger was lost."""

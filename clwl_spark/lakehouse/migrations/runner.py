@@ -8,7 +8,7 @@ import structlog
 
 from clwl_spark.errors import LakeFormatError
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.migrations.upgrade import UNNUMBERED, Upgrade
+from clwl_spark.lakehouse.migrations.upgrade import UNNUMBERED, Upgrade, lost_ledger_error
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.store.creation import has_log
 from clwl_spark.lakehouse.store.format import FORMAT, FORMAT_PROPERTY
@@ -17,7 +17,9 @@ from clwl_spark.lakehouse.store.ledger import Ledger
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.filesystem.locations import join_path
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables import DELTA_TABLES, INTERNAL, LEDGER, LOADS, SNAPSHOTS
+from clwl_spark.tables.ledger import NEEDS_LEDGER
+from clwl_spark.tables.loading import LOAD_ID
 
 MIGRATIONS: Final = {11: "clwl_spark.lakehouse.migrations.format_11.steps"}
 """The module with the `STEPS` that lead to each format. Most commands never have to import one."""
@@ -28,14 +30,18 @@ def lake_format(lake: Lake) -> int:
 
     Raises:
         LakeFormatError: a later release has written the lake.
+        LakeStateError: the lake has lost its ledger.
     """
     # Another process may have upgraded the lake since.
     stored = lake.read_property(FORMAT_PROPERTY, is_fresh=True)
     if stored is None:
-        if not lake.has_history():
+        needs_ledger = lake.is_stored and not lake.exists(LEDGER.name) and _has_had_ledger(lake)
+        if not (needs_ledger or lake.has_history()):
             return FORMAT
         # A new lake's first writer stores the format before any row, perhaps only just now.
         lake.look_again()
+        if needs_ledger and not lake.exists(LEDGER.name):
+            raise lost_ledger_error(lake)
         stored = lake.read_property(FORMAT_PROPERTY) or str(UNNUMBERED)
     if not stored.isdecimal() or int(stored) > FORMAT:
         raise LakeFormatError(
@@ -43,6 +49,22 @@ def lake_format(lake: Lake) -> int:
             f"up to {FORMAT}. Install the release that last wrote to the lake, or a later one"
         )
     return int(stored)
+
+
+def _has_had_ledger(lake: Lake) -> bool:
+    """Return whether a lake has snapshots or loaded rows that only a ledger can have recorded."""
+    tables = lake.delta_tables
+    if tables.owns(LOADS):  # Earlier formats had this table instead.
+        return False
+    if tables.owns(SNAPSHOTS) and tables.count(SNAPSHOTS.name):
+        properties = tables.properties(SNAPSHOTS.name)
+        if NEEDS_LEDGER.items() <= properties.items():
+            return True
+    return any(
+        tables.owns(table) and not tables.read(table.name).dropna(subset=[LOAD_ID]).isEmpty()
+        for table in DELTA_TABLES
+        if LOAD_ID in table.names and table.name not in INTERNAL
+    )
 
 
 def require_current_format(context: Context) -> None:

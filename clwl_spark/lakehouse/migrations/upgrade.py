@@ -13,7 +13,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import Table
+from clwl_spark.tables import LEDGER, LOADS, RUNS, Table
 from clwl_spark.tables import columns as c
 
 UNNUMBERED: Final = 10
@@ -76,3 +76,11 @@ def require_row_count(lake: Lake, table: Table, found: int, expected: int) -> No
             f"{table.name} instead of {expected:,}. If another program was writing to that table, "
             "stop it and run `clwl upgrade` again. Otherwise, please report this as a bug"
         )
+
+
+def lost_ledger_error(lake: Lake) -> LakeStateError:
+    return LakeStateError(
+        f"lake {lake.root} has lost the record of what is loaded and routed: its table "
+        f"{LEDGER.name}, or before release 2.0 {LOADS.name} and {RUNS.name}. Restore all its "
+        "tables from the same backup, or start again in a new lake"
+    )

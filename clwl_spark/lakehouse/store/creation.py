@@ -26,8 +26,9 @@ from clwl_spark.lakehouse.store.table_access import note_written
 from clwl_spark.spark.filesystem import access
 from clwl_spark.spark.filesystem.files import as_store_error, is_file, write_new
 from clwl_spark.spark.filesystem.locations import absolute, base_name, is_store, join_path
-from clwl_spark.tables import Column, Table
+from clwl_spark.tables import SNAPSHOTS, Column, Table
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.ledger import NEEDS_LEDGER
 
 LOG: Final = "_delta_log"
 _SAFE_IN_QUOTES: Final = re.compile(r"[\w .:+-]*", re.ASCII)
@@ -102,6 +103,8 @@ def declared_properties(table: Table) -> dict[str, str]:
     }
     if table.change_feed:
         properties[_CHANGE_FEED] = "true"
+    if table.name == SNAPSHOTS.name:
+        properties |= NEEDS_LEDGER
     # These are the columns whose minimum and maximum are kept for each file, to skip files by.
     if table.skipped_by:
         properties[_STATISTICS_COLUMNS] = ",".join(table.skipped_by)
@@ -135,7 +138,7 @@ def has_declared_properties(actual: Mapping[str, str], table: Table) -> bool:
     data feed, which every writer here supports.
     """
     may_be_absent = {_check_property(column) for column in table.columns if column.optional}
-    may_be_absent.add(_STATISTICS_COLUMNS)
+    may_be_absent.update([_STATISTICS_COLUMNS, *NEEDS_LEDGER])
     absent = may_be_absent - set(actual)
 
     harmless = set(RETENTION_PROPERTIES)

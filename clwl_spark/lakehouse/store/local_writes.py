@@ -446,15 +446,19 @@ def renew_checks(folder: str, table: Table) -> bool:
     if delta is None or has_unsafe_name(folder) or unwritable_features(delta):
         return False
     properties = delta.metadata().configuration
-    # Without this argument, delta-rs rejects a property that is not among its standard ones.
-    set_property = partial(TableAlterer.set_table_properties, raise_if_not_exists=False)
     for name, check in outdated_checks(properties, table).items():
         _require_rows_meet(delta, table.name, check)
-        _alter_table(folder, set_property, {CONSTRAINT + name: check})
+        set_properties(folder, {CONSTRAINT + name: check})
         interim = name + INTERIM_SUFFIX
         if CONSTRAINT + interim in properties:  # Spark was interrupted while replacing the CHECK.
             _alter_table(folder, TableAlterer.drop_constraint, interim)
     return True
+
+
+def set_properties(folder: str, properties: Mapping[str, str]) -> None:
+    # Without this argument, delta-rs rejects a property that is not among its standard ones.
+    method = partial(TableAlterer.set_table_properties, raise_if_not_exists=False)
+    _alter_table(folder, method, properties)
 
 
 def _require_rows_meet(delta: DeltaTable, table: str, check: str) -> None:

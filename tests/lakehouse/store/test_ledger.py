@@ -26,13 +26,14 @@ from clwl_spark.errors import ClwlError, LakeFormatError, LakeStateError
 from clwl_spark.lakehouse.maintenance.compaction import maintain
 from clwl_spark.lakehouse.migrations.format_11 import ledger as migration
 from clwl_spark.lakehouse.questions.sql import _table_scan_sql
+from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.store.creation import create_in_folder
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.ledger import Ledger
 from clwl_spark.lakehouse.views.stored import create_ledger_views
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import IN_LEDGER, LEDGER, LOADS, RUNS, SNAPSHOTS, TABLES
+from clwl_spark.tables import IN_LEDGER, LEDGER, LOADS, RUNS, SNAPSHOTS, TABLES, TOPOLOGY_TABLES
 
 pytestmark = pytest.mark.core
 
@@ -359,6 +360,34 @@ def test_a_lake_that_has_lost_its_ledger_is_refused(spark, readme_lake, tmp_path
                 command()
         with pytest.raises(ClwlError):
             opened.view("doubts")
+    assert not (folder / LEDGER.name).exists()
+
+
+@pytest.mark.parametrize("content", ["snapshots", "loads", "upgraded snapshots"])
+def test_a_lake_that_was_never_routed_is_refused_without_its_ledger(spark, tmp_path, content):
+    folder = tmp_path / "lake"
+    fields = {"qmgr": "sent_from", "object_name": "sent_to", "put_time": "sent_at"}
+
+    def load(opened):
+        opened.load(ORDERS / "orders.csv", fields=fields, time_zone="Europe/Paris")
+
+    if content == "upgraded snapshots":
+        old = unpacked(OLD_LAKE, tmp_path / "old")
+        for table in TOPOLOGY_TABLES:
+            shutil.copytree(old / table, folder / table)
+        shutil.copytree(old / SNAPSHOTS.name, folder / SNAPSHOTS.name)
+    with cw.lake(folder, create=True, spark=spark) as opened:  # This also upgrades it.
+        if content == "loads":
+            load(opened)
+            assert count_backlog(opened.tables) == 12
+        elif content == "snapshots":
+            opened.ingest(ORDERS / "topology", valid_from="2026-09-14T00:00:00Z")
+    shutil.rmtree(folder / LEDGER.name)
+
+    with cw.lake(folder, spark=spark) as opened:
+        for command in (type(opened).upgrade, load, run_the_readme):
+            with pytest.raises(LakeStateError, match=LEDGER.name):
+                command(opened)
     assert not (folder / LEDGER.name).exists()
 
 

@@ -2,17 +2,22 @@
 
 import json
 import shutil
-from collections.abc import Container
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from pyspark.errors import PySparkException
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.lakehouse.migrations.upgrade import UNNUMBERED, Upgrade, require_row_count
+from clwl_spark.lakehouse.migrations.upgrade import (
+    UNNUMBERED,
+    Upgrade,
+    lost_ledger_error,
+    require_row_count,
+)
 from clwl_spark.lakehouse.store.creation import LOG
 from clwl_spark.lakehouse.store.format import FORMAT_PROPERTY
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.local_writes import set_properties
 from clwl_spark.lakehouse.views.stored import create_ledger_views
 from clwl_spark.spark.filesystem.files import write_new
 from clwl_spark.spark.filesystem.locations import is_uri, join_path
@@ -22,15 +27,13 @@ from clwl_spark.tables import (
     IN_LEDGER,
     INTERNAL,
     LEDGER,
-    LOADS,
-    MESSAGES,
     ROUTER_MEMORY,
     RUNS,
+    SNAPSHOTS,
     TABLES,
     Table,
 )
-from clwl_spark.tables.ledger import PLAIN_NAMES
-from clwl_spark.tables.loading import LOAD_ID
+from clwl_spark.tables.ledger import NEEDS_LEDGER, PLAIN_NAMES
 
 _MOVED: Final = "moved_tables"
 """The lake's property with a `_Copy` for each table whose rows were copied."""
@@ -54,8 +57,10 @@ def copy_rows(upgrade: Upgrade) -> None:
     lake = upgrade.lake
     old = lake.delta_tables
     present = [name for name in sorted(IN_LEDGER | INTERNAL) if old.owns(TABLES[name])]
-    if lake.read_property(FORMAT_PROPERTY) is None:
-        _require_no_lost_ledger(lake, present)
+    is_routed = lake.count(ROUTER_MEMORY.name) or old.count(ROUTER_MEMORY.name)
+    # Without a record of the runs, the puts would be routed twice.
+    if is_routed and RUNS.name not in present and lake.read_property(FORMAT_PROPERTY) is None:
+        raise lost_ledger_error(lake)
     copies = _copies(lake)
     with lake.deferring_commits():
         for name in filter(IN_LEDGER.__contains__, present):
@@ -83,21 +88,17 @@ def _copy_table(lake: Lake, table: Table, earlier: _Copy | None) -> _Copy:
     return copy
 
 
-def _require_no_lost_ledger(lake: Lake, present: Container[str]) -> None:
-    """Raise if puts were routed or loaded, and no table records it. That would happen twice."""
-    old = lake.delta_tables
-    is_routed = lake.count(ROUTER_MEMORY.name) or old.count(ROUTER_MEMORY.name)
-    has_lost_runs = is_routed and RUNS.name not in present
-    has_lost_loads = (
-        not (LOADS.name in present or lake.exists(LEDGER.name))
-        and not old.read_or_empty(MESSAGES.name).dropna(subset=[LOAD_ID]).isEmpty()
-    )
-    if has_lost_runs or has_lost_loads:
-        raise LakeStateError(
-            f"lake {lake.root} has lost the record of what is loaded and routed: its table "
-            f"{LEDGER.name}, or before release 2.0 {LOADS.name} and {RUNS.name}. Restore all its "
-            "tables from the same backup, or start again in a new lake"
-        )
+def mark_as_needed(upgrade: Upgrade) -> None:
+    """Note on `snapshots` that the lake has a ledger, so that its loss will be noticed."""
+    lake = upgrade.lake
+    table = SNAPSHOTS.name
+    if not lake.exists(table) or NEEDS_LEDGER.items() <= lake.properties(table).items():
+        return
+    if lake.uses_delta_rs and lake.backend.takes_files(table):
+        set_properties(lake.path(table), NEEDS_LEDGER)
+    elif not lake.is_embedded:
+        ((name, value),) = NEEDS_LEDGER.items()
+        lake.spark.sql(f"ALTER TABLE {lake.sql_name(table)} SET TBLPROPERTIES ('{name}'='{value}')")
 
 
 def drop_copied_tables(upgrade: Upgrade) -> None:

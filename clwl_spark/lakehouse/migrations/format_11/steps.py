@@ -64,6 +64,7 @@ STEPS: Final = (
     faults.record_lost_hosts,
     faults.record_forwarded_puts,
     ledger.drop_copied_tables,
+    ledger.mark_as_needed,
     refresh_derived,
     coverage.store_periods,
     old_tables.drop_views,

@@ -509,34 +509,26 @@ def count_backlog(lake: Lake) -> int | None:
     if not lake.exists(MESSAGES.name):
         return None
     try:
-        if not lake.exists(RUNS.name):
-            count: int | None = lake.read(MESSAGES.name).count()
-        else:
-            count = _pending_by_files(lake) if lake.backend.shows_files else None
-            if count is None:  # with deletion vectors, for example, the files do not tell
-                count = _pending_by_history(lake)
+        if not lake.count(RUNS.name):
+            lake.expect(MESSAGES.name)
+            return lake.count(MESSAGES.name)
+        return _count_after(lake, begin_run(lake))  # `begin_run` writes nothing.
     except InputError:
         return None  # The next routing run reports this error.
-    return count
 
 
-def _pending_by_files(lake: Lake) -> int | None:
-    """Count the waiting messages from the table's files; None if that needs Spark."""
-    with tempfile.TemporaryDirectory(prefix="clwl-backlog-") as scratch:
-        # `begin_run` only describes the next run, and writes nothing.
-        pending = pending_messages(lake, begin_run(lake), Path(scratch))
-    return None if pending is None else pending.rows
-
-
-def _pending_by_history(lake: Lake) -> int | None:
-    """Count unrouted messages from the Delta history of `messages`; None if it lacks counts."""
-    # `begin_run` only describes the next run, and writes nothing.
-    routed_upto = mark_before(lake, begin_run(lake))
+def _count_after(lake: Lake, run: Run) -> int | None:
+    """Count the messages that the next run would take; None if the log does not show that."""
+    if lake.backend.shows_files:
+        with tempfile.TemporaryDirectory(prefix="clwl-backlog-") as scratch:
+            pending = pending_messages(lake, run, Path(scratch))
+        if pending is not None:  # With deletion vectors, for example, only the history tells.
+            return pending.rows
+    routed_upto = mark_before(lake, run)
     if routed_upto is None:
         return None
     if routed_upto.version == NOTHING:
         return lake.read(MESSAGES.name).count()
-
     commits = commits_after(lake, MESSAGES.name, routed_upto.version)
     if commits is None:
         return None
