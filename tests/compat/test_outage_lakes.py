@@ -6,11 +6,11 @@ from compat import release_hops, release_lake, release_outage
 from compat.test_releases import RELEASES, unpacked
 from deltalake import DeltaTable
 from support.lakes.counted_progress import progress_of, stored_progress
+from support.miscounts import miscounted_messages
 
 import clwl_spark as cw
 from clwl_spark.lakehouse.backlogs.release import release_backlogs
 from clwl_spark.lakehouse.counts.reading import read_counts
-from clwl_spark.lakehouse.validate.progress import miscounted_messages
 
 OUTAGES = RELEASES / "outages"
 WITHOUT_ENDINGS = ("4e7bed54", "5fe384c6")

@@ -98,6 +98,8 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
         # The rules are loaded only if a gate needs them, and then only once.
         rule_set=cache(context.routed_rule_set),
         is_daily=request.is_daily,
+        # With "reject", routing in another process has to see that the snapshot is checked.
+        may_wait=request.is_daily and context.settings.unchecked_snapshots == "validate",
     )
     context.progress("gates", 0, 1)
     period = context.during(request.span)

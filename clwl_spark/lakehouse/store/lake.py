@@ -146,6 +146,22 @@ class Lake(DeltaTables):
         rows = rows.select(self.declared_schema(table, names).names)
         return rows if most is None or rows.num_rows <= most else None
 
+    def in_memory(
+        self,
+        table: str,
+        column: str = "",
+        values: Values = (),
+        *,
+        names: Sequence[str] = (),
+        or_empty: bool = True,
+    ) -> pa.Table:
+        stored = super().in_memory(table, column, values, names=names, or_empty=or_empty)
+        unwritten = self._ledger.unwritten.get(table)
+        if unwritten is None:
+            return stored
+        added = select_rows(unwritten, column, values).select(stored.column_names)
+        return pa.concat_tables([stored, added.cast(stored.schema)])
+
     def dataset(
         self,
         table: str,
@@ -185,6 +201,20 @@ class Lake(DeltaTables):
             with self._ledger.lock:
                 self._ledger.deferring -= 1
                 self.commit_ledger()
+            self.append_unwritten()
+
+    def append_later(self, table: str, rows: pa.Table) -> None:
+        """Keep rows for `append_unwritten`. Only `in_memory` shows them, and a kill loses them."""
+        unwritten = self._ledger.unwritten
+        earlier = unwritten.get(table, rows[:0])
+        unwritten[table] = pa.concat_tables([earlier, rows]).combine_chunks()
+
+    def append_unwritten(self) -> None:
+        """Commit the rows of `append_later`, once to each table, in the order of its calls."""
+        # A write that raises may have committed, so it is never repeated.
+        unwritten, self._ledger.unwritten = self._ledger.unwritten, {}
+        for table, rows in unwritten.items():
+            self.append(table, rows)
 
     def commit_ledger(self, *, rewrites: bool = False) -> None:
         """Let other processes see the deferred changes. `rewrites` also purges deleted rows."""

@@ -41,11 +41,13 @@ class Ledger:
     Attributes:
         lock: held while it is read or changed, because a job writes from several threads.
         deferring: the number of open `Lake.deferring_commits` blocks.
+        unwritten: by Delta table, the rows of `Lake.append_later`.
     """
 
     def __init__(self, entries: pa.Table | None = None) -> None:
         self.lock = threading.RLock()
         self.deferring = 0
+        self.unwritten: dict[str, pa.Table] = {}
         self._version: tuple[str, int, *tuple[Hashable, ...]] = _UNREAD
         self._changes: dict[str, list[Change]] = defaultdict(list)
         self._decoded: dict[str, pa.Table] = {}

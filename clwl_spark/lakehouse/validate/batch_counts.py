@@ -16,7 +16,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import NEVER
 from clwl_spark.lakehouse.validate.outcomes import counted_tables, day_text
 from clwl_spark.lakehouse.validate.results import Arrivals
-from clwl_spark.lakehouse.validate.traffic import disposition_counts
+from clwl_spark.lakehouse.validate.traffic import disposition_counts, open_endings
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.routing.replan import plan_again
 from clwl_spark.routing.router import Router
@@ -76,7 +76,8 @@ def summarize(counted: pa.Table, source: TableSource) -> Summaries:
     no_rejects = {REJECTED_MESSAGES.name: source.arrow_schema(REJECTED_MESSAGES.name).empty_table()}
     counts = Counts(Lake.of(MemoryTables.over(source, no_rejects)), as_stored, NEVER)
     frames = counted_tables(counts, has_hops=has_hops)
-    frames["disposition_counts"], arrivals = disposition_counts(counts)
+    with open_endings(counts) as endings:
+        frames["disposition_counts"], arrivals = disposition_counts(endings)
     return Summaries({name: to_arrow(frame) for name, frame in frames.items()}, arrivals)
 
 

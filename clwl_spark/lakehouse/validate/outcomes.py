@@ -31,7 +31,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.counts.reading import (
     Counts,
     counted_puts,
-    read_counts,
+    current_tables,
     weighted_columns,
     with_unit_weight,
 )
@@ -52,7 +52,7 @@ from clwl_spark.routing.plans.classes import RENAMED
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.snapshots.views import with_clwlmruc
 from clwl_spark.spark.conf import broadcast
-from clwl_spark.spark.frames import frame_from_rows, has_row, is_known_empty
+from clwl_spark.spark.frames import frame_from_rows, has_row, is_known_empty, may_have_row
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
     COUNT_MARKS,
@@ -67,7 +67,7 @@ from clwl_spark.tables import (
     SNAPSHOT_RESETS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.counts import BUCKET, STEP_NAMES, WEIGHT
+from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, PATH_ID, STEP_NAMES, WEIGHT
 from clwl_spark.tables.days import date_sql, round_down_sql
 from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HAPPENS, HOP
 from clwl_spark.tables.portable import nullif
@@ -75,6 +75,9 @@ from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
 from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
+MESSAGE_WORDS: Final = "message_words"
+_FEW_MESSAGES: Final = 50_000
+"""Up to this many messages, one more scan of them costs less than the queries for their counts."""
 _DOUBT_COLUMNS: Final = "kind string, since string, qmgr string, detail string, remedy string"
 _SETTLED_COLUMNS: Final = "plan_id bigint, way string, picks bigint"
 
@@ -105,11 +108,11 @@ def outcome_tables(
                 ordered = ordered.unionByName(in_gaps)
                 outcomes = outcomes.union(weighted_columns(with_unit_weight(in_gaps), OUTCOMES))
         plans, candidates = _plans_of_period(counts.lake, outcomes, later_counts)
-        forwarded = _forwarded_counts(read_counts(_with_adjacent_days(lake)))
+        forwarded = _forwarded_counts(_hops_with_adjacent_days(lake))
     else:
         plans = counts.plans
         candidates = counts.candidates
-        forwarded = _forwarded_counts(counts)
+        forwarded = _forwarded_counts(counts.hops)
         has_other_choices = bool(accounts.figures["has_horizon"])
 
     if replanned:
@@ -119,14 +122,15 @@ def outcome_tables(
 
     figures = sorted((accounts.figures | {"has_other_choices": int(has_other_choices)}).items())
     has_valid_counts = counts.stored is not None and accounts.is_clean
+    has_many = accounts.figures["messages"] > _FEW_MESSAGES
     return {
         "stale_causes": stale,
         "period_doubts": frame_from_rows(lake.spark, doubts, _DOUBT_COLUMNS),
         "outcome_counts": _outcome_counts(outcomes, zone),
         "later_counts": later_counts,
         "forwarded_counts": forwarded,
-        "settled_turns": _settled_turns(ordered, candidates),
-        **put_tables(lake, uses_stored_counts=has_valid_counts),
+        "settled_turns": _settled_turns(lake, ordered, candidates),
+        **put_tables(lake, uses_stored_counts=has_valid_counts and has_many),
         ORDERED_WORDS: count_ordered_messages(lake),
         "plans": _plans_table(lake, plans),
         "candidates": _candidates_table(candidates),
@@ -141,7 +145,7 @@ def put_tables(lake: TableSource, *, uses_stored_counts: bool = False) -> dict[s
     return {
         "rejected_counts": _rejected_counts(lake, blank_if_null(c.QMGR)),
         "rejected_days": _rejected_counts(lake, day_text(c.PUT_TIME, lake_zone(lake))),
-        "message_words": _message_counts(lake, uses_stored_counts=uses_stored_counts),
+        MESSAGE_WORDS: _message_counts(lake, uses_stored_counts=uses_stored_counts),
     }
 
 
@@ -167,7 +171,7 @@ def counted_tables(counts: Counts, *, has_hops: bool) -> dict[str, DataFrame]:
     }
     if has_hops:
         tables["later_counts"] = _later_counts(counts)
-        tables["forwarded_counts"] = _forwarded_counts(counts)
+        tables["forwarded_counts"] = _forwarded_counts(counts.hops)
     return tables
 
 
@@ -186,6 +190,12 @@ def _plans_of_period(lake: Lake, outcomes: DataFrame, later_hops: DataFrame) -> 
         read_referenced(lake, table, used, c.PLAN_ID).join(used, c.PLAN_ID, "left_semi")
         for table in tables
     ]
+
+
+def _hops_with_adjacent_days(lake: Lake) -> DataFrame:
+    """Return the weighted paths of a lake's period and of the days around it."""
+    paths, counts = current_tables(_with_adjacent_days(lake))
+    return counts.groupBy(PATH_ID).agg(F.sum(WEIGHT).alias(WEIGHT)).join(paths.distinct(), PATH_ID)
 
 
 def _with_adjacent_days(lake: Lake) -> Lake:
@@ -227,14 +237,21 @@ def _has_puts_outside_period(lake: Lake) -> bool:
     return not is_inside or horizon(replace(lake, span=ALL_TIME)) is not None
 
 
-def _settled_turns(outcomes: DataFrame | None, candidates: DataFrame) -> DataFrame:
+def _settled_turns(
+    lake: TableSource, outcomes: DataFrame | None, candidates: DataFrame
+) -> DataFrame:
     """Count each weighted route's choices after its plan has chosen all routes that it ever does.
 
     The factors at the start of a period are unknown, so a route may be catching up. But MQ chooses
     the lowest factor. Once it has chosen a route, no other is more than one turn behind that one.
     """
     weighted = candidates.where(F.col(c.CLWLWGHT) != DEFAULT_WEIGHT).select(c.PLAN_ID)
-    if outcomes is None or not has_row(weighted):
+    is_weighted = pc.field(c.CLWLWGHT) != DEFAULT_WEIGHT
+    if (
+        outcomes is None
+        or not may_have_row(lake.read_or_empty(ROUTE_CANDIDATES.name), is_weighted)
+        or not has_row(weighted)
+    ):
         return frame_from_rows(candidates.sparkSession, [], _SETTLED_COLUMNS)
     # A late message was routed after others with a higher put_seq.
     is_turn = (F.col(c.REASON) == 0) & ~F.col(c.BOUND) & ~F.col(c.OUT_OF_ORDER)
@@ -264,7 +281,11 @@ def _message_counts(lake: TableSource, *, uses_stored_counts: bool) -> DataFrame
     return (
         rows.withColumns(blanks_as_null)
         .groupBy(day, c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.BIND, c.VIA)
-        .agg(F.sum(WEIGHT).alias("messages"))
+        .agg(
+            F.sum(WEIGHT).alias("messages"),
+            F.unix_micros(F.min(c.PUT_TIME)).alias(FIRST_PUT),
+            F.unix_micros(F.max(LAST_PUT)).alias(LAST_PUT),
+        )
     )
 
 
@@ -334,13 +355,13 @@ def _with_class_names(hops: DataFrame, lake: Lake) -> DataFrame:
     return hops
 
 
-def _forwarded_counts(counts: Counts) -> DataFrame:
+def _forwarded_counts(hops: DataFrame) -> DataFrame:
     """Count the forwarded puts that can have taken a turn between a period's own puts."""
     chose = (F.col(HOP) > 1) & (F.col(c.REASON) == 0) & ~F.coalesce(c.BOUND, F.lit(False))
     # A hop without `via` may have taken one even if it does not happen.
     chose &= F.coalesce(HAPPENS, F.lit(True)) | F.isnull(c.VIA)
     return (
-        counts.hops.where(chose)
+        hops.where(chose)
         .select(c.SNAPSHOT_ID, F.col(AT_QMGR).alias(c.QMGR), _way(), WEIGHT)
         .groupBy(c.SNAPSHOT_ID, c.QMGR, "way")
         .agg(F.sum(WEIGHT).alias("picks"))

@@ -1,6 +1,7 @@
 """Check that every routed message is counted once, under one kind of progress."""
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from pyspark.sql import DataFrame
@@ -8,7 +9,7 @@ from pyspark.sql import DataFrame
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.views.frames import open_views
-from clwl_spark.spark.frames import frame_from_rows, to_arrow
+from clwl_spark.spark.frames import collect_rows, frame_from_rows
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables.counts import WEIGHT
 
@@ -56,24 +57,29 @@ class _Miscount(NamedTuple):
     counted: int
 
 
-def miscounted_messages(counts: Counts, scanned: int | None = None) -> DataFrame:
-    """Return each sender and day whose endings do not add up to its messages.
+@contextmanager
+def open_totals(counts: Counts) -> Iterator[DataFrame]:
+    """Yield each sender's daily messages and endings. The counts need a grain of a day or less."""
+    with open_views(counts, [_TOTALS]) as views:
+        views.add("weighted_hops", counts.hops)
+        yield views.query(_TOTALS)
 
-    The counts need a grain of a day or less.
+
+def miscounted_messages(lake: Lake, sums: DataFrame, scanned: int | None = None) -> DataFrame:
+    """Return each sender and day in `open_totals` whose endings do not add up to its messages.
+
     A row without a sender means that the counts as a whole differ from the table `outcomes`.
     `scanned` is the number of its rows in the period, if the caller has just read them all.
     """
-    with open_views(counts, [_TOTALS]) as views:
-        views.add("weighted_hops", counts.hops)
-        totals = to_arrow(views.query(_TOTALS)).to_pylist()
+    totals = collect_rows(sums).to_pylist()
     by_sender = [
         _Miscount(total["qmgr"], str(total["day"]), total["followed"], round(total["ended"]))
         for total in totals
         if total["differs"]
     ]
     counted = sum(total["outcomes"] for total in totals)
-    overall = () if counted == scanned else _compare_with_detail(counts.lake, counted)
-    return frame_from_rows(counts.lake.spark, [*overall, *by_sender], _SCHEMA)
+    overall = () if counted == scanned else _compare_with_detail(lake, counted)
+    return frame_from_rows(lake.spark, [*overall, *by_sender], _SCHEMA)
 
 
 def _compare_with_detail(lake: Lake, counted: int) -> Iterator[_Miscount]:

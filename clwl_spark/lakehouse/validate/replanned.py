@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
@@ -19,8 +20,8 @@ from clwl_spark.mq.vocabulary import DefBind, ObjectType, Via
 from clwl_spark.routing.paths.model import HARMFUL
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
-from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, RUNS, TOPICS
+from clwl_spark.spark.frames import frame_from_rows, may_have_row
+from clwl_spark.tables import PATHS, ROUTE_CANDIDATES, ROUTE_PLANS, RUNS, TOPICS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, DISPOSITION, ENDS, HAPPENS, HOP
@@ -54,6 +55,11 @@ def replan_for_gates(
     if not times or get_rule_set is None:
         return None, []
     lake = counts.lake
+    # If the few paths are in memory, they show without a query that there is nothing to plan.
+    lacks_plan = pc.field(c.VIA).is_null() | (pc.field(c.OBJECT_TYPE) == ObjectType.TOPIC.value)
+    paths = lake.read_or_empty(PATHS.name)
+    if not (counts.detail or may_have_row(paths, (pc.field(HOP) > 1) & lacks_plan)):
+        return None, []
     is_unplanned = (F.col(HOP) > 1) & lacks_stored_plan() & F.coalesce(HAPPENS, F.lit(True))
     hops = counts.hops.where(is_unplanned).withColumn(_NEW_ID, F.xxhash64(*_PUT_KEY))
     puts = _puts_to_plan(hops.where(~_has_no_choice(lake)), times)

@@ -45,14 +45,22 @@ def record_report(lake: Lake, report: ValidationReport) -> ValidationReport:
 
 
 def record_reports(
-    lake: Lake, validations: Sequence[tuple[ValidationReport, ValidatedSnapshot]]
+    lake: Lake,
+    validations: Sequence[tuple[ValidationReport, ValidatedSnapshot]],
+    *,
+    may_wait: bool = False,
 ) -> None:
-    """Append reports to `gate_results` and `gate_failures`, with at most one commit to each."""
+    """Append reports to `gate_results` and `gate_failures`, with at most one commit to each.
+
+    With `may_wait`, they share the commits of the job's next report, or are written at its end.
+    """
     lake.create([GATE_RESULTS, GATE_FAILURES])
     # The failures go first, so that a kill leaves no failed gate without its rows.
     for table, to_rows in ((GATE_FAILURES, _gate_failure_rows), (GATE_RESULTS, _gate_result_rows)):
         parts = [to_rows(lake, report, snapshot) for report, snapshot in validations]
-        lake.append(table.name, pa.concat_tables(parts).combine_chunks())
+        lake.append_later(table.name, pa.concat_tables(parts))
+    if not may_wait:
+        lake.append_unwritten()
 
 
 def _gate_result_rows(

@@ -20,7 +20,7 @@ from clwl_spark.lakehouse.views.frames import open_views, view_frame
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.spark.frames import frame_from_arrow, named_frames, to_arrow
+from clwl_spark.spark.frames import collect_rows, frame_from_arrow, named_frames
 from clwl_spark.tables import TABLES
 
 ReadTable = Callable[[str], DataFrame]
@@ -73,13 +73,18 @@ def table_reader(
         yield read
 
 
-def disposition_counts(counts: Counts) -> tuple[DataFrame, Arrivals]:
-    """Sum `dispositions_per_hour` by day, sender, disposition and root cause, and in total."""
+@contextmanager
+def open_endings(counts: Counts) -> Iterator[DataFrame]:
+    """Yield the sums of `dispositions_per_hour` by day, sender, disposition and root cause."""
     with open_views(counts, [_ENDINGS]) as views:
         groups = views.query(_ENDINGS).groupBy(day_text("day", lake_zone(counts.lake)), *_KEY)
-        sums = groups.agg(F.sum("messages").alias("messages"), F.min("detail").alias("detail"))
-        table = to_arrow(sums)
-    frame = frame_from_arrow(counts.lake.spark, table.drop_columns("progress"))
+        yield groups.agg(F.sum("messages").alias("messages"), F.min("detail").alias("detail"))
+
+
+def disposition_counts(endings: DataFrame) -> tuple[DataFrame, Arrivals]:
+    """Return the rows of `open_endings` as the gates' table, and their totals."""
+    table = collect_rows(endings)
+    frame = frame_from_arrow(endings.sparkSession, table.drop_columns("progress"))
     return frame, _arrivals(table.to_pylist())
 
 

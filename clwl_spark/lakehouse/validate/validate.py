@@ -16,12 +16,13 @@ from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.standbys import NO_STANDBYS, Standbys
-from clwl_spark.lakehouse.counts.covered_period import covered_period
-from clwl_spark.lakehouse.counts.reading import Counts, read_counts
+from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
+from clwl_spark.lakehouse.counts.reading import TOTAL_TIMES, Counts, read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.read_ahead import ReadAhead
 from clwl_spark.lakehouse.store.sizing import sized_for, sized_for_counts
@@ -53,12 +54,13 @@ from clwl_spark.lakehouse.validate.gx_project import GxProject
 from clwl_spark.lakehouse.validate.gx_suites import GxSuite
 from clwl_spark.lakehouse.validate.new_rows import match_new_rows
 from clwl_spark.lakehouse.validate.outcomes import (
+    MESSAGE_WORDS,
     OUTCOME_INDEXES,
     OUTCOME_VIEWS,
     outcome_tables,
     put_tables,
 )
-from clwl_spark.lakehouse.validate.progress import miscounted_messages
+from clwl_spark.lakehouse.validate.progress import miscounted_messages, open_totals
 from clwl_spark.lakehouse.validate.reconcile import reconcile_lake, reconcile_messages
 from clwl_spark.lakehouse.validate.replanned import replan_for_gates
 from clwl_spark.lakehouse.validate.report_store import (
@@ -80,6 +82,7 @@ from clwl_spark.lakehouse.validate.scopes import PATH_TABLE_COLUMNS, VALIDATION_
 from clwl_spark.lakehouse.validate.suites import Gates, load_gates, reads_paths
 from clwl_spark.lakehouse.validate.traffic import (
     disposition_counts,
+    open_endings,
     reads_detail,
     reads_summaries,
     table_reader,
@@ -88,7 +91,7 @@ from clwl_spark.lakehouse.validate.views import (
     TABLE_KEYS,
     SnapshotRows,
     collect_if_small,
-    collect_summaries,
+    fetch_together,
     ordered_messages_table,
     read_gate_tables,
 )
@@ -96,14 +99,16 @@ from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
-from clwl_spark.spark.frames import frame_from_arrow, is_known_empty
+from clwl_spark.spark.frames import frame_from_arrow, is_known_empty, to_arrow
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.tables import (
     MESSAGES,
     SNAPSHOTS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import DAY
+from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT
+from clwl_spark.tables.timestamps import DAY, from_epoch_micros
+from clwl_spark.time_options import TimeSpan
 
 _ARRIVED: Final = "outcomes.arrived"
 _GATES_ON_CHOICES: Final = {
@@ -152,6 +157,7 @@ class ValidationSettings:
         suite_table: the table that Great Expectations' own suite files check.
         rule_set: returns the rules for planning later hops; None = do not plan them.
         is_daily: the same command validates both the snapshots and the outcomes.
+        may_wait: a snapshot that passes can be recorded with the outcomes' results.
         assertions: evaluates those among `gates`; None = they are reported as not evaluated.
         standbys: the instances that no gate warns of for being idle.
     """
@@ -163,6 +169,7 @@ class ValidationSettings:
     suite_table: str | None = None
     rule_set: Callable[[], RuleSet] | None = None
     is_daily: bool = False
+    may_wait: bool = False
     assertions: Assertions | None = None
     standbys: Standbys = NO_STANDBYS
 
@@ -345,7 +352,12 @@ class _SnapshotValidation:
             lake.create([SNAPSHOTS])  # Another program may have left out optional columns.
             heads = lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, list(self.new_statuses))
             lake.merge(SNAPSHOTS.name, _with_statuses(heads, self.new_statuses))
-        record_reports(lake, self._validations)
+        # After a kill, a snapshot without results is checked again. Only a pass can be left to
+        # that, and only if it does not depend on the user's severities or on the day's puts.
+        has_passed = not any(report.failed or report.broken for report, _ in self._validations)
+        is_repeatable = not (self.new_statuses or self._gates.adjusted or self._options.assertions)
+        may_wait = self._options.may_wait and has_passed and is_repeatable
+        record_reports(lake, self._validations, may_wait=may_wait)
 
 
 def _with_statuses(heads: pa.Table, statuses: Mapping[str, str]) -> pa.Table:
@@ -437,11 +449,12 @@ def validate_outcomes(
         frames = outcome_tables(lake, accounts, counts, replanned)
         if judged.leaves_out_puts:
             frames |= put_tables(judged)
-        frames["miscounted_messages"] = miscounted_messages(
-            counts, None if new_rows else accounts.outcomes
-        )
         judged_counts = read_counts(judged, DAY) if judged.leaves_out_puts else counts
-        frames[_DISPOSITION_COUNTS], arrivals = disposition_counts(judged_counts)
+        with open_totals(counts) as totals, open_endings(judged_counts) as endings:
+            frames = fetch_together({**frames, "totals": totals, "endings": endings})
+            scanned = None if new_rows else accounts.outcomes
+            frames["miscounted_messages"] = miscounted_messages(lake, frames.pop("totals"), scanned)
+            frames[_DISPOSITION_COUNTS], arrivals = disposition_counts(frames.pop("endings"))
         report = _run_outcome_gates(judged, frames, gates, options, started, arrivals)
 
     if new_rows:
@@ -483,13 +496,13 @@ def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationR
             frames[name] = frame_at_hand(source.spark, table)
         arrivals = summaries.arrivals
     else:
-        counts = Counts.of_detail(Lake.of(source))
-        frames[_DISPOSITION_COUNTS], arrivals = disposition_counts(counts)
+        with open_endings(Counts.of_detail(Lake.of(source))) as endings:
+            frames[_DISPOSITION_COUNTS], arrivals = disposition_counts(endings)
 
     if any(reads_paths(gate) for gate in gates.user_gates):
         source = batch.with_later_plans(source)
     source = batch.with_own_columns(source)
-    report = _run_outcome_gates(source, frames, gates, options, started, arrivals)
+    report = _run_outcome_gates(source, fetch_together(frames), gates, options, started, arrivals)
     return replace(report, skipped=(*skipped, *report.skipped))
 
 
@@ -513,7 +526,17 @@ def _run_outcome_gates(
     arrivals: Arrivals,
 ) -> ValidationReport:
     """Run the quality gates on the summaries of routing outcomes, and on how messages end."""
-    rows = SnapshotRows(collect_summaries(frames, options.in_memory_rows), frames)
+    arrow = collect_if_small(frames, options.in_memory_rows)
+    words = frames[MESSAGE_WORDS]
+    extremes = (F.min(FIRST_PUT).alias(FIRST_PUT), F.max(LAST_PUT).alias(LAST_PUT))
+    times = arrow[MESSAGE_WORDS] if arrow else to_arrow(words.agg(*extremes))
+    period = _period_of(times, Lake.of(source).span)
+    # The put times are only for the report, so the gates do not see them.
+    frames = {**frames, MESSAGE_WORDS: words.drop(*TOTAL_TIMES)}
+    if arrow:
+        arrow[MESSAGE_WORDS] = times.drop_columns(TOTAL_TIMES)
+
+    rows = SnapshotRows(arrow, frames)
     inputs = GateInput(source, rows.arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES)
     subject = Subject(GateScope.OUTCOMES, "outcomes")
     report = evaluate_gates(subject, gates, rows, inputs, options, started)
@@ -523,7 +546,14 @@ def _run_outcome_gates(
     elif arrivals.unknown == arrivals.messages:
         why = "no path is known to its end. Route with hops, and ingest every queue manager"
         report = report.without(_ARRIVED, why)
-    return replace(report, period=covered_period(Lake.of(source), MESSAGES.name), arrivals=arrivals)
+    return replace(report, period=period, arrivals=arrivals)
+
+
+def _period_of(times: pa.Table, span: TimeSpan) -> CoveredPeriod:
+    """Return the period from the first to the last put in rows with `TOTAL_TIMES`."""
+    extremes = (pc.min(times[FIRST_PUT]).as_py(), pc.max(times[LAST_PUT]).as_py())
+    first, last = (None if micros is None else from_epoch_micros(micros) for micros in extremes)
+    return CoveredPeriod(span, first, last)
 
 
 def evaluate_gates(

@@ -385,7 +385,7 @@ def read_gate_tables(
     if arrow:
         arrow = with_derived_tables(arrow | {losses.TABLE: lost})
         if arrow[QUEUE_STATUS.name].num_rows:
-            arrow[QUEUE_STATUS_BEFORE] = to_arrow(_previous_queue_status(lake, snapshot_id, frames))
+            arrow[QUEUE_STATUS_BEFORE] = collect_rows(derived[QUEUE_STATUS_BEFORE]())
         arrow[ORDERED_WORDS] = ordered() if ordered else ordered_messages_table(lake)
 
     def open_paths() -> Paths:
@@ -559,29 +559,28 @@ def collect_if_small(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str
     return tables if all(table.num_rows <= max_rows for table in tables.values()) else {}
 
 
-def collect_summaries(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str, pa.Table]:
-    """Do what `collect_if_small` does for frames of few columns, with one Spark job for all."""
+def fetch_together(frames: Mapping[str, DataFrame]) -> dict[str, DataFrame]:
+    """Return frames of few columns with their rows at hand, if one Spark job can fetch them all."""
     columns = {
         name: [f"{name}__{column}" for column in frame.columns]
         for name, frame in frames.items()
         if rows_at_hand(frame) is None and capabilities(frame.sparkSession).runs_jobs
     }
+    known = dict(frames)
     if not columns:
-        return collect_if_small(frames, max_rows)
-
+        return known
     # Each frame has columns of its own in the union, which are null in the rows of the others.
     parts = (
         frames[name].toDF(*renamed).limit(_ROWS_TOGETHER).withColumn("part", F.lit(name))
         for name, renamed in columns.items()
     )
     rows = to_arrow(reduce(lambda one, other: one.unionByName(other, True), parts))
-    known = dict(frames)
     for name, renamed in columns.items():
         own_rows = rows.select(renamed).filter(pc.equal(rows["part"], name))
         if own_rows.num_rows < _ROWS_TOGETHER:
             copy = frames[name].select("*")
             known[name] = with_rows(copy, own_rows.rename_columns(copy.columns))
-    return collect_if_small(known, max_rows)
+    return known
 
 
 def blank_if_null(name: str) -> Column:

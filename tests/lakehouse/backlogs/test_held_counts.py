@@ -10,6 +10,7 @@ from pyspark.errors import PySparkException
 from support.estates.outage_estate import Capture, at, load, put
 from support.lakes.counted_progress import progress_of, stored_progress
 from support.lakes.lake_rows import table_folder
+from support.miscounts import miscounted_messages
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -17,7 +18,6 @@ from clwl_spark.lakehouse.backlogs.release import release_backlogs
 from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
-from clwl_spark.lakehouse.validate.progress import miscounted_messages
 from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS
 from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS
 from clwl_spark.time_options import TimeSpan

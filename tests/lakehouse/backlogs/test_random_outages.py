@@ -6,6 +6,7 @@ from random import Random
 import pytest
 from support.estates.outage_estate import CHANNELS, Capture, Event, load, put
 from support.kills.writes import killed_after
+from support.miscounts import miscounted_messages
 from support.random_cases.seed import SEED
 from support.reference.backlogs import Backlogs
 
@@ -13,7 +14,6 @@ import clwl_spark as cw
 from clwl_spark.lakehouse.backlogs import messages
 from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.validate.progress import miscounted_messages
 from clwl_spark.tables import TOPOLOGY_TABLES
 from clwl_spark.tables.timestamps import DAY
 

@@ -2,13 +2,15 @@
 
 import json
 import shutil
+from unittest.mock import Mock
 
 import pytest
 from deltalake import DeltaTable
-from support.kills.writes import watching_writes
+from support.kills.writes import killed_after, killed_before, watching_writes
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.lakehouse import daily
 from clwl_spark.lakehouse.job import route as route_lake
 from clwl_spark.lakehouse.stored_snapshots.listing import unchecked_snapshots
 
@@ -210,3 +212,44 @@ def test_a_failed_policy_does_not_hide_an_invalid_snapshot(lake, tmp_path):
     suite = {"suite": "s", "rules": [NO_ALIASES], "severities": {"channel-of-two": "error"}}
     report = lake.validate(gates=suite_file(tmp_path, suite | POLICY)).value
     assert (report.subject, report.quarantines, report.used) == ("tuesday", True, "monday")
+
+
+def stored_validations(lake):
+    return sorted(lake.table("gate_results").select("scope", "validation_id").distinct().collect())
+
+
+@pytest.mark.core
+def test_a_healthy_job_writes_each_table_of_the_gates_once(lake):
+    written = []
+    with watching_writes(after=lambda _lake, table: written.append(table)):
+        lake.daily()
+    tables = ["gate_failures", "gate_results"]
+    assert [table for table in written if table in tables] == tables
+    assert [scope for scope, _ in stored_validations(lake)] == ["outcomes", "topology"]
+
+
+@pytest.mark.core
+def test_a_killed_job_has_stored_its_failed_gate(lake, tmp_path):
+    ingest(lake, tmp_path, "tuesday", "LAA")
+    with killed_before("outcomes") as kill:
+        lake.daily()
+    assert kill.happened
+    assert lake.table("gate_failures").where("severity = 'error'").count()
+    assert lake.table("gate_results").where("severity = 'error' AND verdict = 'FAILED'").count()
+
+
+def test_the_retry_of_a_killed_job_checks_its_snapshot_again(lake, spark, tmp_path):
+    with killed_after("outcomes") as kill:
+        lake.daily()
+    assert kill.happened
+    with cw.lake(tmp_path / "lake", spark=spark) as retried:
+        assert unchecked_snapshots(retried.tables) == ["monday"]
+        retried.daily()
+        assert [scope for scope, _ in stored_validations(retried)] == ["outcomes", "topology"]
+
+
+def test_a_job_that_stops_with_an_error_stores_its_validation(lake, monkeypatch):
+    monkeypatch.setattr(daily, "route_new_puts", Mock(side_effect=LakeStateError("broken")))
+    with pytest.raises(LakeStateError, match="broken"):
+        lake.daily()
+    assert [scope for scope, _ in stored_validations(lake)] == ["topology"]

@@ -4,6 +4,7 @@ from collections import Counter
 
 import pytest
 from deltalake import DeltaTable
+from support.miscounts import miscounted_messages
 
 import clwl_spark as cw
 from clwl_spark.lakehouse.counts.dispositions import (
@@ -14,7 +15,6 @@ from clwl_spark.lakehouse.counts.dispositions import (
 )
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.validate.progress import miscounted_messages
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Ending, Put
