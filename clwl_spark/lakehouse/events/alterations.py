@@ -3,11 +3,11 @@
 ALTTIME is a local time whose zone may be unknown, so a change has a `Window` of possible times.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta, timezone
 from functools import cached_property
 from operator import itemgetter
-from typing import Final, NamedTuple
+from typing import Final
 
 from clwl_spark.lakehouse.events.changes import NEW_ROWS, is_own_row
 from clwl_spark.lakehouse.events.differences import CapturePair, Difference, group_rows
@@ -24,20 +24,6 @@ _LONGEST_CAPTURE: Final = timedelta(hours=1)
 """An object can change after its own dump, and before the last dump starts the snapshot."""
 _LARGEST_OFFSET: Final = timedelta(hours=14)
 _SAME_CHANGE: Final = timedelta(minutes=1)
-
-
-class _Dating(NamedTuple):
-    """The differences between two captures, sorted by what is known about their times.
-
-    Attributes:
-        reported: those that a configuration event reports, with its time.
-        windows: the others that ALTDATE dates, with their possible times.
-        undated: a gap for each of the rest.
-    """
-
-    reported: dict[Difference, datetime]
-    windows: dict[Difference, Window]
-    undated: list[Gap]
 
 
 class Alterations:
@@ -67,57 +53,39 @@ class Alterations:
 
         A change gets no event if one of the `recorded` configuration events already reports it.
         """
-        reported, windows, gaps = self._date_differences(recorded)
+        identity = itemgetter(c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME)
+        last_event = {identity(event): event[AT] for event in recorded}
+        # A queue manager that the first capture lacks joined when it got its CLUSRCVR.
+        joined = {
+            difference.qmgr: self._window_of(difference)
+            for difference in self._pair.differences
+            if difference.table == CLUSTER_CHANNELS.name
+            and not self._pair.before.is_ingested(difference.qmgr)
+        }
+
+        reported = {}
+        windows = {}
+        gaps = []
+        for difference in self._pair.differences:
+            window = self._window_of(difference)
+            # A new member brings the objects that it had before it joined.
+            if difference.can_be_dated and not (window or difference.old):
+                window = joined.get(difference.qmgr)
+            reported_at = last_event.get(difference.identity)
+            # If the event is before the window, the object was altered again, which needs a date.
+            if reported_at and not (window and reported_at < window.earliest - _SAME_CHANGE):
+                reported[difference] = reported_at
+            elif window:
+                windows[difference] = window
+            else:
+                gaps.append(self._undated_gap(difference))
+
         # Choose a time in each window that invents no harm. A change that gets none applies only
         # with the next capture.
         placed = Placing(self._pair).place(windows, reported, self._end) if windows else {}
         for difference, window in windows.items():
             gaps += self._open_times(difference, window, placed.get(difference, self._end))
         return [_as_event(difference, time) for difference, time in placed.items()], gaps
-
-    def _date_differences(self, recorded: Sequence[Row]) -> _Dating:
-        """Find each difference's time in the `recorded` events, or else its window."""
-        identity = itemgetter(c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME)
-        last_event = {identity(event): event[AT] for event in recorded}
-        join_windows = self._windows_of_new_members()
-        dating = _Dating(reported={}, windows={}, undated=[])
-        for difference in self._pair.differences:
-            window = self._own_or_join_window(difference, join_windows)
-            reported_at = last_event.get(difference.identity)
-            if reported_at and not _is_earlier_change(reported_at, window):
-                dating.reported[difference] = reported_at
-            elif window:
-                dating.windows[difference] = window
-            else:
-                dating.undated.append(self._undated_gap(difference))
-        return dating
-
-    def _own_or_join_window(
-        self, difference: Difference, join_windows: Mapping[str, Window | None]
-    ) -> Window | None:
-        """Return when a change can have happened; None if that is unknown.
-
-        Normally the object's own ALTDATE shows that. If it does not, a new object is dated by when
-        its queue manager joined the cluster, which `join_windows` has.
-        """
-        window = self._window_of(difference)
-        is_new_object = difference.can_be_dated and not difference.old
-        if is_new_object and not window:
-            # A new member brings the objects that it had before it joined.
-            return join_windows.get(difference.qmgr)
-        return window
-
-    def _windows_of_new_members(self) -> dict[str, Window | None]:
-        """Return when each queue manager that the first capture lacks got its CLUSRCVR.
-
-        The window is None if the CLUSRCVR's ALTDATE does not show that.
-        """
-        before = self._pair.before
-        return {
-            difference.qmgr: self._window_of(difference)
-            for difference in self._pair.differences
-            if difference.table == CLUSTER_CHANNELS.name and not before.is_ingested(difference.qmgr)
-        }
 
     def _open_times(
         self, difference: Difference, window: Window, applied_at: datetime
@@ -219,14 +187,6 @@ class Alterations:
             return False
         others = self._pair.after.snapshot.lookup(QUEUES, c.QUEUE, [difference.name])
         return not any(row[c.CLUSTER] for row in others)
-
-
-def _is_earlier_change(reported_at: datetime, window: Window | None) -> bool:
-    """Return whether an event is too early to report the change that ALTDATE dates in `window`.
-
-    The object was then altered again after the event, and that second change still has to be dated.
-    """
-    return window is not None and reported_at < window.earliest - _SAME_CHANGE
 
 
 def possible_times(altered: str, zones: Zones) -> list[datetime]:

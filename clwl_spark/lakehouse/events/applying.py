@@ -4,7 +4,7 @@ import structlog
 
 from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.events.clock_differences import channel_start_times, clock_differences
-from clwl_spark.lakehouse.events.timelines import TimelineUpdate, update_timelines
+from clwl_spark.lakehouse.events.timelines import update_timelines
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.tables import columns as c
 
@@ -28,19 +28,15 @@ def apply_new_events(lake: Lake) -> int:
         )
         structlog.get_logger().warning("unknown channels", why=why)
     for update in updates:
-        _warn_of_clock_differences(update)
+        starts = channel_start_times(event for event, _ in update.events)
+        differences = [
+            f"{skew.qmgr} and {skew.other} differ by {skew.seconds:+.0f} seconds"
+            for skew in clock_differences(starts, update.senders)
+        ]
+        if differences:
+            why = (
+                f"channel starts show that the clocks of {first_names(differences)}. Event "
+                "timestamps are not corrected, so synchronize the clocks"
+            )
+            structlog.get_logger().warning("clocks differ", why=why)
     return sum(len(update.added) for update in updates)
-
-
-def _warn_of_clock_differences(update: TimelineUpdate) -> None:
-    starts = channel_start_times(event for event, _ in update.events)
-    differences = [
-        f"{skew.qmgr} and {skew.other} differ by {skew.seconds:+.0f} seconds"
-        for skew in clock_differences(starts, update.senders)
-    ]
-    if differences:
-        why = (
-            f"channel starts show that the clocks of {first_names(differences)}. Event timestamps "
-            "are not corrected, so synchronize the clocks"
-        )
-        structlog.get_logger().warning("clocks differ", why=why)

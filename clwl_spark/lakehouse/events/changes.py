@@ -10,7 +10,7 @@ import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
-from itertools import chain
+from itertools import chain, product
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
@@ -120,12 +120,19 @@ class Definitions:
         `receivers` are the CLUSRCVRs of the timeline's first snapshot. They supply what no event
         does: where a queue manager is suspended, and where it is a full repository.
         """
-        self._memberships = _memberships_of(receivers)
+        # The default view comes first, so that a queue manager's own display replaces it.
+        own_rows = sorted(
+            filter(is_own_row, receivers), key=lambda row: row[c.OBSERVER] != DEFAULT_OBSERVER
+        )
+        self._memberships = {
+            (row[c.QMGR], row[c.CLUSTER]): {c.QMTYPE: row[c.QMTYPE], c.SUSPENDED: row[c.SUSPENDED]}
+            for row in own_rows
+        }
         self.rows: dict[ObjectKey, dict[Key, Row]] = defaultdict(dict)
         # The rows that each changed object had at the last `pop_changes`.
         self._earlier: dict[ObjectKey, dict[Key, Row]] = {}
         for table, table_rows in rows.items():
-            names = [name for name in TABLES[table].names if name != c.SNAPSHOT_ID]
+            names = _stored_columns(TABLES[table])
             for row in table_rows:
                 self._store_row(table, {name: row[name] for name in names})
 
@@ -194,20 +201,8 @@ class Definitions:
         """Add or replace an object's definition in memory."""
         # A queue manager's own row has no name column, so its name is blank.
         name = row.get(_NAME_COLUMN[table], "")
-        key = tuple(row[column] for column in TABLES[table].keys if column != c.SNAPSHOT_ID)
+        key = tuple(row[column] for column in TABLES[table].keys[1:])
         self.rows[ObjectKey(table, row[c.QMGR], name)][key] = row
-
-
-def _memberships_of(receivers: Iterable[Row]) -> dict[tuple[Any, Any], Row]:
-    """Return QMTYPE and the suspension that CLUSRCVRs show, by (queue manager, cluster)."""
-    # The default view comes first, so that a queue manager's own display replaces it.
-    own_rows = sorted(
-        filter(is_own_row, receivers), key=lambda row: row[c.OBSERVER] != DEFAULT_OBSERVER
-    )
-    return {
-        (row[c.QMGR], row[c.CLUSTER]): {c.QMTYPE: row[c.QMTYPE], c.SUSPENDED: row[c.SUSPENDED]}
-        for row in own_rows
-    }
 
 
 def _replaced_keys(rows: Mapping[Key, Row], event: Row) -> list[Key]:
@@ -344,20 +339,12 @@ class Statuses:
         for key in keys:
             self._set_status(key, event)
             if is_reported_start and key.is_sending:
-                self._start_receivers(key, event)
+                # A sender cannot start while its receiver is stopped, so the receiver's event must
+                # be missing.
+                for other in self._by_name[key.channel]:
+                    if other.receives_from(key) and self.rows[other][c.STATUS] == _STOPPED:
+                        self._set_status(other, event)
         return bool(keys)
-
-    def _start_receivers(self, sender: StatusKey, start: Row) -> None:
-        """Start the STOPPED receivers of a sender that has started.
-
-        A sender cannot start while its receiver is stopped, so the receiver's event must be
-        missing.
-
-        `start` is the sender's event.
-        """
-        for key in self._by_name[sender.channel]:
-            if key.receives_from(sender) and self.rows[key][c.STATUS] == _STOPPED:
-                self._set_status(key, start)
 
     def end_instances(self, event: Row) -> None:
         """Set all instances of an event's channel on its queue manager to INACTIVE.
@@ -369,7 +356,8 @@ class Statuses:
 
     def _set_status(self, key: StatusKey, event: Row) -> None:
         """Give a channel instance the status of an event, and add its row if it has none."""
-        old = self.rows.get(key) or _blank_status(key)
+        columns = _stored_columns(_table_of(key.chltype))
+        old = self.rows.get(key) or dict.fromkeys(columns) | key._asdict()
         if old[c.STATUS] == event[c.STATUS]:
             return
         # The captured XQMSGSA and time described the old status, so they are cleared.
@@ -459,20 +447,13 @@ class Statuses:
             return []
         if event[c.REMOTE_QMGR]:
             return [StatusKey(qmgr, channel, chltype, event[c.REMOTE_QMGR])]
-        return self._keys_without_partner(event, chltype, owners)
-
-    def _keys_without_partner(self, event: Row, chltype: str, owners: set[str]) -> list[StatusKey]:
-        """Return the instances that a cluster channel's event affects, if it names no partner.
-
-        For a CLUSSDR, the partners are the `owners`, which define the CLUSRCVR of that name. For a
-        CLUSRCVR, STOPPED applies to all existing instances. Any other status goes to a row with a
-        blank partner.
-        """
-        qmgr = event[c.QMGR]
-        channel = event[c.CHANNEL]
         existing = [key for key in self._by_channel[qmgr, channel] if key.chltype == chltype]
-        if chltype == ChannelType.CLUSSDR:
-            return _sender_keys(qmgr, channel, owners, existing)
+        if chltype == ChannelType.CLUSSDR:  # Its partners define the CLUSRCVR of that name.
+            to_owners = [key for key in existing if key.remote_qmgr in owners]
+            partners = sorted(owners - {qmgr})
+            return to_owners or [StatusKey(qmgr, channel, chltype, partner) for partner in partners]
+        # A CLUSRCVR is stopped with all its instances. Any other status goes to a row with a blank
+        # partner.
         if existing and event[c.STATUS] == _STOPPED:
             return existing
         return [StatusKey(qmgr, channel, chltype, "")]
@@ -482,76 +463,13 @@ def _table_of(chltype: str) -> Table:
     return CHANNEL_STATUS if chltype in _CLUSTER_CHANNEL_TYPES else MESSAGE_CHANNEL_STATUS
 
 
-def _blank_status(key: StatusKey) -> Row:
-    """Return a status row that has only its key."""
-    return dict.fromkeys(_stored_columns(_table_of(key.chltype))) | key._asdict()
-
-
 def _tier(row: Row) -> int:
     """Return the rank of a row's status in workload balancing. Tier 1 is the best."""
     return STATUS_TIERS.get(row[c.STATUS], 1)
 
 
-def _sender_keys(
-    qmgr: str, channel: str, owners: set[str], existing: Iterable[StatusKey]
-) -> list[StatusKey]:
-    """Return the keys of a queue manager's CLUSSDR instances of one channel name.
-
-    `owners` define the CLUSRCVR of that name. The result has the `existing` instances that lead to
-    an owner or, if there are none, a new key for each other owner.
-    """
-    chltype = ChannelType.CLUSSDR.value
-    to_owners = [key for key in existing if key.remote_qmgr in owners]
-    partners = sorted(owners - {qmgr})
-    return to_owners or [StatusKey(qmgr, channel, chltype, partner) for partner in partners]
-
-
 def _status_and_backlog(row: Row) -> tuple[str | None, int | None]:
     return row[c.STATUS], row[c.BACKLOG]
-
-
-class _StoredRows(NamedTuple):
-    """Reads a snapshot's tables for some events.
-
-    Attributes:
-        concerned: the queue managers that the events concern.
-        is_needed: false if there are no events. No table is then read.
-    """
-
-    lake: Lake
-    snapshot_id: str
-    concerned: Collection[str]
-    is_needed: bool
-
-    def of_all(self, table: str) -> list[Row]:
-        """Return a table's rows of all queue managers."""
-        return self._read(table, qmgrs=None)
-
-    def of_concerned(self, table: str) -> list[Row]:
-        """Return a table's rows of the queue managers that the events concern."""
-        return self._read(table, list(self.concerned))
-
-    def _read(self, table: str, qmgrs: list[str] | None) -> list[Row]:
-        if not self.is_needed:
-            return []
-        rows = self.lake.in_memory(table, c.SNAPSHOT_ID, [self.snapshot_id])
-        if qmgrs is not None:
-            rows = select_rows(rows, c.QMGR, qmgrs)
-        return list(rows.to_pylist())
-
-
-def _tables_changed_by(events: Iterable[Row]) -> set[str]:
-    """Return the tables of definitions that are needed to apply some events."""
-    tables = {_object_of(event).table for event in events if not is_status_event(event)}
-    # Queues are needed in any case, because a channel that starts resets the GET attribute and
-    # depth of its transmission queue.
-    tables |= {QUEUES.name, CLUSTER_CHANNELS.name}
-    return tables
-
-
-def _depths_by_queue(queue_statuses: Iterable[Row]) -> dict[tuple[str, str], Row]:
-    """Return the status rows of the queues that are not empty, by (queue manager, queue)."""
-    return {(row[c.QMGR], row[c.QUEUE]): row for row in queue_statuses if row[c.CURDEPTH]}
 
 
 class Estate:
@@ -569,20 +487,28 @@ class Estate:
         self._emptied: list[RowChange] = []
         # An event can also concern the other members of a queue-sharing group.
         qmgrs = {member for event in events for member in snapshot.groups.members(event[c.QMGR])}
-        stored = _StoredRows(lake, snapshot.snapshot_id, qmgrs, is_needed=bool(events))
+
+        def read(table: str, *, of_all: bool = False) -> list[Row]:
+            if not events:
+                return []
+            rows = lake.in_memory(table, c.SNAPSHOT_ID, [snapshot.snapshot_id])
+            return list((rows if of_all else select_rows(rows, c.QMGR, list(qmgrs))).to_pylist())
 
         channels = snapshot.lookup(MESSAGE_CHANNELS, c.QMGR, qmgrs)
         self._xmitqs = {(row[c.QMGR], row[c.CHANNEL]): row[c.XMITQ] for row in channels}
         # The statuses and CLUSRCVRs of all queue managers are needed, because an event also affects
         # its channel's other end.
-        receivers = stored.of_all(CLUSTER_CHANNELS.name)
+        receivers = read(CLUSTER_CHANNELS.name, of_all=True)
         self._receivers = list(filter(is_own_row, receivers))
-        statuses = chain.from_iterable(map(stored.of_all, STATUS_TABLES))
+        statuses = chain.from_iterable(read(table, of_all=True) for table in STATUS_TABLES)
         self.statuses = Statuses(statuses, map(itemgetter(c.QMGR, c.CHANNEL), receivers), channels)
 
-        definitions = {table: stored.of_concerned(table) for table in _tables_changed_by(events)}
-        self._definitions = Definitions(definitions, receivers)
-        self._depths = _depths_by_queue(stored.of_concerned(QUEUE_STATUS.name))
+        tables = {_object_of(event).table for event in events if not is_status_event(event)}
+        # A channel that starts resets the GET attribute and depth of its transmission queue.
+        tables |= {QUEUES.name, CLUSTER_CHANNELS.name}
+        self._definitions = Definitions({table: read(table) for table in tables}, receivers)
+        depths = read(QUEUE_STATUS.name)
+        self._depths = {(row[c.QMGR], row[c.QUEUE]): row for row in depths if row[c.CURDEPTH]}
 
     def apply(self, event: Row) -> bool:
         """Apply an event of either kind; False if it is about an unknown channel."""
@@ -615,29 +541,16 @@ class Estate:
             self._definitions.apply(event | {c.QMGR: qmgr})
 
         rows = self._definitions.rows_of(table, qmgrs[0], name)
-        self._track_clusters((owner, name), rows, event)
-        self._track_channels(table, owner, name, rows)
-
-    def _track_clusters(self, key: tuple[str, str], rows: Iterable[Row], event: Row) -> None:
-        """Update `without_clusters` after a configuration event.
-
-        An event can put an object into a namelist's clusters without naming them. The object's
-        clusters are then unknown until one of its `rows` has a cluster again. `key` is its (queue
-        manager, name).
-        """
+        # An event can put an object into a namelist's clusters without naming them. They are then
+        # unknown until one of its rows has a cluster again.
         if any(row.get(c.CLUSTER) for row in rows):
-            self.without_clusters.pop(key, None)
+            self.without_clusters.pop((owner, name), None)
         elif lacks_clusters(event):
-            self.without_clusters.setdefault(key, event[AT])
-
-    def _track_channels(self, table: str, qmgr: str, name: str, rows: Iterable[Row]) -> None:
-        """Pass a channel's new definition to `statuses`, which needs it for later events.
-
-        `rows` are the changed object's rows in `table`. Objects other than channels are ignored.
-        """
+            self.without_clusters.setdefault((owner, name), event[AT])
+        # Later channel events need the new definition.
         if table == CLUSTER_CHANNELS.name:
-            exists = self._definitions.is_receiver(qmgr, name)
-            self.statuses.track_receiver(qmgr, name, exists=exists)
+            exists = self._definitions.is_receiver(owner, name)
+            self.statuses.track_receiver(owner, name, exists=exists)
         elif table == MESSAGE_CHANNELS.name:
             for row in rows:
                 self.statuses.track_channel(row)
@@ -649,12 +562,10 @@ class Estate:
         clusters.
         """
         keys = {key for key in self.statuses.rows if key.is_sending and key.remote_qmgr == qmgr}
-        receivers = [row for row in self._receivers if row[c.QMGR] == qmgr]
-        for receiver in receivers:
-            cluster = receiver[c.CLUSTER]
-            members = {row[c.QMGR] for row in self._receivers if row[c.CLUSTER] == cluster}
-            for member in members - {qmgr}:
-                keys.add(StatusKey(member, receiver[c.CHANNEL], "CLUSSDR", qmgr))
+        own = [row for row in self._receivers if row[c.QMGR] == qmgr]
+        for receiver, other in product(own, self._receivers):
+            if other[c.CLUSTER] == receiver[c.CLUSTER] and other[c.QMGR] != qmgr:
+                keys.add(StatusKey(other[c.QMGR], receiver[c.CHANNEL], "CLUSSDR", qmgr))
         return sorted(keys)
 
     def _qmgrs_with_queue(self, qmgr: str, queue: str) -> list[str]:
@@ -672,20 +583,14 @@ class Estate:
             for qmgr in self._snapshot.hosts(start[c.QMGR], xmitq):
                 # MQ disables gets on a stopped sender's queue, and enables them when it starts
                 # (S5).
-                if not is_cluster and self._has_get_attribute(qmgr, xmitq):
+                # A definition that does not state GET has them enabled already.
+                rows = self._definitions.rows_of(QUEUES.name, qmgr, xmitq)
+                if not is_cluster and any(row[c.QGET] for row in rows):
                     self._definitions.apply(start | _enabling_gets(qmgr, xmitq))
-                self._remove_depth(qmgr, xmitq, start)
-
-    def _has_get_attribute(self, qmgr: str, queue: str) -> bool:
-        """Return whether a queue's definition states GET. If not, gets are enabled by default."""
-        return any(row[c.QGET] for row in self._definitions.rows_of(QUEUES.name, qmgr, queue))
-
-    def _remove_depth(self, qmgr: str, xmitq: str, start: Row) -> None:
-        """Remove a queue's captured depth at a channel's start, if none of its channels is down."""
-        if (qmgr, xmitq) in self._depths and not self.statuses.is_any_down(qmgr, xmitq):
-            depth = self._depths.pop((qmgr, xmitq))
-            source = start[c.SOURCE] or ""
-            self._emptied.append(RowChange(QUEUE_STATUS.name, depth, REMOVED, source))
+                if (qmgr, xmitq) in self._depths and not self.statuses.is_any_down(qmgr, xmitq):
+                    depth = self._depths.pop((qmgr, xmitq))
+                    source = start[c.SOURCE] or ""
+                    self._emptied.append(RowChange(QUEUE_STATUS.name, depth, REMOVED, source))
 
     def pop_changes(self) -> list[RowChange]:
         """Return the rows that have changed since they were last returned.

@@ -57,26 +57,14 @@ def clock_differences(
     for qmgr, other, channel in sorted(senders):
         local_starts = starts.get((qmgr, channel), ())
         remote_starts = starts.get((other, channel), ())
-        skew = _steady_skew(local_starts, remote_starts)
+        if len(local_starts) != len(remote_starts) or len(local_starts) < _MIN_STARTS:
+            continue
+        # Both ends report each start, so the nth local and the nth remote time are the same event.
+        pairs = zip(local_starts, remote_starts, strict=True)
+        offsets = [(remote - local).total_seconds() for local, remote in pairs]
+        skew = median(offsets)
+        is_steady = all(abs(offset - skew) <= _SKEW_TOLERANCE_SECONDS for offset in offsets)
         # A small difference can be the delay of a channel's start.
-        if skew is not None and abs(skew) >= _MIN_SKEW_SECONDS:
+        if is_steady and abs(skew) >= _MIN_SKEW_SECONDS:
             differences.append(ClockDifference(qmgr, other, skew, len(local_starts)))
     return differences
-
-
-def _steady_skew(
-    local_starts: Sequence[datetime], remote_starts: Sequence[datetime]
-) -> float | None:
-    """Return how many seconds the remote clock is ahead, judging by a channel's start times.
-
-    Both ends report each start, so the nth local and the nth remote time are the same event. The
-    result is None if there are too few starts, if they cannot be paired, or if the difference
-    varies.
-    """
-    if len(local_starts) != len(remote_starts) or len(local_starts) < _MIN_STARTS:
-        return None
-    pairs = zip(local_starts, remote_starts, strict=True)
-    offsets = [(remote - local).total_seconds() for local, remote in pairs]
-    skew = median(offsets)
-    is_steady = all(abs(offset - skew) <= _SKEW_TOLERANCE_SECONDS for offset in offsets)
-    return skew if is_steady else None

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
+from operator import attrgetter, itemgetter
 from typing import Any, Final
 
 import pyarrow as pa
@@ -17,7 +18,7 @@ from clwl_spark.routing.paths.changes.scope import PutScope, affected_puts
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.paths.network import Network
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.comparison import RowComparison, effective_values
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.snapshots.table_source import select_rows
@@ -153,7 +154,10 @@ class CapturePair:
         """Return whether an object has changed, and was not merely left out of one capture."""
         qmgr = difference.qmgr
         if difference.table == AUTHORITIES.name:
-            return self._have_authority_records(qmgr) and self._is_listed(difference)
+            # Even a complete dump can be taken without them, so their absence shows no deletion.
+            sides = (self.before.snapshot, self.after.snapshot)
+            have_records = all(side.lookup(AUTHORITIES, c.QMGR, [qmgr]) for side in sides)
+            return have_records and self._is_listed(difference)
         if difference.table == LISTENERS.name:
             # The first capture has no files of this queue manager, so it says nothing about its
             # listeners.
@@ -165,14 +169,6 @@ class CapturePair:
         # A new or altered object is in the next capture, but a missing one may just not have been
         # listed.
         return not difference.is_deletion or self._is_listed(difference)
-
-    def _have_authority_records(self, qmgr: str) -> bool:
-        """Return whether both captures have any authority records of a queue manager.
-
-        Even a complete dump can be taken without them, so their absence does not show a deletion.
-        """
-        sides = (self.before.snapshot, self.after.snapshot)
-        return all(side.lookup(AUTHORITIES, c.QMGR, [qmgr]) for side in sides)
 
     def _ran_without_definition(self, listener: Difference) -> bool:
         """Return whether a listener ran in the first capture without being defined as an object.
@@ -217,9 +213,12 @@ def _difference(table: str, qmgr: str, name: str, old: list[Row], new: list[Row]
     # has cached rows for a name, it sees only those instances. Adding just this object's row would
     # therefore hide the other instances from it.
     viewers = {row.get(c.OBSERVER) for row in old}
-    shown = (row for row in new if is_own_row(row) or row[c.OBSERVER] in viewers)
     old_rows = [row for row in old if row[c.QMGR] == qmgr]
-    new_rows = [row for row in shown if row[c.QMGR] == qmgr]
+    new_rows = [
+        row
+        for row in new
+        if row[c.QMGR] == qmgr and (is_own_row(row) or row[c.OBSERVER] in viewers)
+    ]
     return Difference(table, qmgr, name, old_rows, new_rows)
 
 
@@ -243,21 +242,16 @@ def _changed_objects(table: str, before: pa.Table, after: pa.Table) -> set[tuple
 def apply_differences(snapshot: Snapshot, differences: Collection[Difference]) -> Snapshot:
     """Return a copy of a snapshot in which some objects have their next definitions."""
     snapshot_key = {c.SNAPSHOT_ID: snapshot.snapshot_id}
-    for table in sorted({difference.table for difference in differences}):
-        changes = [difference for difference in differences if difference.table == table]
-        unchanged = _other_objects(table, snapshot.select(table), changes)
+    for table, changes in sorted(group_by(differences, attrgetter("table")).items()):
+        rows = snapshot.select(table)
+        # Arrow's `is_in` takes one column, so the queue manager and the name are joined.
+        objects = pc.binary_join_element_wise(rows[c.QMGR], rows[_OBJECTS[table].name], "\0")
+        changed_objects = pa.array(f"{change.qmgr}\0{change.name}" for change in changes)
+        unchanged = rows.filter(pc.invert(pc.is_in(objects, changed_objects)))
         new_rows = [row | snapshot_key for change in changes for row in change.resulting_rows]
         all_rows = pa.concat_tables([unchanged, pa.Table.from_pylist(new_rows, unchanged.schema)])
         snapshot = snapshot.replacing(table, every_row, all_rows)
     return snapshot
-
-
-def _other_objects(table: str, rows: pa.Table, changes: Collection[Difference]) -> pa.Table:
-    """Return those of a table's rows that belong to none of the changed objects."""
-    # Arrow's `is_in` takes one column, so the queue manager and the name are joined.
-    objects = pc.binary_join_element_wise(rows[c.QMGR], rows[_OBJECTS[table].name], "\0")
-    changed_objects = pa.array(f"{change.qmgr}\0{change.name}" for change in changes)
-    return rows.filter(pc.invert(pc.is_in(objects, changed_objects)))
 
 
 def harmed_shares(flow: Flow) -> tuple[float, float]:
@@ -288,10 +282,8 @@ def closest_to(differences: Collection[Difference], *flows: Flow) -> list[Differ
 
 def group_rows(rows: pa.Table, column: str) -> dict[str, list[Row]]:
     """Group a snapshot's rows by a column, and leave out their snapshot_id."""
-    groups = defaultdict(list)
-    for row in rows.drop_columns(c.SNAPSHOT_ID).to_pylist():
-        groups[row[column]].append(row)
-    return groups
+    by_value = group_by(rows.drop_columns(c.SNAPSHOT_ID).to_pylist(), itemgetter(column))
+    return defaultdict(list, by_value)
 
 
 def _is_chlauth_rule(column: Callable[[str], Any]) -> Any:  # noqa: ANN401

@@ -7,8 +7,11 @@ A snapshot's *base* is the one from which it copies whatever its own files lack.
 are in microseconds, and an event's time AT is a datetime.
 """
 
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from functools import partial
+from itertools import filterfalse
+from operator import itemgetter
 from typing import Any
 
 from clwl_spark.lakehouse.events.alterations import Alterations
@@ -30,6 +33,7 @@ from clwl_spark.routing.paths.network import Network
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import STATUS_TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ORIGIN
@@ -129,9 +133,7 @@ def _events_since_definitions(period: Period, events: Events) -> Iterator[Row]:
     since = min(period.defined_at.values(), default=period.start)
     if since >= period.start:
         return
-    for event in events.between(since, period.start):
-        if is_status_event(event):
-            continue
+    for event in filterfalse(is_status_event, events.between(since, period.start)):
         captured_at = period.defined_at.get(changed_table(event), since)
         if captured_at <= to_epoch_micros(event[AT]):
             yield event | {AT: from_epoch_micros(period.start)}
@@ -191,36 +193,25 @@ def _inherited_events(lake: Lake, period: Period, events: Events) -> list[Row]:
     # status again.
     while undecided and head.changed_tables is None and head.base in heads:
         base = heads.pop(head.base)
-        captured = _channels_captured_again(lake, head.snapshot_id, base.snapshot_id)
+        # A status that was only copied from the base is the same in both, including its source
+        # file.
+        differing = _statuses(lake, head.snapshot_id) ^ _statuses(lake, base.snapshot_id)
+        captured = {(qmgr, channel) for qmgr, channel, _status, _source in differing}
         undecided = [
             event for event in undecided if (event[c.QMGR], event[c.CHANNEL]) not in captured
         ]
         # The events since the base's start are inherited. Earlier ones depend on its own base.
-        undecided, since_base = _split_at(undecided, base.valid_from or 0)
-        inherited = since_base + inherited
+        first = bisect_left(undecided, from_epoch_micros(base.valid_from or 0), key=itemgetter(AT))
+        inherited = undecided[first:] + inherited
+        undecided = undecided[:first]
         head = base
     return [event | {AT: from_epoch_micros(period.start)} for event in inherited]
 
 
-def _split_at(events: list[Row], time: int) -> tuple[list[Row], list[Row]]:
-    """Split events that are in order of time into those before `time`, and the rest."""
-    earlier_count = sum(to_epoch_micros(event[AT]) < time for event in events)
-    return events[:earlier_count], events[earlier_count:]
-
-
-def _channels_captured_again(lake: Lake, snapshot_id: str, base: str) -> set[tuple[str, str]]:
-    """Return the (queue manager, channel) of each status that a snapshot's own files supply.
-
-    A status that was only copied from the `base` is the same in both, including its source file.
-    """
-    differing = _statuses(lake, snapshot_id) ^ _statuses(lake, base)
-    return {(qmgr, channel) for qmgr, channel, _status, _source in differing}
-
-
 def _statuses(lake: Lake, snapshot_id: str) -> set[tuple[Any, ...]]:
     """Return the (queue manager, channel, status, source file) of a snapshot's statuses."""
-    return {
-        (row[c.QMGR], row[c.CHANNEL], row[c.STATUS], row[c.SOURCE])
-        for table in STATUS_TABLES
-        for row in lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
-    }
+    statuses: set[tuple[Any, ...]] = set()
+    for table in STATUS_TABLES:
+        rows = lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])
+        statuses.update(column_tuples(rows, c.QMGR, c.CHANNEL, c.STATUS, c.SOURCE))
+    return statuses

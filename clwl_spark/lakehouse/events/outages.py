@@ -110,7 +110,10 @@ class OutageReader:
             # This is not a real event, but a status that the next capture shows.
             yield from self._captured(event)
         elif event[ORIGIN] == Origin.SCRAPE:
-            yield from self._scraped(event)
+            # A scraped status counts if the sender is down or had been.
+            keys = self._statuses.affected_keys(event)
+            if is_down(event[c.STATUS]) or any(is_down(self._statuses.status(key)) for key in keys):
+                yield from self._reported(event)
         elif not event[c.CHANNEL]:  # The queue manager itself starts or ends.
             is_active = event[c.STATUS] == _RUNNING
             yield from self._qmgr_starts(event) if is_active else self._qmgr_ends(event)
@@ -197,12 +200,6 @@ class OutageReader:
             if is_down(self._statuses.status(key)) != shows_down:
                 self._down_since[key] = status[AT]
                 yield _with_status(status, key, status[c.STATUS] if shows_down else DEFAULT_STATUS)
-
-    def _scraped(self, status: Row) -> Iterator[Row]:
-        """Yield a scraped status, if the sender is down or had been."""
-        keys = self._statuses.affected_keys(status)
-        if is_down(status[c.STATUS]) or any(is_down(self._statuses.status(key)) for key in keys):
-            yield from self._reported(status)
 
     def _start_command(self, command: Row) -> Iterator[Row]:
         """Yield the status that a START CHANNEL command gives to each STOPPED instance.

@@ -196,12 +196,16 @@ class Period(NamedTuple):
 def snapshot_periods(lake: Lake) -> dict[str, Period]:
     """Return the period of each ingested snapshot. It is empty if routing skips the snapshot."""
     heads = snapshot_catalog(lake).ordered
-    times = _SnapshotTimes(
-        loaded_at=_load_times(lake),
-        inherited_from=_starts_of_first_bases(heads),
-        captured=_capture_times(lake),
-        defined_at=_definition_times(lake),
-    )
+    snapshots = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
+    load_times = dict(column_tuples(snapshots, c.SNAPSHOT_ID, c.LOADED_AT))
+    dated = lake.in_memory(CAPTURE_TIMES.name, names=(c.SNAPSHOT_ID, FIRST_STATUS, ZONES))
+    capture_times = {row[c.SNAPSHOT_ID]: row for row in dated.to_pylist()}
+    defined_at = _definition_times(lake)
+
+    # If C is based on B, and B on A, all three inherit from A's start.
+    inherited_from: dict[str | None, int] = {}
+    for head in heads:
+        inherited_from[head.snapshot_id] = inherited_from.get(head.base, head.valid_from or 0)
 
     periods = {}
     end = LAST
@@ -209,74 +213,27 @@ def snapshot_periods(lake: Lake) -> dict[str, Period]:
     # Only a snapshot that events have derived from another has `changed_tables`.
     ingested = [head for head in heads if head.changed_tables is None]
     for head in reversed(ingested):  # Each period ends where the next valid one starts.
-        period = times.period_of(head, end, following)
-        periods[head.snapshot_id] = period
-        if head.is_valid:
-            end = period.start
-            following = times.as_next_capture(head.snapshot_id)
-    return dict(reversed(periods.items()))
-
-
-class _SnapshotTimes(NamedTuple):
-    """The times from which periods are built, each by snapshot. See the attributes of `Period`.
-
-    Attributes:
-        captured: its row of `capture_times`, if it has one.
-    """
-
-    loaded_at: dict[str, Any]
-    inherited_from: dict[str | None, int]
-    captured: dict[str, dict[str, Any]]
-    defined_at: dict[str, dict[str, int]]
-
-    def period_of(self, head: SnapshotHead, end: int, following: NextCapture | None) -> Period:
-        """Return a snapshot's period up to `end`. That of an invalid one is empty."""
         name = head.snapshot_id
-        loaded_at = self.loaded_at.get(name)
+        loaded_at = load_times.get(name)
         if not head.is_valid:
-            return Period(head, start=0, end=0, inherited_from=0, loaded_at=loaded_at)
+            periods[name] = Period(head, start=0, end=0, inherited_from=0, loaded_at=loaded_at)
+            continue
         start = head.valid_from or 0
-        first_status = self.captured.get(name, {}).get(FIRST_STATUS)
-        return Period(
+        times = capture_times.get(name, {})
+        first_status = to_epoch_micros(times[FIRST_STATUS]) if times.get(FIRST_STATUS) else start
+        periods[name] = Period(
             head,
             start,
             end,
-            inherited_from=self.inherited_from[name],
-            loaded_at=loaded_at,
-            first_status=to_epoch_micros(first_status) if first_status else start,
-            next=following,
-            defined_at=self.defined_at[name],
+            inherited_from[name],
+            loaded_at,
+            first_status,
+            following,
+            defined_at[name],
         )
-
-    def as_next_capture(self, name: str) -> NextCapture:
-        """Describe a snapshot for the period before it."""
-        row = self.captured.get(name, {})
-        loaded_at = self.loaded_at.get(name)
-        return NextCapture(name, loaded_at, has_times=bool(row), zones=row.get(ZONES))
-
-
-def _load_times(lake: Lake) -> dict[str, Any]:
-    """Return each snapshot's `loaded_at`."""
-    snapshots = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
-    return dict(column_tuples(snapshots, c.SNAPSHOT_ID, c.LOADED_AT))
-
-
-def _capture_times(lake: Lake) -> dict[str, dict[str, Any]]:
-    """Return by snapshot the time of its first status and its zones, if they were recorded."""
-    dated = lake.in_memory(CAPTURE_TIMES.name, names=(c.SNAPSHOT_ID, FIRST_STATUS, ZONES))
-    return {row[c.SNAPSHOT_ID]: row for row in dated.to_pylist()}
-
-
-def _starts_of_first_bases(heads: Iterable[SnapshotHead]) -> dict[str | None, int]:
-    """Return for each snapshot the start of the first one in its chain of bases.
-
-    A base is the snapshot from which another copies whatever its own files lack. If C is based on
-    B, and B on A, all three get A's start. `heads` must be in order of time.
-    """
-    starts: dict[str | None, int] = {}
-    for head in heads:
-        starts[head.snapshot_id] = starts.get(head.base, head.valid_from or 0)
-    return starts
+        end = start
+        following = NextCapture(name, loaded_at, has_times=bool(times), zones=times.get(ZONES))
+    return dict(reversed(periods.items()))
 
 
 def _definition_times(lake: Lake) -> dict[str, dict[str, int]]:

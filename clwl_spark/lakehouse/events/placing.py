@@ -77,15 +77,6 @@ class Placing:
             recorded: the changes that events show, with their times. They apply in any case.
             end: the start of the next capture.
         """
-        self._follow_in_advance(windows)
-        for now in _times_to_try(windows.values(), recorded.values(), end):
-            reported = [change for change in self._pending(recorded) if recorded[change] <= now]
-            self._apply(reported, now)
-            self._apply_due(windows, now)
-        return {change: time for change, time in self._applied.items() if change in windows}
-
-    def _follow_in_advance(self, windows: Mapping[Difference, Window]) -> None:
-        """Save time by caching the flows of the puts that changes of uncertain time can affect."""
         # Each planning pass is expensive. Two passes, with no change and with all changes, cover
         # every put that only one change affects.
         uncertain = [
@@ -94,6 +85,11 @@ class Placing:
         puts = self._puts_affected_by(uncertain)
         self._follow(frozenset(), puts)
         self._follow(frozenset(self._pair.differences), puts)
+        for now in _times_to_try(windows.values(), recorded.values(), end):
+            reported = [change for change in self._pending(recorded) if recorded[change] <= now]
+            self._apply(reported, now)
+            self._apply_due(windows, now)
+        return {change: time for change, time in self._applied.items() if change in windows}
 
     def _apply_due(self, windows: Mapping[Difference, Window], now: datetime) -> None:
         """Apply at `now` the changes whose likeliest time has come, unless they would invent harm.
@@ -178,8 +174,8 @@ class Placing:
 
     def _harm(self, state: _State, puts: Collection[Put]) -> dict[Put, tuple[float, float]]:
         """Return the `harmed_shares` of the puts that have any."""
-        by_put = {put: harmed_shares(flow) for put, flow in self._follow(state, puts).items()}
-        return {put: shares for put, shares in by_put.items() if any(shares)}
+        flows = self._follow(state, puts)
+        return {put: shares for put, flow in flows.items() if any(shares := harmed_shares(flow))}
 
     def _follow(self, state: _State, puts: Collection[Put]) -> dict[Put, Flow]:
         """Return the flow of each put if the changes in `state` apply to the first capture.
@@ -277,9 +273,10 @@ def _values(difference: Difference, column: str) -> tuple[set[int], set[int]]:
     """Return the old and the new values of a numeric attribute. A set is empty if it has none."""
 
     def numbers(rows: Iterable[Row]) -> set[int]:
-        stored = (row[column] for row in rows if column in row)
         # A null stands for MQ's default.
-        values = (effective_value(difference.table, column, value) for value in stored)
+        values = (
+            effective_value(difference.table, column, row[column]) for row in rows if column in row
+        )
         return {value for value in values if isinstance(value, int)}
 
     return numbers(difference.old), numbers(difference.new)

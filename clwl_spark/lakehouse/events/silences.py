@@ -12,7 +12,9 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
+from functools import cache, partial
 from itertools import chain, zip_longest
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -26,8 +28,9 @@ from clwl_spark.lakehouse.stored_snapshots.scrapes import IS_SCRAPE
 from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS
 from clwl_spark.routing.paths.network import Network
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import CLUSTER_CHANNELS, FAILED_STARTS, STATUS_EVENTS, STATUS_TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ORIGIN
@@ -130,9 +133,7 @@ def silent_times(
 ) -> list[Silence]:
     """Return a sender's `idle_times`, joined with the times in which it failed to start.
 
-    `events` are its events by time, and `failures` are its rows of `failed_starts`. `other_starts`
-    are the times at which it can have started without an event, and `last_event` is the time of its
-    queue manager's latest event.
+    `failures` are its rows of `failed_starts`. The other arguments are as in `idle_times`.
     """
     idle = idle_times(sender, events, other_starts, last_event)
     failed = _failed_times(sender, events, failures, other_starts, last_event)
@@ -146,43 +147,31 @@ def _failed_times(
     other_starts: Sequence[datetime],
     last_event: datetime,
 ) -> Iterator[Silence]:
-    """Yield the time from just before each failed start until the sender may have run again.
-
-    `failures` are its rows of `failed_starts`. The other arguments are as in `idle_times`.
-    """
+    """Yield the time from just before each failed start until the sender may have run again."""
     history = [_SignOfLife(event[AT], event[c.STATUS] == _RUNNING) for event in events]
     # These starts are only possible, and `is_start` means that an event reports one.
     history += [_SignOfLife(time, is_start=False) for time in other_starts]
     history.sort()
     next_fetch = _SignOfLife(last_event + _FETCH_INTERVAL, is_start=False)
     for failure in failures:
-        since, until = _time_around_failure(sender, failure[AT], history, next_fetch)
-        if failure[AT] < until:
+        # The time ends shortly before the sender's next event or possible start, or else before
+        # newer events are due to be loaded.
+        failed_at = failure[AT]
+        # Within one second, a stop precedes the failure, and a start follows it.
+        position = bisect_left(history, _SignOfLife(failed_at, is_start=True))
+
+        # The message that caused the attempt was put before it.
+        since = failed_at - _MARGIN
+        if position:
+            since = max(since, history[position - 1].time)
+
+        following = history[position] if position < len(history) else next_fetch
+        until = following.time - _MARGIN
+        # The sender can have started without an event, so only one retry interval is certain.
+        if not (following.is_start or sender.reports_starts):
+            until = min(until, failed_at + _RETRY_INTERVAL)
+        if failed_at < until:
             yield from _silences_of(sender, failure, since, until, has_failed=True)
-
-
-def _time_around_failure(
-    sender: Sender, failed_at: datetime, history: Sequence[_SignOfLife], next_fetch: _SignOfLife
-) -> tuple[datetime, datetime]:
-    """Return the start and end of the time in which a failed start shows that a sender did not run.
-
-    `history` has the sender's events and possible starts, sorted. The time ends shortly before the
-    next of those. Without one, it ends before `next_fetch`, when newer events are due to be loaded.
-    """
-    # Within one second, a stop precedes the failure, and a start follows it.
-    position = bisect_left(history, _SignOfLife(failed_at, is_start=True))
-
-    # The message that caused the attempt was put before it.
-    since = failed_at - _MARGIN
-    if position:
-        since = max(since, history[position - 1].time)
-
-    following = history[position] if position < len(history) else next_fetch
-    until = following.time - _MARGIN
-    # The sender can have started without an event, so only one retry interval is certain.
-    if not (following.is_start or sender.reports_starts):
-        until = min(until, failed_at + _RETRY_INTERVAL)
-    return since, until
 
 
 def _join_overlapping(silences: Iterable[Silence]) -> list[Silence]:
@@ -228,13 +217,18 @@ def find_silences(lake: Lake, span: TimeSpan) -> list[Silence]:
     """Return the silences that overlap a period."""
     events = lake.in_memory(STATUS_EVENTS.name).filter(~IS_SCRAPE)
     failures = lake.in_memory(FAILED_STARTS.name)
-    if not (_has_stops_or_qmgr_events(events) or failures.num_rows):
+    # Only a normal stop can begin a silence, and only a queue manager's event shows a loss.
+    is_telling = (pc.field(c.STATUS) == DEFAULT_STATUS) | (pc.field(c.CHANNEL) == "")
+    if not (events.filter(is_telling).num_rows or failures.num_rows):
         return []
     captures = [period for period in snapshot_periods(lake).values() if _overlaps(period, span)]
     if not captures:
         return []
 
-    by_qmgr = _group_by_qmgr(_events_around(_without_start_commands(events), span))
+    # START CHANNEL only enables a channel. `resolve_starts` decides which starts are commands.
+    is_command = pc.field(ORIGIN).isin([Origin.COMMAND.value]) & (pc.field(c.STATUS) == _RUNNING)
+    reported = resolve_starts(events).filter(~is_command)
+    by_qmgr = group_by(_events_around(reported, span), itemgetter(c.QMGR))
     silences: list[Silence] = []
     for qmgr_events in by_qmgr.values():
         silences += times_of_lost_events(qmgr_events)
@@ -242,27 +236,6 @@ def find_silences(lake: Lake, span: TimeSpan) -> list[Silence]:
     return [
         silence for silence in silences if span.overlaps(TimeSpan(silence.since, silence.until))
     ]
-
-
-def _group_by_qmgr(events: Iterable[Row]) -> dict[str, list[Row]]:
-    by_qmgr: dict[str, list[Row]] = defaultdict(list)
-    for event in events:
-        by_qmgr[event[c.QMGR]].append(event)
-    return by_qmgr
-
-
-def _has_stops_or_qmgr_events(events: pa.Table) -> bool:
-    """Return whether any event can begin a silence, or show that events were lost."""
-    is_normal_stop = pc.field(c.STATUS) == DEFAULT_STATUS
-    is_of_qmgr = pc.field(c.CHANNEL) == ""
-    return bool(events.filter(is_normal_stop | is_of_qmgr).num_rows)
-
-
-def _without_start_commands(events: pa.Table) -> pa.Table:
-    """Drop the events of START CHANNEL, which only enables a channel."""
-    is_command = pc.field(ORIGIN).isin([Origin.COMMAND.value]) & (pc.field(c.STATUS) == _RUNNING)
-    # `resolve_starts` first decides which starts are commands.
-    return resolve_starts(events).filter(~is_command)
 
 
 def _overlaps(period: Period, span: TimeSpan) -> bool:
@@ -315,7 +288,9 @@ def _silent_senders(
         # The sender can have started without an event whenever a capture shows it other than idle.
         other_starts = [time for channel in channels for time in not_idle_at[channel]]
         other_starts += _starts_by_partner(events, by_qmgr.get(sender.partner, ()))
-        last_event = _last_event_time(channels, by_qmgr, failed_starts)
+        # Anything after the latest event of its queue managers may not be loaded yet.
+        latest = [by_qmgr[qmgr][-1] for qmgr, _ in channels if qmgr in by_qmgr]
+        last_event = max(event[AT] for event in (*latest, *failed_starts))
         yield from silent_times(sender, events, failed_starts, other_starts, last_event)
 
 
@@ -330,32 +305,13 @@ def _starts_by_partner(events: Sequence[Row], partner_events: Sequence[Row]) -> 
     return [event[AT] for event in partner_events if not event[c.CHANNEL]]
 
 
-def _last_event_time(
-    channels: Iterable[tuple[str, str]], by_qmgr: dict[str, list[Row]], failures: Sequence[Row]
-) -> datetime:
-    """Return the time of the latest event on the queue managers of some channels.
-
-    Anything after it may not be loaded yet. `channels` are (queue manager, channel) pairs, and
-    their failed starts, `failures`, count as events too.
-    """
-    latest = [by_qmgr[qmgr][-1] for qmgr, _ in channels if qmgr in by_qmgr]
-    times: list[datetime] = [event[AT] for event in (*latest, *failures)]
-    return max(times)
-
-
 def _group_by_sender(network: Network, events: Iterable[Row]) -> dict[Sender, list[Row]]:
     """Return each sender's events by time. Those of receivers and clients are left out."""
     # Any channel that serves a transmission queue empties it, on any member that shares it.
-    by_sender: dict[Sender, list[Row]] = defaultdict(list)
-    senders: dict[tuple[str, str], Sender | None] = {}
-    for event in sorted(events, key=lambda event: event[AT]):
-        channel = (event[c.QMGR], event[c.CHANNEL])
-        if channel not in senders:
-            senders[channel] = _sender(network, *channel)
-        sender = senders[channel]
-        if sender:
-            by_sender[sender].append(event)
-    return by_sender
+    sender_of = cache(partial(_sender, network))
+    in_order = sorted(events, key=itemgetter(AT))
+    by_sender = group_by(in_order, lambda event: sender_of(event[c.QMGR], event[c.CHANNEL]))
+    return {sender: rows for sender, rows in by_sender.items() if sender}
 
 
 def _sender(network: Network, qmgr: str, channel: str) -> Sender | None:
@@ -377,13 +333,8 @@ def _sender(network: Network, qmgr: str, channel: str) -> Sender | None:
         if len(owners) != 1 or qmgr in owners:
             return None
         sender = Sender(channel, (qmgr,), partner=owners.pop())
-    reports_starts = _all_report_starts(network, sender.qmgrs)
-    return sender._replace(reports_starts=reports_starts) if sender.hop_name else None
-
-
-def _all_report_starts(network: Network, qmgrs: Iterable[str]) -> bool:
-    """Return whether every queue manager that can run a channel has CHLEV(ENABLED)."""
-    return {network.attribute(qmgr, "qmgr", qmgr, "CHLEV") for qmgr in qmgrs} == {"ENABLED"}
+    levels = {network.attribute(member, "qmgr", member, "CHLEV") for member in sender.qmgrs}
+    return sender._replace(reports_starts=levels == {"ENABLED"}) if sender.hop_name else None
 
 
 def _times_not_idle(
@@ -398,17 +349,11 @@ def _times_not_idle(
         starts[captures[-1].next.snapshot_id] = captures[-1].end
     fact_times = {name: FactTimes.read(lake, name) for name in starts}
     times = defaultdict(list)
-    for row in _statuses_not_idle(lake, list(starts)):
-        capture = row[c.SNAPSHOT_ID]
-        channel = (row[c.QMGR], row[c.CHANNEL])
-        taken_at = fact_times[capture].status_time(*channel) or starts[capture]
-        times[channel].append(from_epoch_micros(taken_at))
-    return times
-
-
-def _statuses_not_idle(lake: Lake, snapshot_ids: Sequence[str]) -> Iterator[Row]:
-    """Yield the channel statuses other than INACTIVE that some snapshots have."""
     names = [c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.STATUS]
     for table in STATUS_TABLES:
-        statuses = lake.in_memory(table, c.SNAPSHOT_ID, snapshot_ids, names=names)
-        yield from statuses.filter(pc.field(c.STATUS) != DEFAULT_STATUS).to_pylist()
+        statuses = lake.in_memory(table, c.SNAPSHOT_ID, list(starts), names=names)
+        not_idle = statuses.filter(pc.field(c.STATUS) != DEFAULT_STATUS)
+        for capture, qmgr, channel, _ in column_tuples(not_idle, *names):
+            taken_at = fact_times[capture].status_time(qmgr, channel) or starts[capture]
+            times[qmgr, channel].append(from_epoch_micros(taken_at))
+    return times

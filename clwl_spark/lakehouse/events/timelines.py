@@ -92,7 +92,6 @@ class TimelineUpdate:
 
     def write(self, lake: Lake) -> None:
         """Replace the patches. The mark's digest comes last, so a killed update is repeated."""
-        # This takes the lake's lock, and waits for it up to the time PATIENCE.
         with exclusively(lake, PATIENCE):
             if self.removed or self.added:
                 # A blank digest matches no evidence, so the timeline counts as out of date until
@@ -206,22 +205,16 @@ def _count_unchanged(
     if first_patch[c.BASE_LOADED_AT] != period.loaded_at:  # The base was ingested again.
         return 0
 
-    stored_changes = _read_changes(lake, stored)
+    changes: dict[str, dict[tuple[str, str], Row]] = defaultdict(dict)
+    for row in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, stored).to_pylist():
+        values = json.loads(row[ROW_VALUES] or "{}")
+        changes[row[c.SNAPSHOT_ID]][row[c.TABLE], row[ROW_KEY]] = _compared_values(values)
     unchanged = 0
     for name, patch in zip(stored, patches, strict=False):
-        if name != patch.snapshot_id or stored_changes[name] != _changes_of(patch):
+        if name != patch.snapshot_id or changes[name] != _changes_of(patch):
             break
         unchanged += 1
     return unchanged
-
-
-def _read_changes(lake: Lake, patches: Sequence[str]) -> dict[str, dict[tuple[str, str], Row]]:
-    """Return the changes of each stored patch, in the form of `_changes_of`."""
-    changes: dict[str, dict[tuple[str, str], Row]] = defaultdict(dict)
-    for row in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, patches).to_pylist():
-        values = json.loads(row[ROW_VALUES] or "{}")
-        changes[row[c.SNAPSHOT_ID]][row[c.TABLE], row[ROW_KEY]] = _compared_values(values)
-    return changes
 
 
 def _changes_of(patch: TimelinePatch) -> dict[tuple[str, str], Row]:
@@ -279,25 +272,20 @@ def update_timelines(lake: Lake) -> list[TimelineUpdate]:
     if not any(_outdated(lake, stored_events(lake))):
         return []
     with exclusively(lake, PATIENCE):
-        return _rebuild_outdated(lake)
+        events = stored_events(lake)
+        updates = []
+        for period in _outdated(lake, events):
+            update = plan_timeline(lake, period, events)
+            may_remove_patches_in_use = update.removed and is_running(lake)
+            if not may_remove_patches_in_use:
+                update.write(lake)
+                updates.append(update)
+        return updates
 
 
 def _has_evidence(lake: Lake) -> bool:
     """Return whether a lake has events, or captures that can date their changes by ALTDATE."""
     return any(lake.count(table) for table in (CAPTURE_TIMES.name, *EVENT_TABLES))
-
-
-def _rebuild_outdated(lake: Lake) -> list[TimelineUpdate]:
-    """Write the outdated timelines. The caller holds the lock."""
-    events = stored_events(lake)
-    updates = []
-    for period in _outdated(lake, events):
-        update = plan_timeline(lake, period, events)
-        may_remove_patches_in_use = update.removed and is_running(lake)
-        if not may_remove_patches_in_use:
-            update.write(lake)
-            updates.append(update)
-    return updates
 
 
 def unapplied_since(lake: Lake) -> int | None:
@@ -319,23 +307,10 @@ def _outdated(lake: Lake, events: Events) -> Iterator[Period]:
         # mark.
         digest = marks.get(name, "none")
         is_up_to_date = digest == period.digest(events)
-        if not is_up_to_date and _may_rebuild(lake, period):
+        if is_up_to_date or period.head.being_written:  # The latter is still being ingested.
+            continue
+        # If routing skips the snapshot, rebuilding removes its timeline. Otherwise the timeline is
+        # rebuilt as long as its puts can still be routed again.
+        oldest = horizon(lake)
+        if period.is_skipped or oldest is None or to_epoch_micros(oldest) < period.end:
             yield period
-
-
-def _may_rebuild(lake: Lake, period: Period) -> bool:
-    """Return whether an outdated timeline may be rebuilt or removed now."""
-    if period.head.being_written:  # The snapshot's ingest has not finished.
-        return False
-    # If routing skips the snapshot, rebuilding removes its timeline. If routing uses the snapshot,
-    # the timeline is rebuilt as long as its puts can still be routed again.
-    return period.is_skipped or not _has_expired(lake, period)
-
-
-def _has_expired(lake: Lake, period: Period) -> bool:
-    """Return whether a period is before the lake's horizon, so its puts cannot be routed again.
-
-    The horizon is the date before which messages have been deleted from the lake.
-    """
-    oldest = horizon(lake)
-    return oldest is not None and period.end <= to_epoch_micros(oldest)

@@ -14,6 +14,7 @@ from clwl_spark.lakehouse.ingest.ingest import IngestSettings
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.snapshots.archive.documents import Document, describe_file
 from clwl_spark.snapshots.input_files import Sources
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.filesystem.locations import source_name
 from clwl_spark.tables import ARCHIVE_FILES
 
@@ -29,12 +30,9 @@ class SkippedCapture(NamedTuple):
 def read_skipped_captures(lake: Lake) -> list[SkippedCapture]:
     """Return the captures in the archive that the last job could not read, oldest first."""
     names = ["problem", "skipped_from", "skipped_until"]
-    # These columns are null for a file that was read. The files of one capture repeat them, so the
-    # set below keeps one of each.
-    rows = lake.in_memory(ARCHIVE_FILES.name, names=names).drop_null().to_pylist()
-    skipped = {
-        SkippedCapture(row["problem"], row["skipped_from"], row["skipped_until"]) for row in rows
-    }
+    # These columns are null for a file that was read, and the files of one capture repeat them.
+    rows = lake.in_memory(ARCHIVE_FILES.name, names=names).drop_null()
+    skipped = map(SkippedCapture._make, set(column_tuples(rows, *names)))
     return sorted(skipped, key=lambda capture: capture.since)
 
 
@@ -115,8 +113,7 @@ class ArchiveIndex:
 
     def add(self, documents: Iterable[Document], snapshot_id: str) -> None:
         """Note that some documents were ingested into a snapshot."""
-        for document in documents:
-            self._snapshot_ids[_identity(document)] = snapshot_id
+        self._snapshot_ids |= dict.fromkeys(map(_identity, documents), snapshot_id)
 
     def add_skipped(self, documents: Iterable[Document], capture: SkippedCapture) -> None:
         """Note that the files of some documents belong to a capture that could not be read."""

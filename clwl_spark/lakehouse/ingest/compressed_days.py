@@ -28,7 +28,14 @@ def find_compressed_days(
     `entries` has each document of the archive. An entry's `path_time` is the time in its path, if
     any, and its `subjects` are the queue managers that it is a dump of. Days are those of `zone`.
     """
-    compressed = [entry for entry in entries if entry.path_time and _is_unreadable(entry.document)]
+    # A supported format is recognized by its content, whatever the file is called.
+    compressed = [
+        entry
+        for entry in entries
+        if entry.path_time
+        and entry.document.kind == Kind.OTHER
+        and _UNSUPPORTED.search(entry.document.name)
+    ]
     if not compressed:
         return
     dump_times = _dump_times(lake)
@@ -53,12 +60,6 @@ def _end_of_doubt(day_start: datetime, dump_times: Collection[datetime]) -> date
     if not dump_times or day_start <= min(dump_times):
         return day_end
     return min((dumped_at for dumped_at in dump_times if dumped_at > day_start), default=day_end)
-
-
-def _is_unreadable(document: Document) -> bool:
-    """Return whether a file's content was not recognized, and its suffix is a compression's."""
-    # A supported format is recognized by its content, whatever the file is called.
-    return document.kind == Kind.OTHER and bool(_UNSUPPORTED.search(document.name))
 
 
 def _dump_times(lake: Lake) -> set[datetime]:

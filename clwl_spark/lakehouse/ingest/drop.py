@@ -64,7 +64,12 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
 
     # The lake's lock keeps a routing run from starting to use the snapshot meanwhile.
     with exclusively(lake, PATIENCE):
-        _reject_if_in_use(lake, snapshot_id)
+        runs = lake.in_memory(RUNS.name).to_pylist()
+        if any(snapshot_id in run_snapshots(lake, run) for run in runs if not run["finished_at"]):
+            raise LakeStateError(
+                f"an unfinished routing run in {lake.root} is using snapshot '{snapshot_id}'; "
+                "nothing was deleted. Run `clwl route` to finish it first."
+            )
         remove_patches(lake, patches)
         stale_since = _stale_since(lake, snapshot_id)
         if stale_since is not None:
@@ -86,30 +91,15 @@ def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
     if head.valid_from is None or not lake.count(RUNS.name):
         return None
     start = from_epoch_micros(head.valid_from)
-    if not head.is_valid:
+    if head.is_valid:
+        # Messages under a snapshot of a timeline may have the plan of an earlier one.
+        was_used = first_used(lake, frozenset({snapshot_id})) or (
+            snapshot_id in lake.patches()
+            and not lake.read_or_empty(OUTCOMES.name, c.SNAPSHOT_ID, [snapshot_id]).isEmpty()
+        )
+    else:
         # Routing skips an invalid snapshot, but may have used it while it was valid. Its row in
         # `snapshots` then shows that a restatement is due. The drop deletes that row, so the cause
         # has to be logged.
-        return start if any(cause.since == start for cause in stale_causes(lake)) else None
-    return start if _was_routed_under(lake, snapshot_id) else None
-
-
-def _was_routed_under(lake: Lake, snapshot_id: str) -> bool:
-    """Return whether any stored routing results depend on a snapshot."""
-    # A snapshot that routing has used has plans or hops under its name.
-    if first_used(lake, frozenset({snapshot_id})):
-        return True
-    if snapshot_id not in lake.patches():
-        return False
-    # Messages under a snapshot of a timeline may have the plan of an earlier one.
-    return not lake.read_or_empty(OUTCOMES.name, c.SNAPSHOT_ID, [snapshot_id]).isEmpty()
-
-
-def _reject_if_in_use(lake: Lake, snapshot_id: str) -> None:
-    """Raise if an unfinished routing run uses the snapshot."""
-    unfinished = [run for run in lake.in_memory(RUNS.name).to_pylist() if not run["finished_at"]]
-    if any(snapshot_id in run_snapshots(lake, run) for run in unfinished):
-        raise LakeStateError(
-            f"an unfinished routing run in {lake.root} is using snapshot '{snapshot_id}'; "
-            "nothing was deleted. Run `clwl route` to finish it first."
-        )
+        was_used = any(cause.since == start for cause in stale_causes(lake))
+    return start if was_used else None

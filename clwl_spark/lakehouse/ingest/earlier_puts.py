@@ -11,9 +11,8 @@ from typing import Final
 import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.ingest.drop import drop_snapshot
-from clwl_spark.lakehouse.ingest.ingest import snapshot_tables
+from clwl_spark.lakehouse.ingest.ingest import inspect_tables, snapshot_tables
 from clwl_spark.lakehouse.ingest.stored_status import MOMENTARY_SUBJECTS, MOMENTARY_TABLES
-from clwl_spark.lakehouse.ingest.whole_capture import inspect_tables
 from clwl_spark.lakehouse.runs.horizon import first_put_time, horizon
 from clwl_spark.lakehouse.runs.runs import imported_before, is_running
 from clwl_spark.lakehouse.store.lake import Lake
@@ -89,16 +88,11 @@ def _first_put_to_serve(lake: Lake, first_capture: SnapshotHead, earliest: Snaps
     is_dated_by_user = not earliest.is_copy and earliest != first_capture
     if served_from <= credible_from or is_dated_by_user:
         return LAST
-    return _first_put_between(lake, credible_from, served_from)
-
-
-def _first_put_between(lake: Lake, since: int, until: int) -> int:
-    """Return the time of the first put in a period, in microseconds; LAST if there is none."""
     # On most nights the log's statistics show, without a query, that no put is that old.
     oldest_times = outermost_times(lake, MESSAGES.name)[0]
-    if oldest_times.start >= until:
+    if oldest_times.start >= served_from:
         return LAST
-    period = TimeSpan(from_epoch_micros(since), from_epoch_micros(until))
+    period = TimeSpan(from_epoch_micros(credible_from), from_epoch_micros(served_from))
     puts = lake.read_times(MESSAGES.name, TimeRanges.during(period))
     return LAST if is_known_empty(puts) else first_put_time(puts)
 
@@ -108,9 +102,9 @@ def drop_outdated_copy(lake: Lake) -> bool:
 
     Return False if one has to stay for now, because an unfinished run may be using it.
     """
+    first = _first_capture(lake)
     copies = [head for head in _all_snapshots(lake) if head.is_copy]
     for copy in copies:
-        first = _first_capture(lake)
         if first and not copy.being_written and _is_copy_of(lake, copy, first):
             continue
         if is_running(lake):

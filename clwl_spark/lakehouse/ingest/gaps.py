@@ -193,12 +193,14 @@ class GapSearch:
         states |= {qmgr: self._state_of_absent(qmgr) for qmgr in absent}
 
         # The user's decisions overrule what the files show.
-        decided = {qmgr: self._capture_by_decision(qmgr, state) for qmgr, state in states.items()}
-        states |= {qmgr: CaptureState.ACCEPTED for qmgr in states if decided[qmgr]}
+        decided = {}
+        for qmgr, state in states.items():
+            if capture := self._capture_by_decision(qmgr, state):
+                decided[qmgr] = capture
+        states |= dict.fromkeys(decided, CaptureState.ACCEPTED)
         # One that seems to be gone counts as missing while it may still exist.
-        for qmgr in self._not_proven_retired(states):
-            states[qmgr] = CaptureState.MISSING
-        return [decided[qmgr] or self._capture(qmgr, states[qmgr]) for qmgr in sorted(states)]
+        states |= dict.fromkeys(self._not_proven_retired(states), CaptureState.MISSING)
+        return [decided.get(qmgr) or self._capture(qmgr, states[qmgr]) for qmgr in sorted(states)]
 
     @cached_property
     def defined(self) -> set[str]:
@@ -309,7 +311,9 @@ class GapSearch:
         # dmpmqcfg writes the channels after the queues, so a cut dump loses those first.
         has_channels = _has_channels(self.tables[DEFINITIONS.name], qmgr)
         is_dump = file.dumped_at is not None
-        lacks_usual_footer = is_dump and self._is_footer_usual(had_footer=had_footer)
+        # Without an earlier dump to compare with, the capture's other dumps show what is usual.
+        have_footers = any(other.has_footer for other in self.files.main.values())
+        lacks_usual_footer = is_dump and had_footer is None and have_footers
 
         # A new queue manager has no earlier objects, so only its own file can show a cut.
         if qmgr not in self.previous.defined:
@@ -321,14 +325,6 @@ class GapSearch:
         if not has_channels and _has_channels(self.previous.table(DEFINITIONS.name), qmgr):
             return is_dump or qmgr in self._running_targets
         return lacks_usual_footer and self._has_lost_objects(qmgr)
-
-    def _is_footer_usual(self, *, had_footer: bool | None) -> bool:
-        """Return whether a dump should have a footer, judging by the capture's other dumps.
-
-        They decide only if `had_footer` is None, which means that its queue manager has no earlier
-        dump to compare with.
-        """
-        return had_footer is None and any(file.has_footer for file in self.files.main.values())
 
     def _has_lost_objects(self, qmgr: str) -> bool:
         """Return whether the previous snapshot defines an object that the capture lacks."""
@@ -348,13 +344,11 @@ class GapSearch:
         # It has a file, but that gave no definitions.
         if qmgr in self.files.main or self._useless_file(qmgr):
             return CaptureState.FAILED
-        # It still exists if the capture names it, or refers to one of its cluster-receiver
-        # channels.
+        # It still exists if the capture names it or one of its cluster-receiver channels, or if the
+        # archive shows that it comes back.
         receivers = distinct(self.previous.table(CLUSTER_CHANNELS.name), c.CHANNEL, qmgr=qmgr)
-        if qmgr in self._named_qmgrs or receivers & self._channels_without_receiver:
-            return CaptureState.MISSING
-        # The archive shows that it comes back after this absence.
-        if qmgr in self.policy.returning:
+        is_named = qmgr in self._named_qmgrs or receivers & self._channels_without_receiver
+        if is_named or qmgr in self.policy.returning:
             return CaptureState.MISSING
         if self._is_other_estate and qmgr not in self.policy.accepted:
             return CaptureState.RETIRED
@@ -547,37 +541,26 @@ class GapSearch:
         if not retired:
             return set()
         doubtful = self.still_putting(retired)
-        witnesses = self._witnesses()
+        # The witnesses are those whose channel status or view of the cluster the previous snapshot
+        # has. Its gaps count too, as it is unknown what they would have shown.
+        with_status = distinct(self.previous.table(CHANNEL_STATUS.name), c.QMGR)
+        with_view = distinct(self.previous.table(CLUSTER_CHANNELS.name), c.OBSERVER)
+        gaps = {qmgr for qmgr, earlier in self.previous.log.items() if earlier.is_gap}
+        witnesses = with_status | with_view | gaps
         absent = {qmgr for qmgr, state in states.items() if state in _ABSENT_STATES}
         without_any_file = absent - self.files.counts.keys()
 
         # The doubt spreads from each absent witness to the other members of its clusters.
         absent_witnesses = (without_any_file | doubtful) & witnesses
         while absent_witnesses:
-            peers = self._earlier_peers(absent_witnesses.pop())
+            channels = self.previous.table(CLUSTER_CHANNELS.name)
+            peers: set[str] = set()
+            for cluster in distinct(channels, c.CLUSTER, qmgr=absent_witnesses.pop()):
+                peers |= distinct(channels, c.QMGR, cluster=cluster)
             newly_doubtful = (peers & retired) - doubtful
             doubtful |= newly_doubtful
             absent_witnesses |= newly_doubtful & witnesses
         return doubtful
-
-    def _witnesses(self) -> set[str]:
-        """Return the queue managers whose output would normally show that their peers still exist.
-
-        These are the ones whose channel status or view of the cluster the previous snapshot has.
-        Its gaps count too, as it is unknown what they would have shown.
-        """
-        with_status = distinct(self.previous.table(CHANNEL_STATUS.name), c.QMGR)
-        with_view = distinct(self.previous.table(CLUSTER_CHANNELS.name), c.OBSERVER)
-        gaps = {qmgr for qmgr, earlier in self.previous.log.items() if earlier.is_gap}
-        return with_status | with_view | gaps
-
-    def _earlier_peers(self, qmgr: str) -> set[str]:
-        """Return the members of a queue manager's clusters in the previous snapshot."""
-        channels = self.previous.table(CLUSTER_CHANNELS.name)
-        members: set[str] = set()
-        for cluster in distinct(channels, c.CLUSTER, qmgr=qmgr):
-            members |= distinct(channels, c.QMGR, cluster=cluster)
-        return members
 
     def _capture(self, qmgr: str, state: CaptureState) -> QmgrCapture:
         """Build a queue manager's row of the log, and fill a gap with earlier definitions."""
@@ -624,5 +607,4 @@ def _has_rows(rows: pa.Table, qmgr: str) -> bool:
 
 
 def _has_channels(definitions: pa.Table, qmgr: str) -> bool:
-    is_channel = (pc.field(c.QMGR) == qmgr) & (pc.field(c.KIND) == "channel")
-    return bool(definitions.filter(is_channel).num_rows)
+    return "channel" in distinct(definitions, c.KIND, qmgr=qmgr)

@@ -1,11 +1,7 @@
 """Ingest the files that MQ's tools wrote into the topology tables of one snapshot.
 
-Files are *merged* into a snapshot that exists already. A new one can be derived from a *base*,
-which the files change. An *inspection* has a snapshot's new rows, and how they differ from the
-stored ones. Its `changed_content` is empty if nothing differs. A *head* is a snapshot's row in
-`snapshots`.
-
-Source: CONTRACT, "What MQ's texts become", 1, 8 and 9.
+Files are merged into a snapshot that exists already. A new one can be derived from a *base*, which
+the files change. Source: CONTRACT, "What MQ's texts become", 1, 8 and 9.
 """
 
 import hashlib
@@ -16,7 +12,7 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime, tzinfo
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Self
 
 import pyarrow as pa
 
@@ -24,7 +20,11 @@ from clwl_spark.errors import IngestError, LakeStateError, first_names
 from clwl_spark.lakehouse.ingest.stored_status import KeptStatus
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import QmgrCapture
-from clwl_spark.lakehouse.stored_snapshots.capture_time import Start, captured_start
+from clwl_spark.lakehouse.stored_snapshots.capture_time import (
+    Start,
+    files_time,
+    usable_start,
+)
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes, find_fact_times
 from clwl_spark.lakehouse.stored_snapshots.listing import derived_snapshots, has_base_changed
 from clwl_spark.lakehouse.stored_snapshots.write import (
@@ -162,16 +162,32 @@ class IngestSummary:
     captures: tuple[QmgrCapture, ...] = ()
     earlier_snapshots: tuple[str, ...] = ()
 
+    @classmethod
+    def of(cls, snapshot_id: str, sources: Sources, content: SnapshotContent) -> Self:
+        """Report what some files contain, as a new snapshot that replaces no rows."""
+        return cls(
+            snapshot_id=snapshot_id,
+            files=sources.count,
+            rows=content.given,
+            replaced=dict.fromkeys(CONTENT, 0),
+            rejects=tuple(content.rejects),
+            passed=(*sources.passed, *sources.skipped, *content.passed),
+            written=describes_cluster(content),
+            for_everybody=content.shown,
+            disagreements=content.disagreements,
+        )
+
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl ingest --json`."""
-        whole_files = [skip for skip in self.passed if not skip.line]
         commands = [skip for skip in self.passed if skip.line and skip.why != UNKNOWN_ATTRIBUTE]
         return {
             "snapshot_id": self.snapshot_id,
             "files": self.files,
             "rows": self.rows,
             "rejects": [asdict(reject) for reject in self.rejects],
-            "passed_over": [{"file": skip.file, "why": skip.why} for skip in whole_files],
+            "passed_over": [
+                {"file": skip.file, "why": skip.why} for skip in self.passed if not skip.line
+            ],
             "not_carried_out": list(map(asdict, commands)),
             "warnings": [asdict(skip) for skip in self.passed if skip.why == UNKNOWN_ATTRIBUTE],
             "written": self.written,
@@ -191,7 +207,7 @@ def ingest(
     files: Sources | Sequence[Path],
     snapshot_id: str,
     options: IngestSettings = IngestSettings(),
-    on_progress: OnProgress | None = None,
+    on_progress: OnProgress = ignore_progress,
 ) -> IngestSummary:
     """Parse MQSC files, dumps, folders or `-` (stdin), and merge them into a lake's snapshot.
 
@@ -212,8 +228,7 @@ def ingest(
     old = _find_snapshot(lake, snapshot_id)
     base = None if options.base is None else _find_base(lake, options.base, old)
     digests = FileDigests(lake, snapshot_id, sources)
-    report_progress = on_progress or ignore_progress
-    context = _Ingest(lake, sources, snapshot_id, old, base, options, report_progress, digests)
+    context = _Ingest(lake, sources, snapshot_id, old, base, options, on_progress, digests)
     return _merge_files(context)
 
 
@@ -232,9 +247,8 @@ class _StoredSnapshot:
 
     def is_behind(self, base: "_StoredSnapshot") -> bool:
         """Return whether this snapshot was derived from `base`, and `base` has changed since."""
-        if self.base != base.snapshot_id:
-            return False
-        return has_base_changed(self.loaded_at, self.base_loaded_at, base.loaded_at)
+        is_derived = self.base == base.snapshot_id
+        return is_derived and has_base_changed(self.loaded_at, self.base_loaded_at, base.loaded_at)
 
 
 @dataclass(frozen=True, slots=True)
@@ -285,30 +299,16 @@ def _merge_files(context: _Ingest) -> IngestSummary:
             valid_from = start.time
             notes.append(start.note)
         _write(context, reading, valid_from)
-    return _summarize(context, reading, notes, is_written=is_written)
-
-
-def _summarize(
-    context: _Ingest, reading: _Reading, notes: Sequence[str], *, is_written: bool
-) -> IngestSummary:
-    """Report what an ingest has read, and which other snapshots it has affected."""
-    sources = context.sources
-    content, inspection, is_rebuilt = reading
-    is_altered = context.old and inspection.changed_content
-    return IngestSummary(
-        snapshot_id=context.snapshot_id,
-        files=sources.count,
-        rows=content.given,
-        replaced={table: inspection.replaced.get(table, 0) for table in CONTENT},
-        rejects=tuple(content.rejects),
-        passed=(*sources.passed, *sources.skipped, *content.passed),
+    lake, snapshot_id = context.lake, context.snapshot_id
+    is_altered = context.old and reading.inspection.changed_content
+    return replace(
+        IngestSummary.of(snapshot_id, context.sources, reading.content),
+        replaced={table: reading.inspection.replaced.get(table, 0) for table in CONTENT},
         written=is_written,
-        changes=content.changes,
-        rebuilt=is_rebuilt,
-        stale=derived_snapshots(context.lake, context.snapshot_id) if is_altered else (),
-        for_everybody=content.shown,
-        disagreements=content.disagreements,
-        notes=(*notes, *replacement_notes(context.lake, context.snapshot_id)),
+        changes=reading.content.changes,
+        rebuilt=reading.is_rebuilt,
+        stale=derived_snapshots(lake, snapshot_id) if is_altered else (),
+        notes=(*notes, *replacement_notes(lake, snapshot_id)),
     )
 
 
@@ -359,14 +359,6 @@ def _read_on_top_of(context: _Ingest, earlier_id: str | None) -> _Reading:
     content = with_empty_captures(content, sources)
     require_usable(content, sources, earlier_id, strict=context.options.strict)
 
-    return _Reading(content, _inspect(context, content, merged_into))
-
-
-def _inspect(context: _Ingest, content: SnapshotContent, merged_into: Tables | None) -> Inspection:
-    """Compare a snapshot's new content and rejects with the stored ones.
-
-    `merged_into` has the snapshot's stored tables, if the files were merged into them.
-    """
     lake = context.lake
     snapshot_id = context.snapshot_id
     # A merge keeps the stored rejects of the queue managers that it has no new files for.
@@ -374,47 +366,55 @@ def _inspect(context: _Ingest, content: SnapshotContent, merged_into: Tables | N
     if merged_into:
         remaining = remaining_rejects(lake, snapshot_id, context.sources, content, merged_into)
         rejects = remaining + rejects
-    # A table that is created on demand is left out while it is neither needed nor in the lake.
-    tables = {
-        table: rows
-        for table, rows in content.tables.items()
-        if rows.num_rows or table not in ON_DEMAND or lake.exists(table)
-    }
-    tables[INGEST_REJECTS.name] = reject_rows(snapshot_id, rejects)
-    return inspect_parsed(lake, snapshot_id, tables, merged_into or {})
+    tables = {**content.tables, INGEST_REJECTS.name: reject_rows(snapshot_id, rejects)}
+    return _Reading(content, inspect_tables(lake, snapshot_id, tables, merged_into))
+
+
+def inspect_tables(
+    lake: Lake, snapshot_id: str, tables: Tables, stored: Tables | None = None
+) -> Inspection:
+    """Set the `snapshot_id` in some tables, and compare them with that snapshot's rows.
+
+    `stored` has those rows, if they were read already.
+    """
+    named = {}
+    for table, rows in tables.items():
+        # A table that is created on demand is left out while it is neither needed nor in the lake.
+        if rows.num_rows or table not in ON_DEMAND or lake.exists(table):
+            position = rows.column_names.index(c.SNAPSHOT_ID)
+            ids = pa.repeat(snapshot_id, rows.num_rows)
+            named[table] = rows.set_column(position, rows.field(position), ids)
+    return inspect_parsed(lake, snapshot_id, named, stored or {})
 
 
 def _write(context: _Ingest, reading: _Reading, valid_from: datetime | None) -> None:
     """Store a snapshot, with the times of its facts and the digests of its files."""
     head = _new_snapshot_row(context, reading, valid_from)
     context.on_progress("writing", 0, 1)
-    _write_fact_times(context, reading, head.valid_from)
-    commit_snapshots(context.lake, reading.inspection, snapshot_frame(context.lake, head))
-    # `commit_snapshots` does not rewrite a head if only its `base_loaded_at` has changed.
-    if context.old is not None:
-        renew_base(context.lake, head)
-    context.digests.record(reading.content)
-    context.on_progress("writing", 1, 1)
-
-
-def _write_fact_times(context: _Ingest, reading: _Reading, start: datetime) -> None:
-    """Store when the snapshot's statuses were taken, and the zones of its local times.
-
-    An existing snapshot gets new times only if its content has changed and routing has not used it,
-    or if the same files now come with a stated zone.
-    """
+    # An existing snapshot gets new times only if its content has changed and routing has not used
+    # it, or if the same files now come with a stated zone.
     lake = context.lake
     snapshot_id = context.snapshot_id
     is_changed = bool(reading.inspection.changed_content)
     # A script that is merged into a snapshot takes over its start.
-    options = replace(context.options, valid_from=start) if context.old else context.options
-    find_times = partial(options.fact_times, context.sources, reading.content.tables, start)
+    options = (
+        replace(context.options, valid_from=head.valid_from) if context.old else context.options
+    )
+    find_times = partial(
+        options.fact_times, context.sources, reading.content.tables, head.valid_from
+    )
 
     # Repeating an ingest must not restate the day before it, unless it supplies the zone.
     if context.old is None or (is_changed and not first_used(lake, frozenset([snapshot_id]))):
         find_times().write(lake, snapshot_id)
     elif context.options.zone and not is_changed:
         find_times().correct(lake, snapshot_id)
+    commit_snapshots(context.lake, reading.inspection, snapshot_frame(context.lake, head))
+    # `commit_snapshots` does not rewrite a head if only its `base_loaded_at` has changed.
+    if context.old is not None:
+        renew_base(context.lake, head)
+    context.digests.record(reading.content)
+    context.on_progress("writing", 1, 1)
 
 
 def _start_at_capture(context: _Ingest) -> Start:
@@ -424,7 +424,9 @@ def _start_at_capture(context: _Ingest) -> Start:
     """
     other_starts = starts_from(context.lake, context.sources, context.snapshot_id)
     base_start = context.base.valid_from if context.base else None
-    start = captured_start(context.sources, context.options.zone, other_starts, base_start)
+    start = usable_start(
+        files_time(context.sources, context.options.zone), other_starts, base_start
+    )
     if context.old and context.old.valid_from < start.time:
         return Start(context.old.valid_from, "as before")
     return start
@@ -535,8 +537,7 @@ def _new_snapshot_row(
 
 def _find_snapshot(lake: Lake, snapshot_id: str) -> _StoredSnapshot | None:
     """Return a snapshot's row; None if it is missing or half dropped."""
-    rows = lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
-    for row in rows:
+    for row in lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
         if row[c.SOURCE] != DROPPED:
             return _StoredSnapshot(
                 snapshot_id=snapshot_id,
@@ -595,7 +596,7 @@ def _is_to_be_rebuilt(context: _Ingest, old: _StoredSnapshot, base: _StoredSnaps
 def _merge_sources(before: str, added: str) -> str:
     """Join two lists of a snapshot's source files: "a; b" and "b; c" give "a; b; c"."""
     parts = [*before.split(_BETWEEN_SOURCES), *added.split(_BETWEEN_SOURCES)]
-    return _BETWEEN_SOURCES.join(dict.fromkeys(part for part in parts if part))
+    return _BETWEEN_SOURCES.join(dict.fromkeys(filter(None, parts)))
 
 
 class _HashedFile(NamedTuple):
@@ -675,7 +676,7 @@ class FileDigests:
     def _unchanged_qmgrs(self) -> Mapping[str, QmgrFiles]:
         """Return the queue managers whose input files are unchanged since the last ingest."""
         rows = self._snapshot_rows(INGESTED_FILES.name)
-        context = self._context_text() if rows else ""
+        context = self._context_text()
         return {
             row[c.QMGR]: QmgrFiles(row["files"], dict(row["row_counts"]))
             for row in rows
@@ -699,7 +700,7 @@ class FileDigests:
     def _digest(self, names: Sequence[str], context: str) -> str:
         """Hash a queue manager's input files with the ingest options; '' if a file has no hash.
 
-        `names` are the files, and `context` is the result of `_context_text`.
+        `context` is the result of `_context_text`.
         """
         if not all(name in self._files for name in names):  # Members of an archive have none.
             return ""

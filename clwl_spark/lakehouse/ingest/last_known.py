@@ -100,7 +100,13 @@ def _still_advertised(table: str, rows: list[Row], current: Tables) -> Iterator[
     that the list lacks is dropped, and the others get the attributes that it shows.
     """
     name_column, display = _ADVERTISED[table]
-    repositories = _repositories_with_full_list(current, display)
+    displayed_on = distinct(current[CAPTURES.name], c.QMGR, subject=display, whole=True)
+    channels = current[CLUSTER_CHANNELS.name].filter(pc.field(c.QMTYPE) == "REPOS").to_pylist()
+    repositories = {
+        (repository, cluster)
+        for repository, cluster in full_repositories(channels)
+        if repository in displayed_on
+    }
     listed_clusters = {cluster for _, cluster in repositories}
     # This is what those repositories show of the queue manager, by object name and cluster.
     advertised = {
@@ -116,17 +122,6 @@ def _still_advertised(table: str, rows: list[Row], current: Tables) -> Iterator[
             # Only a real definition is kept. If the earlier row came from a repository's display,
             # the new capture's display takes its place.
             yield row | _advertised_attributes(shown)
-
-
-def _repositories_with_full_list(tables: Tables, display: str) -> set[tuple[str, str]]:
-    """Return the (full repository, cluster) pairs for which a DISPLAY command ran completely."""
-    displayed_on = distinct(tables[CAPTURES.name], c.QMGR, subject=display, whole=True)
-    channels = tables[CLUSTER_CHANNELS.name].filter(pc.field(c.QMTYPE) == "REPOS").to_pylist()
-    return {
-        (repository, cluster)
-        for repository, cluster in full_repositories(channels)
-        if repository in displayed_on
-    }
 
 
 def _advertised_attributes(shown: Row) -> Row:

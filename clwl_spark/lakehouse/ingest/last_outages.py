@@ -4,7 +4,6 @@ Without rows, the sender's channels would count as able to run, and its messages
 kept rows have the source LAST_KNOWN_STATUS, so they cover nothing. Source: SEMANTICS S11.
 """
 
-from collections.abc import Collection
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
@@ -39,7 +38,7 @@ def with_last_outages(
         return capture
     # An earlier attempt at this capture does not count, because its status may have been withdrawn.
     previous = revisions.previous(start - timedelta.resolution)
-    senders = {qmgr for table in STATUS_TABLES for qmgr in senders_in_outage(previous.table(table))}
+    senders = set().union(*(senders_in_outage(previous.table(table)) for table in STATUS_TABLES))
     if senders:
         senders &= defined_qmgrs(capture.tables.__getitem__) - _polled_qmgrs(capture.tables)
     if not (senders and previous.start):
@@ -47,9 +46,10 @@ def with_last_outages(
 
     tables = dict(capture.tables)
     for table in STATUS_TABLES:
-        tables[table] = pa.concat_tables(
-            [tables[table], _kept_rows(previous.table, table, senders)]
-        )
+        rows = previous.table(table).filter(pc.field(c.QMGR).isin(senders)).to_pylist()
+        # The old backlog says nothing about the messages that wait now.
+        kept = [row | {c.SOURCE: LAST_KNOWN_STATUS, c.BACKLOG: None} for row in rows]
+        tables[table] = pa.concat_tables([tables[table], as_table(table, kept)])
     # The status keeps its own time, so that the channel events since then still apply to it.
     stored = FactTimes.read(revisions.lake, previous.snapshot_id).statuses
     at_start = {OTHER_CHANNELS: to_epoch_micros(previous.start)}
@@ -60,20 +60,11 @@ def with_last_outages(
 
 def senders_with_kept_status(read: ReadTable) -> set[str]:
     """Return the senders whose status in a snapshot comes from an earlier one."""
-    return {
-        qmgr
-        for table in STATUS_TABLES
-        for qmgr in distinct(read(table), c.QMGR, source=LAST_KNOWN_STATUS)
-    }
+    kept = (distinct(read(table), c.QMGR, source=LAST_KNOWN_STATUS) for table in STATUS_TABLES)
+    return set().union(*kept)
 
 
 def _polled_qmgrs(tables: Tables) -> set[str]:
     """Return the queue managers that show a status, or that they have none."""
     polled = distinct(tables[CAPTURES.name], c.QMGR, subject="CHSTATUS", whole=True)
     return polled.union(*(distinct(tables[table], c.QMGR) for table in STATUS_TABLES))
-
-
-def _kept_rows(read: ReadTable, table: str, senders: Collection[str]) -> pa.Table:
-    rows = read(table).filter(pc.field(c.QMGR).isin(senders)).to_pylist()
-    # The old backlog says nothing about the messages that wait now.
-    return as_table(table, [row | {c.SOURCE: LAST_KNOWN_STATUS, c.BACKLOG: None} for row in rows])

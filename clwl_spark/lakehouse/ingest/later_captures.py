@@ -11,19 +11,21 @@ import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.backlogs.channels import DOWN
 from clwl_spark.lakehouse.ingest.gaps import GapPolicy
+from clwl_spark.lakehouse.ingest.ingest import inspect_tables
 from clwl_spark.lakehouse.ingest.last_outages import (
     TimedTables,
     senders_with_kept_status,
     with_last_outages,
 )
 from clwl_spark.lakehouse.ingest.revisions import Revisions, start_of
-from clwl_spark.lakehouse.ingest.whole_capture import inspect_tables, write_revision
+from clwl_spark.lakehouse.ingest.whole_capture import write_revision
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import read_log
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS
+from clwl_spark.snapshots.losses import distinct
 from clwl_spark.snapshots.reading import Tables, as_table
 from clwl_spark.tables import SNAPSHOTS, STATUS_TABLES, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
@@ -36,15 +38,13 @@ def renew_kept_statuses(lake: Lake, policy: GapPolicy, after: str | None = None)
     """
     catalog = snapshot_catalog(lake)
     heads = [head for head in catalog.valid if head.changed_tables is None and not head.is_copy]
-    since = [start_of(head) for head in catalog.ordered if head.snapshot_id == after]
-    later = [head for head in heads if not since or start_of(head) > since[0]]
+    since = next((start_of(head) for head in catalog.ordered if head.snapshot_id == after), None)
+    later = [head for head in heads if since is None or start_of(head) > since]
     if not later or policy.status_lists_only_trouble:
         return
-    with_outage = {
-        name
-        for table in STATUS_TABLES
-        for name in lake.in_memory(table, c.STATUS, DOWN)[c.SNAPSHOT_ID].to_pylist()
-    }
+    with_outage: set[str] = set()
+    for table in STATUS_TABLES:
+        with_outage |= distinct(lake.in_memory(table, c.STATUS, DOWN), c.SNAPSHOT_ID)
     earlier = heads[: -len(later)]
     follows_outage = bool(earlier) and earlier[-1].snapshot_id in with_outage
     # All are checked, so that a retry finishes what a killed job has begun.

@@ -5,7 +5,8 @@ from typing import Final, NamedTuple
 
 import pyarrow as pa
 
-from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
+from clwl_spark.lakehouse.backlogs.channels import DOWN
+from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES
 from clwl_spark.tables import columns as c
 
@@ -53,5 +54,4 @@ def senders_in_outage(status: pa.Table) -> set[str]:
 
 
 def _of_channels_down(status: pa.Table, column: str) -> set[str]:
-    rows = status.select([column, c.STATUS]).to_pylist()
-    return {row[column] for row in rows if STATUS_TIERS.get(row[c.STATUS], 1) >= TIER_OF_WAITING}
+    return set(select_rows(status, c.STATUS, DOWN)[column].to_pylist())

@@ -5,7 +5,6 @@ it seems to state that their objects did not exist, and the past would be routed
 """
 
 from bisect import bisect_right
-from collections import defaultdict
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from functools import cached_property
@@ -13,6 +12,7 @@ from functools import cached_property
 import pyarrow as pa
 
 from clwl_spark.lakehouse.ingest.table_states import TableCapture, split_parts
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.table_history import TableHistory, Version, content_digest
 from clwl_spark.tables import Table
@@ -58,12 +58,9 @@ class PrunedRows:
         if not pruned:
             return capture
         rows = pa.concat_tables([rows, pa.Table.from_pylist(pruned, rows.schema)])
+        digest = content_digest(rows)
         return TableCapture(
-            capture.table,
-            capture.time,
-            capture.fingerprint,
-            content_digest(rows),
-            split_parts(rows),
+            capture.table, capture.time, capture.fingerprint, digest, split_parts(rows)
         )
 
     def _is_pruned(self, qmgr: str, name: _Object, rows: list[_Row], time: datetime) -> bool:
@@ -100,10 +97,8 @@ class PrunedRows:
             return {}
         digest = stored.parts[qmgr].digest
         if digest not in self._objects_by_digest:
-            objects = defaultdict(list)
-            for row in self._read(stored, qmgr).to_pylist():
-                objects[self._object(row)].append(row)
-            self._objects_by_digest[digest] = dict(objects)
+            rows = self._read(stored, qmgr).to_pylist()
+            self._objects_by_digest[digest] = group_by(rows, self._object)
         return self._objects_by_digest[digest]
 
     def _object(self, row: _Row) -> _Object:

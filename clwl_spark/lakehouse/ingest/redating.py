@@ -59,24 +59,18 @@ def find_misdated(lake: Lake, sources: Sources, zone: tzinfo) -> list[Misdated]:
     if captured is None or not captured.is_stated:
         return []
 
+    heads = snapshot_catalog(lake).ordered
+    # The snapshots that clwl has derived from events are dropped with their base.
+    patches = automatic_patches(lake)
+    bases = {head.base for head in heads if head.snapshot_id not in patches}
     misdated = []
     for head in _heads_read_in_other_zone(lake, sources, zone, captured.time):
-        all_heads = snapshot_catalog(lake).ordered
-        attempts = [
-            other.snapshot_id for other in all_heads if other.replaced_by == head.snapshot_id
-        ]
+        attempts = [other.snapshot_id for other in heads if other.replaced_by == head.snapshot_id]
         names = [*attempts, head.snapshot_id]
-        if not _is_built_on(lake, names, all_heads):
+        if bases.isdisjoint(names):
             decisions = Revisions(lake, head.snapshot_id).decisions_at(start_of(head))
             misdated.append(Misdated(head, names, decisions))
     return misdated
-
-
-def _is_built_on(lake: Lake, names: Sequence[str], heads: Sequence[SnapshotHead]) -> bool:
-    """Return whether the user has derived one of the snapshots `heads` from one of `names`."""
-    # The snapshots that clwl has derived from events are dropped with their base.
-    patches = automatic_patches(lake)
-    return any(head.base in names and head.snapshot_id not in patches for head in heads)
 
 
 def _heads_read_in_other_zone(
@@ -93,9 +87,8 @@ def _heads_read_in_other_zone(
         if head.base or not may_be_zone_error:
             continue
         stored_zone = FactTimes.read(lake, head.snapshot_id).time_zone
-        if stored_zone == str(zone):
-            continue
-        if _reads_as(sources, stored_zone, start) and _has_only(lake, head.snapshot_id, sources):
+        is_misread = stored_zone != str(zone) and _reads_as(sources, stored_zone, start)
+        if is_misread and _has_only(lake, head.snapshot_id, sources):
             yield head
 
 

@@ -8,11 +8,10 @@ one for each queue manager.
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property
-from typing import NamedTuple
 
 from clwl_spark.lakehouse.ingest.gaps import Decisions, Previous
 from clwl_spark.lakehouse.store.lake import Lake
@@ -36,20 +35,6 @@ def disputed_snapshots(lake: Lake) -> set[str]:
     return set(lake.in_memory(INGEST_REJECTS.name, "text", DISPUTES)[c.SNAPSHOT_ID].to_pylist())
 
 
-class _Changes(NamedTuple):
-    """How some files differ from those that a snapshot was read from.
-
-    Attributes:
-        log: the snapshot's log.
-        changed: the queue managers whose main file is different, new or gone.
-        supplied_late: those of them that the snapshot's own capture did not have in full.
-    """
-
-    log: Mapping[str, QmgrCapture]
-    changed: set[str]
-    supplied_late: set[str]
-
-
 @dataclass(frozen=True)
 class Revisions:
     """The snapshots of a lake, as seen by a capture that is to be stored under `name`."""
@@ -62,20 +47,26 @@ class Revisions:
         """The captures in order. Patches are left out, because later loads add some."""
         heads = snapshot_catalog(self.lake, or_empty=True).ordered
         # A copy only serves the puts before the first capture. `changed_tables` is set for a patch.
-        stored = (head for head in heads if not (head.being_written or head.is_copy))
-        return [head for head in stored if head.changed_tables is None]
+        return [
+            head
+            for head in heads
+            if not (head.being_written or head.is_copy) and head.changed_tables is None
+        ]
 
     @cached_property
     def _by_number(self) -> dict[int, SnapshotHead]:
         """The snapshots under this name: NAME is number 1, NAME.r2 number 2, and so on."""
         pattern = re.compile(rf"{re.escape(self.name)}(?:\.r(?P<number>\d+))?")
-        matches = ((pattern.fullmatch(head.snapshot_id), head) for head in self._heads)
-        return {int(match["number"] or 1): head for match, head in matches if match}
+        return {
+            int(match["number"] or 1): head
+            for head in self._heads
+            if (match := pattern.fullmatch(head.snapshot_id))
+        }
 
     @property
     def latest(self) -> SnapshotHead | None:
         """The last snapshot that was stored under this name."""
-        return self._by_number[max(self._by_number)] if self._by_number else None
+        return self._by_number.get(max(self._by_number, default=1))
 
     def valid_from(self, start: datetime) -> SnapshotHead | None:
         """Return the snapshot in use that has this start, whatever its name."""
@@ -148,55 +139,29 @@ class Revisions:
         snapshot can be up to `max_lag` older, because dumps that are taken again move the files'
         time forward.
         """
-        earlier_heads = [head for head in self._heads if start_of(head) <= captured]
-        if not earlier_heads:
+        head = next((head for head in reversed(self._heads) if start_of(head) <= captured), None)
+        if head is None:
             return None
-        head = earlier_heads[-1]
-        changes = self._changes_since(head, files)
-        if start_of(head) == captured:
-            return head if self._is_correction(head, files, changes) else None
-        is_recent = captured - start_of(head) <= max_lag
-        return head if is_recent and _is_partial_retry(head, files, changes) else None
 
-    def _changes_since(self, head: SnapshotHead, files: CaptureFiles) -> _Changes:
-        """Compare each queue manager's main file with the one that a snapshot was read from."""
+        # Find the queue managers whose main file is different, new or gone.
         log = read_log(self.lake, head.snapshot_id)
-        changed = {qmgr for qmgr in {*log, *files.main} if _has_changed(qmgr, log, files)}
-        complete_before = log.keys() - self.flawed(head.snapshot_id)
-        return _Changes(log, changed, supplied_late=changed - complete_before)
+        logged = {(qmgr, capture.digest) for qmgr, capture in log.items() if capture.digest}
+        current = {(qmgr, file.digest) for qmgr, file in files.main.items() if file.digest}
+        changed = {qmgr for qmgr, _ in logged ^ current}
+        supplied_late = changed - (log.keys() - self.flawed(head.snapshot_id))
 
-    def _is_correction(self, head: SnapshotHead, files: CaptureFiles, changes: _Changes) -> bool:
-        """Return whether files with a snapshot's own time correct it, and so should replace it.
+        if start_of(head) == captured:
+            # Files of its own time replace it if they fill a gap, change a dump or add a file, or
+            # if its files were ambiguous. An edited script next to the same dumps is a later
+            # change. Without a log there is nothing to compare.
+            scripts = {qmgr for qmgr, file in files.main.items() if file.dumped_at is None}
+            has_more_files = any(files.counts.get(qmgr, 0) > log[qmgr].files for qmgr in log)
+            is_disputed = head.snapshot_id in disputed_snapshots(self.lake)
+            has_reason = supplied_late or changed - scripts or has_more_files or is_disputed
+            return head if log and has_reason else None
 
-        They do if they fill a gap, change a dump or add a file. They also do if the snapshot's own
-        files were ambiguous. Without a log there is nothing to compare, and the result is false.
-        """
-        log = changes.log
-        # Only changed dumps count. An edited script next to the same dumps is a later change, and
-        # not a correction.
-        without_dump = {qmgr for qmgr, file in files.main.items() if file.dumped_at is None}
-        changed_dumps = changes.changed - without_dump
-        has_more_files = any(files.counts.get(qmgr, 0) > log[qmgr].files for qmgr in log)
-        is_disputed = head.snapshot_id in disputed_snapshots(self.lake)
-        has_reason = changes.supplied_late or changed_dumps or has_more_files or is_disputed
-        return bool(log and has_reason)
-
-
-def _is_partial_retry(head: SnapshotHead, files: CaptureFiles, changes: _Changes) -> bool:
-    """Return whether the files are a snapshot's own capture, with only some dumps taken again.
-
-    If all files are new, they are a new capture. The new dumps may only fill the snapshot's gaps,
-    unless it is quarantined, in which case any dump may have been corrected.
-    """
-    are_all_new = files.main.keys() <= changes.changed
-    if not changes.changed or are_all_new:
-        return False
-    only_fills_gaps = changes.changed == changes.supplied_late
-    return only_fills_gaps or head.status == SnapshotStatus.QUARANTINED
-
-
-def _has_changed(qmgr: str, log: Mapping[str, QmgrCapture], files: CaptureFiles) -> bool:
-    """Return whether a queue manager's main file differs from the logged one, or is new or gone."""
-    logged_digest = log[qmgr].digest if qmgr in log else ""
-    digest = files.main[qmgr].digest if qmgr in files.main else ""
-    return digest != logged_digest
+        # If all files are new, they are a new capture. Dumps that were taken again may only fill
+        # the snapshot's gaps, unless it is quarantined, in which case any may have been corrected.
+        is_partial = changed and not files.main.keys() <= changed
+        may_change = changed == supplied_late or head.status == SnapshotStatus.QUARANTINED
+        return head if is_partial and may_change and captured - start_of(head) <= max_lag else None

@@ -126,9 +126,9 @@ def _as_readings(tables: Tables, displays: set[Display], snapshot_id: str) -> It
             by_qmgr[display.qmgr][table].append(row)
     for qmgr, rows in sorted(by_qmgr.items()):
         # These comments tell the parser which displays were complete.
-        marks = [capture_comment(row) for row in rows.pop(CAPTURES.name, ())]
+        comments = [capture_comment(row) for row in rows.pop(CAPTURES.name, ())]
         output, _ = display_output(qmgr, rows)
-        text = "\n".join([f"* Queue manager name: {qmgr}", *marks, output])
+        text = "\n".join([f"* Queue manager name: {qmgr}", *comments, output])
         yield parse_file(text, f"status of {qmgr} in snapshot {snapshot_id}")
 
 

@@ -16,6 +16,7 @@ from dataclasses import asdict, replace
 from datetime import datetime
 from functools import lru_cache
 from itertools import zip_longest
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -39,7 +40,7 @@ from clwl_spark.lakehouse.stored_snapshots.fact_times import OTHER_CHANNELS, Fac
 from clwl_spark.lakehouse.stored_snapshots.write import commit_snapshots
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.from_frames import in_snapshot
@@ -99,7 +100,7 @@ class _Stored(NamedTuple):
 
 
 def _cells(records: Sequence[Row], columns: Sequence[str]) -> set[tuple[object, ...]]:
-    return {tuple(record[column] for column in columns) for record in records}
+    return set(map(itemgetter(*columns), records))
 
 
 def parts_text(parts: Mapping[str, Part]) -> str:
@@ -132,10 +133,9 @@ def _rows_of(
 ) -> list[pa.Table]:
     """Return some queue managers' rows of a capture, from memory or with `stored_rows`."""
     # Most parts share their source, which is then filtered only once.
-    by_source: dict[tuple[int, str], list[str]] = defaultdict(list)
-    for qmgr in qmgrs:
-        part = capture.parts[qmgr]
-        by_source[id(part.rows), part.stored_in].append(qmgr)
+    by_source = group_by(
+        qmgrs, lambda qmgr: (id(capture.parts[qmgr].rows), capture.parts[qmgr].stored_in)
+    )
     pieces = []
     for owners in by_source.values():
         part = capture.parts[owners[0]]
@@ -183,14 +183,6 @@ def _log(state: State, origins: Mapping[TableCapture, str]) -> list[QmgrCapture]
     ]
 
 
-def _new_name(snapshot: TableSnapshot, given_name: str | None, taken: set[str]) -> str:
-    """Return an unused name for a new snapshot; by default it is named after its start.
-
-    A correction of a stored snapshot gets that one's name with a number, such as NAME.r2.
-    """
-    return _unused_name(given_name or snapshot.snapshot_id or _name_of(snapshot.start), taken)
-
-
 class StoredTables:
     """The snapshots that a lake has from tables.
 
@@ -202,9 +194,8 @@ class StoredTables:
         self._lake = lake
         heads = snapshot_catalog(lake, or_empty=True).ordered
         self._names = {head.snapshot_id for head in heads}
-        self._rows_by_snapshot = defaultdict(list)
-        for row in lake.in_memory(TABLE_CAPTURES.name).to_pylist():
-            self._rows_by_snapshot[row[c.SNAPSHOT_ID]].append(row)
+        records = lake.in_memory(TABLE_CAPTURES.name).to_pylist()
+        self._rows_by_snapshot = group_by(records, itemgetter(c.SNAPSHOT_ID))
 
         # A correction comes after the snapshot that it replaces, and counts even in quarantine.
         latest = {
@@ -244,17 +235,6 @@ class StoredTables:
     def _read_rows(self, table: str, snapshot_id: str) -> pa.Table:
         return self._lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]).drop_columns(c.SNAPSHOT_ID)
 
-    def _states(self, histories: Histories, policy: GapPolicy) -> list[State]:
-        logs = {start: stored.incomplete for start, stored in self._snapshots.items()}
-        export_ends = {
-            start
-            for start, stored in self._snapshots.items()
-            for record in stored.records
-            if record["captured_at"] == start and record[c.TABLE] not in MOMENTARY_TABLES
-        }
-
-        return list(Replay(histories, policy, logs, export_ends, self.read).states())
-
     def read(self, capture: TableCapture, qmgr: str) -> pa.Table:
         """Return a queue manager's rows of a capture."""
         return _rows_of(capture, [qmgr], self._stored_rows)[0]
@@ -279,7 +259,15 @@ class StoredTables:
         plan = SnapshotPlan(snapshots=[], new=[], respelled=[])
         taken = set(self._names)
         origins: dict[TableCapture, str] = {}
-        states = self._states(histories, policy)
+        logs = {start: stored.incomplete for start, stored in self._snapshots.items()}
+        export_ends = {
+            start
+            for start, stored in self._snapshots.items()
+            for record in stored.records
+            if record["captured_at"] == start and record[c.TABLE] not in MOMENTARY_TABLES
+        }
+
+        states = list(Replay(histories, policy, logs, export_ends, self.read).states())
         for state, following in zip_longest(states, states[1:]):
             stored = self._snapshots.get(state.start)
             name = stored.snapshot_id if stored else ""
@@ -290,7 +278,8 @@ class StoredTables:
             elif expired_until and following and following.start <= expired_until:
                 continue
             else:
-                name = _new_name(snapshot, names.get(state.start), taken)
+                # A correction of a stored snapshot gets that one's name with a number.
+                name = _unused_name(names.get(state.start) or name or _name_of(state.start), taken)
                 taken.add(name)
                 times = replace(dating(state), statuses=_status_times(state))
                 snapshot = snapshot._replace(snapshot_id=name, times=times)
@@ -323,7 +312,6 @@ class StoredTables:
             batch.append(assembled)
             batch_rows += sum(rows.num_rows for rows in assembled.tables.values())
             if batch_rows >= _ROWS_AT_ONCE or snapshot is plan.new[-1]:
-                self._record([new.snapshot for new in batch])
                 self._commit(batch, source)
                 on_progress("writing", done, len(plan.new))
                 batch = []
@@ -336,8 +324,6 @@ class StoredTables:
             for snapshot in snapshots
             for record in snapshot.records
         ]
-        if not rows:
-            return
         snapshot_ids = [snapshot.snapshot_id for snapshot in snapshots]
         arrow_rows = as_table(TABLE_CAPTURES.name, rows)
         self._lake.replace(TABLE_CAPTURES.name, arrow_rows, c.SNAPSHOT_ID, snapshot_ids)
@@ -347,24 +333,9 @@ class StoredTables:
 
         Their times and log are written first, so that a kill cannot leave a snapshot without them.
         """
-        names = frozenset(new.snapshot.snapshot_id for new in batch)
-        self._write_times_and_log(batch, names)
-        heads = [
-            {
-                c.SNAPSHOT_ID: new.snapshot.snapshot_id,
-                c.VALID_FROM: new.snapshot.start,
-                c.STATUS: SnapshotStatus.VALID.value,
-                c.SOURCE: source,
-            }
-            for new in batch
-        ]
-        inspection = self._as_inspection(batch, names)
-        head_frame = frame_at_hand(self._lake.spark, as_table(SNAPSHOTS.name, heads))
-        commit_snapshots(self._lake, inspection, head_frame)
-
-    def _write_times_and_log(self, batch: Sequence[_NewSnapshot], names: frozenset[str]) -> None:
-        """Store the times of the snapshots' facts, and what became of each queue manager."""
         snapshots = [new.snapshot for new in batch]
+        names = frozenset(snapshot.snapshot_id for snapshot in snapshots)
+        self._record(snapshots)
         times = [
             snapshot.times.as_row(snapshot.snapshot_id)
             for snapshot in snapshots
@@ -380,6 +351,18 @@ class StoredTables:
             for capture in snapshot.log
         ]
         self._lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, log), c.SNAPSHOT_ID, names)
+        heads = [
+            {
+                c.SNAPSHOT_ID: snapshot.snapshot_id,
+                c.VALID_FROM: snapshot.start,
+                c.STATUS: SnapshotStatus.VALID.value,
+                c.SOURCE: source,
+            }
+            for snapshot in snapshots
+        ]
+        inspection = self._as_inspection(batch, names)
+        head_frame = frame_at_hand(self._lake.spark, as_table(SNAPSHOTS.name, heads))
+        commit_snapshots(self._lake, inspection, head_frame)
 
     def _as_inspection(self, batch: Sequence[_NewSnapshot], names: frozenset[str]) -> Inspection:
         """Describe new snapshots as the `Inspection` that `commit_snapshots` needs.

@@ -26,6 +26,7 @@ from clwl_spark.lakehouse.ingest.partial_exports import (
 )
 from clwl_spark.lakehouse.ingest.stored_status import MOMENTARY_TABLES
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.losses import distinct
 from clwl_spark.snapshots.qmgr_rows import row_owners
@@ -159,10 +160,8 @@ class Replay:
 
         captures = [capture for table in CONTENT for capture in self._history(table)]
         captures.sort(key=lambda capture: capture.time)
-        self._polls: dict[datetime, list[TableCapture]] = defaultdict(list)
-        for capture in captures:
-            if capture.table in MOMENTARY_TABLES:
-                self._polls[capture.time].append(capture)
+        polls = (capture for capture in captures if capture.table in MOMENTARY_TABLES)
+        self._polls = group_by(polls, lambda poll: poll.time)
         definitions = [capture for capture in captures if capture.table not in MOMENTARY_TABLES]
         exports = _group_exports(definitions, self.stored_ends, self.policy.max_lag)
         self._exports = {export[-1].time: export for export in exports}
@@ -359,10 +358,10 @@ class Replay:
 
     def _returns(self, qmgr: str, end: datetime) -> bool:
         """Return whether a later export has a queue manager in a table that lacks it at `end`."""
-        tables = [table for table in DEFINING if qmgr in self._holding[table]]
         return any(
             self._end_of[self._holding[table][qmgr]] < end < capture.time and qmgr in capture.parts
-            for table in tables
+            for table in DEFINING
+            if qmgr in self._holding[table]
             for capture in self._history(table)
         )
 
@@ -387,11 +386,12 @@ class Replay:
 
     def _log(self) -> Iterator[QmgrCapture]:
         """Yield the row of `capture_log` of each queue manager that is defined, or just retired."""
-        defined = {qmgr for table in DEFINING for qmgr in self._holding[table]}
-        for qmgr in sorted({*defined, *self._decided}):
+        for qmgr in sorted(set(self._decided).union(*(self._holding[table] for table in DEFINING))):
             tables = self._lacking.get(qmgr, DEFINING)
-            held = [self._holding[table].get(qmgr) for table in tables]
-            captured_at = max((capture.time for capture in held if capture), default=None)
+            times = (
+                self._holding[table][qmgr].time for table in tables if qmgr in self._holding[table]
+            )
+            captured_at = max(times, default=None)
             capture = QmgrCapture(qmgr, CaptureState.COMPLETE, captured_at)
             if qmgr in self._lacking:
                 capture = replace(capture, state=self._gap_states[qmgr], kept_from=KEPT)

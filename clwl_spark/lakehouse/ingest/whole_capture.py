@@ -5,7 +5,7 @@ capture that is stored again becomes a new revision of its snapshot (see `revisi
 """
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -14,11 +14,11 @@ from typing import Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import functions as F
 
 from clwl_spark.errors import IngestError, LakeStateError, first_names
 from clwl_spark.lakehouse.ingest import ingest
 from clwl_spark.lakehouse.ingest.gaps import GapPolicy, GapSearch
+from clwl_spark.lakehouse.ingest.ingest import inspect_tables
 from clwl_spark.lakehouse.ingest.last_known import last_known_rows, last_known_scripts
 from clwl_spark.lakehouse.ingest.last_outages import (
     TimedTables,
@@ -49,16 +49,17 @@ from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.input_files import Sources, read_with_notes
-from clwl_spark.snapshots.inspection import Inspection, inspect_parsed
+from clwl_spark.snapshots.inspection import Inspection
+from clwl_spark.snapshots.losses import distinct
 from clwl_spark.snapshots.qmgr_rows import row_key
 from clwl_spark.snapshots.reading import (
-    ON_DEMAND,
     SnapshotContent,
     Tables,
     as_table,
     read_snapshot,
     reject_rows,
 )
+from clwl_spark.spark.frames import distinct_rows
 from clwl_spark.tables import CAPTURES, DEFINITIONS, INGEST_REJECTS, MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.time_options import TimeSpan
@@ -117,7 +118,7 @@ def ingest_capture(
         lake.create([SNAPSHOTS])
 
     parsed = _read_capture(revisions, sources, options, policy, on_progress)
-    summary = _summarize(name, sources, parsed.content)
+    summary = ingest.IngestSummary.of(name, sources, parsed.content)
     if not summary.written:
         return summary
 
@@ -228,35 +229,17 @@ def _store_parsed(
     start = parsed.start.time
     rejects = reject_rows(revisions.name, [*parsed.content.rejects, *_disputes(sources)])
     tables = {**parsed.content.tables, INGEST_REJECTS.name: rejects}
-    times = _fact_times(options, sources, tables, start)
+    times = options.fact_times(sources, tables, start)
+    if options.kept_status:
+        times = options.kept_status.added_to(times, start)
     capture = with_last_outages(revisions, TimedTables(tables, times), start, policy)
-    if options.is_archived and options.is_named_by_content:
-        revisions = _revisions_at(revisions, start)
+    # A nightly job may have stored the same capture under another name, such as OLD. It is then
+    # stored as OLD.r2, unless its own name has a snapshot already.
+    nightly = revisions.valid_from(start)
+    if options.is_archived and options.is_named_by_content and nightly and not revisions.latest:
+        revisions = Revisions(revisions.lake, nightly.snapshot_id)
     return _store(
         revisions, capture.tables, parsed.captures, start, sources.named, times=capture.times
-    )
-
-
-def _fact_times(
-    options: ingest.IngestSettings, sources: Sources, tables: Tables, start: datetime
-) -> FactTimes:
-    """Return the times of the files' facts, and of any status that an earlier snapshot supplies."""
-    times = options.fact_times(sources, tables, start)
-    return options.kept_status.added_to(times, start) if options.kept_status else times
-
-
-def _summarize(name: str, sources: Sources, content: SnapshotContent) -> ingest.IngestSummary:
-    """Report what the files contain. A capture is a new snapshot, so it replaces no rows."""
-    return ingest.IngestSummary(
-        snapshot_id=name,
-        files=sources.count,
-        rows=content.given,
-        replaced=dict.fromkeys(CONTENT, 0),
-        rejects=tuple(content.rejects),
-        passed=(*sources.passed, *sources.skipped, *content.passed),
-        written=ingest.describes_cluster(content),
-        for_everybody=content.shown,
-        disagreements=content.disagreements,
     )
 
 
@@ -269,31 +252,18 @@ def gap_notes(captures: Sequence[QmgrCapture], start: datetime, policy: GapPolic
         for capture in incomplete_captures(captures)
         if capture.state != CaptureState.ACCEPTED or capture.qmgr in decided_now
     ]
-    return [*notes, *_notes_on_idle_options(captures, policy)]
-
-
-def _notes_on_idle_options(captures: Sequence[QmgrCapture], policy: GapPolicy) -> Iterator[str]:
-    """Yield a note for each --accept and --retire that had no effect."""
     states = {capture.qmgr: capture.state for capture in captures}
-    for qmgr in sorted(set(policy.accepted) - states.keys()):
-        yield f"--accept {qmgr} has no effect, because no queue manager has that name"
-    for qmgr in sorted(policy.retired):
-        if qmgr not in states:
-            yield f"--retire {qmgr} has no effect, because no queue manager has that name"
-        elif states[qmgr] == CaptureState.COMPLETE:
-            yield f"--retire {qmgr} has no effect, because that queue manager has a new dump"
-
-
-def _revisions_at(revisions: Revisions, start: datetime) -> Revisions:
-    """Return the revisions under which to store a capture of an archive that begins at `start`.
-
-    A nightly job may have stored the same capture under another name, such as OLD. It is then
-    stored as OLD.r2, unless the name of `revisions` has a snapshot already.
-    """
-    nightly = revisions.valid_from(start)
-    if nightly is None or revisions.latest:
-        return revisions
-    return Revisions(revisions.lake, nightly.snapshot_id)
+    for option, qmgrs in (("--accept", policy.accepted), ("--retire", policy.retired)):
+        for qmgr in sorted(set(qmgrs)):
+            if qmgr not in states:
+                notes.append(
+                    f"{option} {qmgr} has no effect, because no queue manager has that name"
+                )
+            elif option == "--retire" and states[qmgr] == CaptureState.COMPLETE:
+                notes.append(
+                    f"{option} {qmgr} has no effect, because that queue manager has a new dump"
+                )
+    return notes
 
 
 def supplied_dumps(
@@ -321,11 +291,10 @@ def drop_last_known(lake: Lake, name: str, qmgrs: Collection[str]) -> None:
     tables = ingest.snapshot_tables(lake, name, merging=True)
     is_of_gap = pc.field(c.QMGR).isin(gaps)
     for table in {*DEFINING_TABLES, DEFINITIONS.name}:
-        has_displays = c.OBSERVER in tables[table].column_names
-        is_kept = (
-            is_of_gap & (pc.field(c.OBSERVER) == DEFAULT_OBSERVER) if has_displays else is_of_gap
-        )
-        tables[table] = tables[table].filter(~is_kept)
+        is_last_known = is_of_gap
+        if c.OBSERVER in tables[table].column_names:
+            is_last_known &= pc.field(c.OBSERVER) == DEFAULT_OBSERVER
+        tables[table] = tables[table].filter(~is_last_known)
     is_about_dump = pc.field(c.SUBJECT).isin([DUMP, SCRIPT])
     tables[CAPTURES.name] = tables[CAPTURES.name].filter(~(is_of_gap & is_about_dump))
     head = lake.read(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])
@@ -400,10 +369,8 @@ def has_puts_of_retired(lake: Lake, summary: ingest.IngestSummary) -> bool:
 
 def _still_putting(lake: Lake, start: datetime, qmgrs: Collection[str]) -> set[str]:
     """Return those of some queue managers that have puts from `start` on."""
-    if not lake.exists(MESSAGES.name):
-        return set()
-    puts = lake.during(TimeSpan(start)).read(MESSAGES.name).where(F.col(c.QMGR).isin(*qmgrs))
-    return {qmgr for (qmgr,) in puts.select(c.QMGR).distinct().collect()}
+    puts = lake.during(TimeSpan(start)).read_or_empty(MESSAGES.name, c.QMGR, list(qmgrs))
+    return {qmgr for (qmgr,) in distinct_rows(puts, c.QMGR)}
 
 
 def _may_merge(revisions: Revisions, options: ingest.IngestSettings) -> bool:
@@ -423,8 +390,7 @@ def _may_merge(revisions: Revisions, options: ingest.IngestSettings) -> bool:
     # as a name made from their content shows. It must also have no gaps, because those have to be
     # searched again.
     log = read_log(revisions.lake, head.snapshot_id).values()
-    is_complete = all(capture.state == CaptureState.COMPLETE for capture in log)
-    return not log or (is_complete and options.is_named_by_content)
+    return not log or (options.is_named_by_content and not incomplete_captures(log))
 
 
 def _default_start(revisions: Revisions) -> Start:
@@ -488,15 +454,14 @@ def _require_some_capture(
 
     Such a capture has no dump that could give it a time. `collect` fails in the same case.
     """
-    gaps = [capture for capture in captures if capture.is_gap]
-    # A gap is unknown if no earlier definitions fill it.
-    usable = search.defined - {gap.qmgr for gap in gaps if gap.is_unknown}
+    gaps = [capture.qmgr for capture in captures if capture.is_gap]
+    usable = search.defined - {capture.qmgr for capture in captures if capture.is_unknown}
     # If neither this capture nor the previous one defines anything, `require_usable` decides.
     has_only_failures = gaps and not usable and (search.defined or search.previous.defined)
     if has_only_failures:
         raise IngestError(
             f"{sources.named} has no usable dump of any queue manager "
-            f"({first_names([gap.qmgr for gap in gaps])}); nothing was written. Capture them again"
+            f"({first_names(gaps)}); nothing was written. Capture them again"
         )
 
 
@@ -508,51 +473,31 @@ def _with_last_known(
     Definitions that must not be used are removed from the files: those from a faulty dump, and
     those of a queue manager that the user has retired.
     """
-    last_known = list(_last_known_readings(search, captures))
-    untrusted = {(capture.file, capture.qmgr) for capture in captures if _has_bad_file(capture)}
-    retired = {capture.qmgr for capture in captures if capture.is_retired_by_user}
-    return [*last_known, *(_without_definitions(file, untrusted, retired) for file in readings)]
-
-
-def _last_known_readings(
-    search: GapSearch, captures: Sequence[QmgrCapture]
-) -> Iterator[FileReading]:
-    """Yield the definitions that fill the gaps from the previous snapshot, as parsed scripts."""
+    filled = []
+    untrusted = set()
     for capture in captures:
         if capture.kept_from:
             scripts = last_known_scripts(search.previous, capture.qmgr, search.tables, capture.qmgr)
-            for name, text in scripts.items():
-                yield parse_file(text, name)
+            filled += [parse_file(text, name) for name, text in scripts.items()]
+        # MISSING has no faulty file, and with ACCEPTED the user vouches for the files.
+        has_faulty_file = capture.state not in (CaptureState.MISSING, CaptureState.ACCEPTED)
+        if has_faulty_file and (capture.kept_from or capture.is_unknown):
+            untrusted.add((capture.file, capture.qmgr))
+    retired = {capture.qmgr for capture in captures if capture.is_retired_by_user}
 
-
-def _has_bad_file(capture: QmgrCapture) -> bool:
-    """Return whether the definitions in a queue manager's own file have to be discarded.
-
-    That is so if the file is faulty, for example cut short, and the search for gaps has decided
-    against using it.
-    """
-    # The search has then chosen an earlier snapshot's definitions, or none at all.
-    is_replaced = bool(capture.kept_from) or capture.is_unknown
-    # MISSING has no faulty file, and with ACCEPTED the user vouches for the files.
-    return is_replaced and capture.state not in (CaptureState.MISSING, CaptureState.ACCEPTED)
-
-
-def _without_definitions(
-    reading: FileReading, untrusted: Collection[tuple[str, str]], retired: Collection[str]
-) -> FileReading:
-    """Return a parsed file without the definitions that must not be used.
-
-    Those are all of the `retired` queue managers', and those of the `untrusted` pairs of file name
-    and queue manager.
-    """
-    kept = []
-    # A file has a state for each of its queue managers. One without definitions is always kept,
-    # because it can still supply status.
-    for state in reading.states:
-        is_discarded = state.qmgr in retired or (reading.source, state.qmgr) in untrusted
-        if not (state.objects and is_discarded):
-            kept.append(state)
-    return replace(reading, states=tuple(kept))
+    for reading in readings:
+        # A file has a state for each of its queue managers. One without definitions is always
+        # kept, because it can still supply status.
+        kept = tuple(
+            state
+            for state in reading.states
+            if not (
+                state.objects
+                and (state.qmgr in retired or (reading.source, state.qmgr) in untrusted)
+            )
+        )
+        filled.append(replace(reading, states=kept))
+    return filled
 
 
 def _store(
@@ -573,7 +518,15 @@ def _store(
     """
     lake = revisions.lake
     incomplete = incomplete_captures(captures)
-    tables = _with_failed_dumps(tables, captures)
+    # A row of `captures` records that the dump of a queue manager with unknown definitions failed.
+    # A put to a name that could be there then gets the verdict unknown, instead of failing.
+    failed = [
+        {c.QMGR: capture.qmgr, c.SUBJECT: DUMP, c.WHOLE: False}
+        for capture in captures
+        if capture.is_unknown
+    ]
+    rows = pa.concat_tables([tables[CAPTURES.name], as_table(CAPTURES.name, failed)])
+    tables = {**tables, CAPTURES.name: rows}
 
     # If the latest revision has the same start and content, only its time zone is updated. But if a
     # less complete snapshot has replaced it (`is_displaced`), it is stored again, so that it comes
@@ -606,18 +559,6 @@ def write_revision(
     return StoredCapture(name, inspection, incomplete_captures(log))
 
 
-def _with_failed_dumps(tables: Tables, captures: Sequence[QmgrCapture]) -> Tables:
-    """Return the tables, with a row in `captures` for each queue manager of unknown definitions.
-
-    The row records that its dump failed. A put to a name that could be on that queue manager then
-    gets the verdict unknown, instead of failing.
-    """
-    unknown = [capture.qmgr for capture in captures if capture.is_unknown]
-    marks = [{c.QMGR: qmgr, c.SUBJECT: DUMP, c.WHOLE: False} for qmgr in unknown]
-    with_marks = pa.concat_tables([tables[CAPTURES.name], as_table(CAPTURES.name, marks)])
-    return {**tables, CAPTURES.name: with_marks}
-
-
 def _has_same_doubts(
     lake: Lake, snapshot_id: str, captures: Sequence[QmgrCapture], tables: Tables
 ) -> bool:
@@ -628,28 +569,11 @@ def _has_same_doubts(
     """
     if _kept_senders(lake, snapshot_id) != senders_with_kept_status(tables.__getitem__):
         return False
-    logged = read_log(lake, snapshot_id).values()
-    was_disputed = snapshot_id in disputed_snapshots(lake)
-    return _gap_states(logged) == _gap_states(captures) and was_disputed == _is_disputed(tables)
-
-
-def _is_disputed(tables: Tables) -> bool:
-    """Return whether a capture's rejects say that its files can be interpreted in two ways."""
-    rejects = tables.get(INGEST_REJECTS.name)
-    return rejects is not None and not set(DISPUTES).isdisjoint(rejects["text"].to_pylist())
-
-
-def _gap_states(captures: Collection[QmgrCapture]) -> dict[str, CaptureState]:
-    return {capture.qmgr: capture.state for capture in captures if capture.is_gap}
-
-
-def inspect_tables(lake: Lake, snapshot_id: str, tables: Tables) -> Inspection:
-    """Set the `snapshot_id` in some tables, and compare them with that snapshot's stored rows."""
-    named = {}
-    for table, rows in tables.items():
-        # A table that is created on demand is left out while it is neither needed nor in the lake.
-        if rows.num_rows or table not in ON_DEMAND or lake.exists(table):
-            position = rows.column_names.index(c.SNAPSHOT_ID)
-            ids = pa.repeat(snapshot_id, rows.num_rows)
-            named[table] = rows.set_column(position, rows.field(position), ids)
-    return inspect_parsed(lake, snapshot_id, named, {})
+    logged, new = (
+        {capture.qmgr: capture.state for capture in log if capture.is_gap}
+        for log in (read_log(lake, snapshot_id).values(), captures)
+    )
+    # Tables, unlike files, have no rejects.
+    rejects = tables.get(INGEST_REJECTS.name, as_table(INGEST_REJECTS.name, ()))
+    is_disputed = not distinct(rejects, "text").isdisjoint(DISPUTES)
+    return logged == new and is_disputed == (snapshot_id in disputed_snapshots(lake))

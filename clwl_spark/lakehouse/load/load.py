@@ -3,13 +3,6 @@
 A load first reads and checks all input without writing (`_read_and_check`). It then appends the new
 rows (`_store`). It never replaces a stored put: that is what `feeds` is for.
 
-The `LoadFile` of a table of puts has `fields`.
-
-The `Inputs` are divided by where their rows are. The driver holds those `in_memory`. The executors
-hold the `remote` files, and the `large` catalog tables. Inputs that were loaded before are `known`,
-and `unchanged` has their hashes. "Synthetic" puts are generated from MQ's counts if `options.seed`
-is set.
-
 Source: CONTRACT, `clwl load`.
 """
 
@@ -85,6 +78,8 @@ from clwl_spark.lakehouse.load.tabular.file_table import LoadReject
 from clwl_spark.lakehouse.load.write.earlier_closes import apply_earlier_closes, with_earlier_closes
 from clwl_spark.lakehouse.load.write.frames import (
     NewPuts,
+    SenderSurvey,
+    period_of,
     prepare_new_puts,
     shared_numbers,
     survey_senders,
@@ -103,11 +98,11 @@ from clwl_spark.lakehouse.load.write.writing import (
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import PassedOver
+from clwl_spark.spark.conf import tuned_for
 from clwl_spark.spark.filesystem.locations import Location
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, REPEATED_PUTS, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_REJECTS
-from clwl_spark.tables.timestamps import from_epoch_micros
 
 _REJECTS_IN_ERROR: Final = 3
 _COUNTED: Final = tuple(
@@ -122,6 +117,7 @@ class _CheckedInput:
     Attributes:
         versions: the files that can correct one of the `problems`.
         kept_types: the kept columns that the load adds to the lake, or widens.
+        surveys: of each large table's puts, by its load ID.
     """
 
     loaded: LoadedContents
@@ -131,6 +127,7 @@ class _CheckedInput:
     versions: Sequence[FileVersion]
     fetched: FetchedFiles
     kept_types: Mapping[str, str]
+    surveys: Mapping[str, Sequence[SenderSurvey]]
 
 
 @releasing_pages()
@@ -153,7 +150,9 @@ def load(
         LimitError: a file exceeds a limit; the lake is unchanged.
     """
     options = replace(options, kept=with_stored_types(lake, options.kept))
-    sources = _find_sources(paths, options)
+    # Having no files is an error, unless the load has other work to do.
+    has_other_work = options.seed is not None or options.tables
+    sources = RecordSources() if has_other_work and not paths else find_record_sources(paths)
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as scratch:
         checked = _read_and_check(lake, sources, Path(scratch), options, on_progress)
     if options.dry_run:
@@ -162,20 +161,6 @@ def load(
     # The problems are stored before the rows, so that a kill cannot hide them.
     checked.problems.add(checked.inputs.files, has_known_files=bool(checked.inputs.known))
     summary = _store(lake, checked, options, on_progress)
-    _finish_load(lake, checked, options)
-    return replace(summary, empty_folders=sources.empty_folders)
-
-
-def _find_sources(paths: Sequence[Location], options: FileOptions) -> RecordSources:
-    """List the files to load. Having none is an error, unless the load has other work to do."""
-    has_other_work = options.seed is not None or bool(options.tables)
-    if has_other_work and not paths:
-        return RecordSources()
-    return find_record_sources(paths)
-
-
-def _finish_load(lake: Lake, checked: _CheckedInput, options: FileOptions) -> None:
-    """Tidy up after a load's rows are stored: finish killed loads, and delete settled problems."""
     # An earlier load may have been killed after it wrote its rows, but before it linked them.
     if checked.loaded.has_unfinished:
         finish_killed_loads(lake)
@@ -183,9 +168,10 @@ def _finish_load(lake: Lake, checked: _CheckedInput, options: FileOptions) -> No
     checked.problems.settle(checked.versions)
     if options.keep_repeated:  # The user confirms that the puts in doubt are all real.
         for file in checked.inputs.unchanged:
-            checked.problems.delete(checked.problems.overlaps_of(file))
+            checked.problems.delete(checked.problems.overlaps_of(file.part.earlier_loads))
     # Store the hashes of the files from object stores, so that they are not downloaded again.
     checked.fetched.write()
+    return replace(summary, empty_folders=sources.empty_folders)
 
 
 def _read_and_check(
@@ -215,28 +201,24 @@ def _read_and_check(
     versions = problems.loaded_versions(inputs.unchanged)
     # The checks need every input's load ID and period, which the large tables do not have yet.
     assign_load_ids(inputs.large)
+    surveys = {}
     for table in inputs.large:
-        table.find_times()
+        puts = table.frames[MESSAGES.name]
+        with tuned_for(lake.spark, puts.num_rows):
+            surveys[table.load_id] = survey_senders(puts.frame)
+        table.times = period_of(surveys[table.load_id])
 
-    usable = _require_usable_files(inputs, problems, options)
-    unclear = "" if options.keep_repeated else describe_unclear_puts(lake, usable)
-    if unclear:
-        raise NothingLoadedError(unclear)
-    versions += map(FileVersion.of, usable)
-    kept_types = check_kept_columns(lake, usable, options)
-    return _CheckedInput(loaded, inputs, records, problems, versions, fetched, kept_types)
-
-
-def _require_usable_files(
-    inputs: Inputs, problems: Problems, options: FileOptions
-) -> list[LoadFile]:
-    """Return the new files that can be loaded, or raise if the load must fail."""
     usable = [file for file in inputs.files if file.is_usable]
     if inputs.files and not usable:
         _skip_unusable_or_raise(inputs, problems, options)
     if options.strict:
         check_strictly(inputs)
-    return usable
+    unclear = "" if options.keep_repeated else describe_unclear_puts(lake, usable)
+    if unclear:
+        raise NothingLoadedError(unclear)
+    versions += map(FileVersion.of, usable)
+    kept_types = check_kept_columns(lake, usable, options)
+    return _CheckedInput(loaded, inputs, records, problems, versions, fetched, kept_types, surveys)
 
 
 def _skip_unusable_or_raise(inputs: Inputs, problems: Problems, options: FileOptions) -> None:
@@ -264,22 +246,16 @@ def check_kept_columns(
     Raise if a requested column is in none of the files, or cannot be stored.
     """
     tables = [file for file in files if file.fields]
-    _require_kept_fields(tables, options)
+    # A JSON file has no header, so without any rows it would seem to lack every field.
+    if any(file.counts for file in tables):
+        kept_types: dict[str, str] = {}
+        unused_fields: list[str] = []
+        for file in tables:
+            kept_types.update(file.kept_types)
+            unused_fields += file.unused
+        require_fields(options.kept, kept_types, unused_fields)
     types_by_file = [(file.name, file.kept_types) for file in tables]
     return changed_types(lake, options.kept, types_by_file)
-
-
-def _require_kept_fields(tables: Sequence[LoadFile], options: FileOptions) -> None:
-    """Raise if a column that the user asks to keep is in none of these tables of puts."""
-    # A JSON file has no header, so without any rows it would seem to lack every field.
-    if not any(file.counts for file in tables):
-        return
-    kept_types: dict[str, str] = {}
-    unused_fields: list[str] = []
-    for file in tables:
-        kept_types.update(file.kept_types)
-        unused_fields += file.unused
-    require_fields(options.kept, kept_types, unused_fields)
 
 
 def _warn_of_columns_not_kept(
@@ -289,11 +265,10 @@ def _warn_of_columns_not_kept(
 
     A warning needs a file name, so it gets that of the first input.
     """
-    file_names = [file.name for file in checked.inputs.known]
-    file_names += [file.name for file in checked.inputs.files]
+    inputs: list[PlainFile | LoadFile] = [*checked.inputs.known, *checked.inputs.files]
     why = why_not_kept([column for column in options.kept if column.name not in checked.kept_types])
-    if why and file_names:
-        yield LoadWarning(file_names[0], 0, why)
+    if why and inputs:
+        yield LoadWarning(inputs[0].name, 0, why)
 
 
 def _store(
@@ -313,7 +288,10 @@ def _store(
     if is_written:
         # The new records can change the links and the open options of stored puts.
         checked.records.correct_lake(lake, new.messages.rows)
-        _write_rows(lake, new, rejects, on_progress)
+        on_progress("writing", 0, 1)
+        mark_late(lake, new.messages.late_times)
+        write_load(lake, new.files, new.tables, rejects, new.synthetic, new.from_counters.split)
+        on_progress("writing", 1, 1)
 
     warnings = (
         *_warn_of_columns_not_kept(checked, options),
@@ -329,7 +307,15 @@ def _store(
         # `summary.loads` lists the files that have been written so far.
         is_first = not (new.has_rows or summary.loads)
         unwritten = rejects if is_first else DatedRejects((), {})
-        summary = _load_large(lake, group, unwritten, options, summary)
+        new_puts = _prepare_large(lake, group, checked.surveys.get(group[0].load_id), options)
+        warnings = (*summary.warnings, *_check_large(lake, group, new_puts, options))
+        if not options.dry_run:
+            mark_late(lake, new_puts.late_times)
+            # A file's `frames` has only the tables that a killed attempt has not written already.
+            tables = {name: new_puts.tables[name] for file in group for name in file.frames}
+            write_load(lake, group, tables, unwritten)
+        summary = replace(summary, written=not options.dry_run, warnings=warnings)
+        summary = _with_large_counts(summary, group, new_puts)
         on_progress("writing", 1, 1)
     return summary
 
@@ -374,7 +360,6 @@ def _summarize(
         rows={table: new.tables[table].num_rows for table in _COUNTED if table in new.tables},
         rejects=tuple(inputs.rejects),
         passed=(*inputs.passed, *_files_without_rows(new.files)),
-        mappings={file.name: file.fields for file in inputs.files if file.fields},
         first=times["min"],
         last=times["max"],
         guessed=new.messages.guessed,
@@ -383,47 +368,33 @@ def _summarize(
         links=checked.records.links,
         not_synthesized=new.synthetic.why_none,
         synthetic=new.synthetic.puts.num_rows,
-        outside=sum(file.outside for file in inputs.files),
         read_once=new.from_counters.read_once,
         restarted=new.from_counters.restarted,
         written=is_written,
-        unused={file.name: file.unused for file in inputs.files if file.unused},
         warnings=warnings,
         reused=new.messages.reused,
         renumbered=new.messages.restarted,
         loads={file.name: file.load_id for file in new.files if file.has_valid_content},
-    )
+    ).with_files(inputs.files)
 
 
-def _load_large(
-    lake: Lake,
-    files: Sequence[LoadFile],
-    rejects: DatedRejects,
-    options: FileOptions,
-    summary: LoadSummary,
-) -> LoadSummary:
-    """Write puts that are on Spark's executors, and return `summary` with their counts.
-
-    `files` is either one large catalog table, or all the files that the executors have read.
-    """
-    new = _prepare_large(lake, files, options)
+def _check_large(
+    lake: Lake, files: Sequence[LoadFile], new: NewPuts, options: FileOptions
+) -> list[LoadWarning]:
+    """Count the executors' puts by file, and warn of duplicate numbers and changed values."""
     duplicate_warnings = _check_given_put_seq(files[0], new)
     _count_by_file(files, new)
-    # A file's `frames` now has only the tables that a killed attempt has not written already.
-    tables = {name: new.tables[name] for file in files for name in file.frames}
     # The files share one frame of repeats, so checking the first that has any checks them all.
     with_repeats = [file for file in files if file.repeated]
-    value_warnings = _note_changed_values_of(lake, with_repeats[:1], options)
-
-    if not options.dry_run:
-        mark_late(lake, new.late_times)
-        write_load(lake, files, tables, rejects)
-    warnings = (*summary.warnings, *value_warnings, *duplicate_warnings)
-    summary = replace(summary, written=not options.dry_run, warnings=warnings)
-    return _with_large_counts(summary, files, new)
+    return [*_note_changed_values_of(lake, with_repeats[:1], options), *duplicate_warnings]
 
 
-def _prepare_large(lake: Lake, files: Sequence[LoadFile], options: FileOptions) -> NewPuts:
+def _prepare_large(
+    lake: Lake,
+    files: Sequence[LoadFile],
+    senders: Sequence[SenderSurvey] | None,
+    options: FileOptions,
+) -> NewPuts:
     """Separate the executors' puts that the lake already has, and give the others their put_seq."""
     first_file = files[0]
     puts = puts_of(files) if first_file.remote else first_file.frames[MESSAGES.name].frame
@@ -436,7 +407,7 @@ def _prepare_large(lake: Lake, files: Sequence[LoadFile], options: FileOptions) 
     return prepare_new_puts(
         lake,
         puts,
-        survey_senders(puts),
+        survey_senders(puts) if senders is None else senders,
         load_id,
         keep_repeated=options.keep_repeated,
         earlier_loads=earlier_loads,
@@ -454,9 +425,12 @@ def _check_given_put_seq(file: LoadFile, new: NewPuts) -> list[LoadWarning]:
     if file.remote or not any(sender.numbered for sender in new.senders):
         return []
     file.has_put_seq = True
+    puts = new.tables[MESSAGES.name]
+    with tuned_for(puts.frame.sparkSession, puts.num_rows):
+        shared = shared_numbers(puts.frame)
     return [
         duplicate_warning(file.name, 0, qmgr, put_seq, count)
-        for qmgr, put_seq, count in shared_numbers(new.tables[MESSAGES.name].frame)
+        for qmgr, put_seq, count in shared
         if qmgr not in new.renumbered
     ]
 
@@ -465,13 +439,7 @@ def _with_large_counts(
     summary: LoadSummary, files: Sequence[LoadFile], new: NewPuts
 ) -> LoadSummary:
     """Add the puts that Spark has written for some files to a summary."""
-    times = [
-        from_epoch_micros(time)
-        for sender in new.senders
-        for time in (sender.first, sender.last)
-        if time is not None
-    ]
-    times += filter(None, (summary.first, summary.last))
+    times = list(filter(None, (summary.first, summary.last, *(period_of(new.senders) or ()))))
     added = sum(file.counts.get(MESSAGES.name, 0) for file in files)
     skipped = sum(file.repeated + file.loaded_before for file in files)
     return replace(
@@ -581,16 +549,19 @@ def _prepare_rows(
     no_messages = MESSAGES.arrow(MESSAGES.names).empty_table()
     messages = _number_messages(lake, [tables.get(MESSAGES.name, no_messages), generated])
     tables[MESSAGES.name] = messages.rows
-    _link_observed_routes(files, tables, messages)
+    # Give each destination that MQ recorded the put_seq of its message.
+    # `messages.put_seq` has the numbers of all files' messages, one file after the other.
+    first_message = 0
+    for file in files:
+        if MESSAGES.name in file.rows:
+            link_routes(file, messages.put_seq, first_message)
+            first_message += file.rows[MESSAGES.name].num_rows
+    routes = [
+        file.rows[OBSERVED_ROUTES.name] for file in files if OBSERVED_ROUTES.name in file.rows
+    ]
+    if routes:
+        tables[OBSERVED_ROUTES.name] = pa.concat_tables(routes)
     return _NewRows(files, tables, synthetic, from_counters, messages)
-
-
-def _write_rows(lake: Lake, new: _NewRows, rejects: DatedRejects, on_progress: OnProgress) -> None:
-    """Write the input files' rows to Delta."""
-    on_progress("writing", 0, 1)
-    mark_late(lake, new.messages.late_times)
-    write_load(lake, new.files, new.tables, rejects, new.synthetic, new.from_counters.split)
-    on_progress("writing", 1, 1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -685,7 +656,8 @@ def _files_without_rows(files: Sequence[LoadFile]) -> Iterator[PassedOver]:
         )
         # `needless` counts the valid records that give no row, by kind.
         if file.needless and not any(has_rows_that_matter):
-            yield PassedOver(file.name, _explain_no_rows(file))
+            kinds = ", ".join(f"{count} x {kind}" for kind, count in file.needless.items())
+            yield PassedOver(file.name, f"nothing to load; the file contains only {kinds}")
 
 
 def _count_earlier_rejects(lake: Lake, files: Sequence[str]) -> int:
@@ -695,26 +667,16 @@ def _count_earlier_rejects(lake: Lake, files: Sequence[str]) -> int:
     record that was only incomplete does not count: it was loaded since, or will be when the file
     grows.
     """
-    if not files or not lake.exists(LOAD_REJECTS.name):
+    if not files:
         return 0
     reasons = lake.in_memory(LOAD_REJECTS.name, loading.FILE, files, names=[c.REASON])[c.REASON]
     # The reason for rejecting an incomplete last record always ends with WHEN_WHOLE.
     return sum(not str(reason).endswith(WHEN_WHOLE) for reason in reasons.to_pylist())
 
 
-def _explain_no_rows(file: LoadFile) -> str:
-    """Return a message that lists the kinds of records in a file that produced no row."""
-    kinds = ", ".join(f"{count} x {kind}" for kind, count in file.needless.items())
-    return f"nothing to load; the file contains only {kinds}"
-
-
 def _first_rejects(rejects: Sequence[LoadReject]) -> str:
     first = rejects[:_REJECTS_IN_ERROR]
-    # Line 0 stands for the whole file.
-    return "; ".join(
-        f"{reject.file}{f':{reject.line}' if reject.line else ''}: {reject.reason}"
-        for reject in first
-    )
+    return "; ".join(f"{reject.place}: {reject.reason}" for reject in first)
 
 
 def _nothing_usable(inputs: Inputs) -> NothingLoadedError:
@@ -736,12 +698,12 @@ def check_strictly(inputs: Inputs) -> None:
             f"{len(rejects)} record(s) were rejected ({_first_rejects(rejects)}). Nothing was "
             "written: correct them, or load without --strict to skip them"
         )
-    loss = next((warning for warning in inputs.warnings if warning.is_loss), None)
-    if loss:
-        raise NothingLoadedError(
-            f"{loss.file}:{loss.line}: {loss.message}. Nothing was written because of --strict: "
-            "correct the file, or load without --strict"
-        )
+    for warning in inputs.warnings:
+        if warning.is_loss:
+            raise NothingLoadedError(
+                f"{warning.file}:{warning.line}: {warning.message}. Nothing was written because of "
+                "--strict: correct the file, or load without --strict"
+            )
 
 
 def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
@@ -750,33 +712,13 @@ def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
     qmgrs = sorted(set(rows[c.QMGR].unique().to_pylist()))
     # If every message has a put_seq, the stored puts with lower numbers need not be read.
     lowest = None if rows[c.PUT_SEQ].null_count else pa.compute.min(rows[c.PUT_SEQ]).as_py()
-    last_puts = read_last_puts(lake, qmgrs, lowest) if qmgrs else {}
+    last_puts = read_last_puts(lake, qmgrs, lowest)
     # If a queue manager's own numbers restart, they get the put's minute as a prefix.
     # `restarts.plain` has an entry for each such queue manager.
     rows, restarts = prefix_restarted_rows(lake, rows, last_puts)
     numbered = assign_put_seq(rows, last_puts)
     late_times = [*numbered.late_times, *restarts.late_times]
     return replace(numbered, restarted=sorted(restarts.plain), late_times=late_times)
-
-
-def _link_observed_routes(
-    files: Sequence[LoadFile], tables: dict[str, pa.Table], messages: NumberedPuts
-) -> None:
-    """Give each destination that MQ recorded (`observed_routes`) the put_seq of its message.
-
-    The routes change in each file, and `tables` then gets the changed routes of all files.
-    """
-    # `messages.put_seq` has the numbers of all files' messages, one file after the other.
-    first_message = 0
-    for file in files:
-        if MESSAGES.name in file.rows:
-            link_routes(file, messages.put_seq, first_message)
-            first_message += file.rows[MESSAGES.name].num_rows
-    routes = [
-        file.rows[OBSERVED_ROUTES.name] for file in files if OBSERVED_ROUTES.name in file.rows
-    ]
-    if routes:
-        tables[OBSERVED_ROUTES.name] = pa.concat_tables(routes)
 
 
 def _concat_rows_by_table(files: Sequence[LoadFile]) -> dict[str, pa.Table]:

@@ -3,25 +3,19 @@
 A load's doubts are rows for `load_problems`, which say that some puts may count twice, be missing
 or have a wrong time. A "large" table is one whose rows stay on Spark's executors.
 
-A file's `part` describes what is new in it. `part.start` is the number of bytes that are loaded
-already, and `part.written` names the tables that a killed attempt has written. `part.earlier` lists
-the earlier loads of the same content with other time bounds (--since and --until), as pairs of
-table and bounds. The tables OF_UNITS hold a trace's commits, backouts and uncommitted puts, which
-do not count as records.
-
 Source: CONTRACT, `clwl load`.
 """
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.load.kept.columns import KeptColumn
 from clwl_spark.lakehouse.load.loaded.contents import (
@@ -50,12 +44,11 @@ from clwl_spark.tables import (
     SIGHTINGS,
     UNIT_ENDS,
 )
-from clwl_spark.tables.columns import OPEN_ID, PUT_SEQ, PUT_TIME, QMGR
+from clwl_spark.tables.columns import OPEN_ID, PUT_SEQ, QMGR
 from clwl_spark.tables.loading import COPIES, LoadProblem
 from clwl_spark.tables.normalize.spellings import OPERATION
 from clwl_spark.tables.puts.cells import ReadOptions
 from clwl_spark.tables.puts.mapping import FieldMapping
-from clwl_spark.tables.timestamps import from_epoch_micros
 
 WHEN_WHOLE: Final = "it is taken when it is whole"
 """Ends the reason of a reject that may be completed later. Lakes store it, so keep it."""
@@ -229,7 +222,7 @@ class LoadFile:
         if self.remote:
             return self.remote.senders
         tables = filter(None, map(self.rows.get, (MESSAGES.name, REPEATED_PUTS.name)))
-        return sorted({name for puts in tables for name in puts[QMGR].unique().to_pylist()})
+        return sorted(set().union(*(puts[QMGR].unique().to_pylist() for puts in tables)))
 
     def note_repeated_hour(self, puts: int, first: int, last: int) -> None:
         """Record a doubt about puts whose local time occurs twice, as the clocks go back.
@@ -248,18 +241,12 @@ class LoadFile:
         self.doubts.append(Overlap(LoadProblem.AMBIGUOUS, (), self.name, puts, first, last))
 
     def find_times(self) -> None:
-        """Set `times` to the period that the file's rows cover. A large table needs a query."""
-        parts = [
+        """Set `times` to the period that the file's `rows` cover."""
+        self.times = RecordTimes.spanning(
             RecordTimes.of_rows(table, rows)
             for table, rows in self.rows.items()
             if table not in OF_UNITS
-        ]
-        for rows in self.frames.values():
-            if rows.num_rows:
-                time = F.unix_micros(PUT_TIME)
-                (bounds,) = rows.frame.agg(F.min(time), F.max(time)).collect()
-                parts.append(RecordTimes(*map(from_epoch_micros, bounds)))
-        self.times = RecordTimes.spanning(parts)
+        )
 
     @property
     def is_usable(self) -> bool:
@@ -290,6 +277,11 @@ class LoadFile:
         return self.rows.keys() >= {MESSAGES.name, OBSERVED_ROUTES.name}
 
     @property
+    def has_records(self) -> bool:
+        """Whether it has MQ's records, parsed or not, and is not a table of puts."""
+        return bool(self.parts or (self.rows and not self.fields))
+
+    @property
     def needs_put_seq(self) -> bool:
         """Whether clwl generates the put_seq of all its puts, because the file gives none."""
         # There are no `keys` if no field is mapped to put_seq, or if the rows are on the executors.
@@ -308,17 +300,8 @@ class LoadFile:
         has_rows = any(self.counts.values())
         has_only_unstored_kinds = bool(self.needless) and not self.rejects
         has_grown_without_errors = self.part.start > 0 and not self.rejects
-        return (
-            has_rows
-            or has_only_unstored_kinds
-            or has_grown_without_errors
-            or self._has_skipped_rows
-        )
-
-    @property
-    def _has_skipped_rows(self) -> bool:
-        """Whether any of the file's rows were skipped as duplicates or as outside the period."""
-        return bool(self.repeated or self.outside or self.loaded_before)
+        has_skipped_rows = bool(self.repeated or self.outside or self.loaded_before)
+        return has_rows or has_only_unstored_kinds or has_grown_without_errors or has_skipped_rows
 
     @property
     def has_nothing_new(self) -> bool:
@@ -403,20 +386,16 @@ class LoadFile:
             remaining = self._drop_loaded_before(name, in_bounds)
             kept_indices[name] = remaining[_ROW].to_numpy()
             self.rows[name] = remaining.drop_columns([_ROW])
-        self._follow_remaining_rows(kept_indices)
+        kept_messages = kept_indices.get(MESSAGES.name, np.zeros(0, dtype=np.int64))
+        if self.keys is not None and MESSAGES.name in kept_indices:
+            self.keys = self.keys.take(kept_messages)
+        if len(self.message_of):
+            self._relink_routes(kept_indices[OBSERVED_ROUTES.name], kept_messages)
         if self.outside:
             # Record the load under `part.within`, a hash of the file and the bounds. The file's own
             # hash then stays unloaded, so a later load can take the remaining rows.
             self.part = replace(self.part, content=self.part.within)
             self.between = bounds
-
-    def _follow_remaining_rows(self, kept_indices: dict[str, NDArray[np.int64]]) -> None:
-        """Update `keys` and `message_of`, given the former index of each remaining row by table."""
-        if self.keys is not None and MESSAGES.name in kept_indices:
-            self.keys = self.keys.take(kept_indices[MESSAGES.name])
-        if len(self.message_of):
-            kept_messages = kept_indices.get(MESSAGES.name, np.zeros(0, dtype=np.int64))
-            self._relink_routes(kept_indices[OBSERVED_ROUTES.name], kept_messages)
 
     def _relink_routes(
         self, kept_routes: NDArray[np.int64], kept_messages: NDArray[np.int64]
@@ -452,17 +431,10 @@ class LoadFile:
 
         Tables with no rows are dropped too.
         """
-        written = self.part.written
-        self.rows = {
-            table: rows
-            for table, rows in self.rows.items()
-            if rows.num_rows and table not in written
-        }
-        self.frames = {
-            table: rows
-            for table, rows in self.frames.items()
-            if rows.num_rows and table not in written
-        }
+        for table, count in self.counts.items():
+            if not count or table in self.part.written:
+                self.rows.pop(table, None)
+                self.frames.pop(table, None)
 
 
 def interrupted_loads(files: Iterable[LoadFile]) -> list[str]:
@@ -481,15 +453,18 @@ def interrupted_loads(files: Iterable[LoadFile]) -> list[str]:
     return load_ids
 
 
+def share_a_period(files: Iterable[LoadFile]) -> bool:
+    periods = sorted(file.times for file in files if file.times)
+    return any(earlier.overlaps(later) for earlier, later in pairwise(periods))
+
+
 def _numbered_rows_within(bounds: TimeBounds, table: str, rows: pa.Table) -> pa.Table:
     """Return a table's rows within the bounds, with their former index as _ROW."""
     schema = rows.schema.append(pa.field(_ROW, pa.int64()))
     parts = (
-        bounds.within(table, _with_row_numbers(start, part)) for start, part in table_slices(rows)
+        bounds.within(
+            table, part.append_column(_ROW, pa.array(np.arange(start, start + part.num_rows)))
+        )
+        for start, part in table_slices(rows)
     )
     return spool_tables(schema, parts)
-
-
-def _with_row_numbers(first: int, rows: pa.Table) -> pa.Table:
-    """Return an Arrow table with an added column of row numbers that starts at `first`."""
-    return rows.append_column(_ROW, pa.array(np.arange(first, first + rows.num_rows)))

@@ -1,8 +1,8 @@
 """The sample cluster in `data/samples`, and its messages."""
 
 import csv
-from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections import Counter
+from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from itertools import chain
 from operator import itemgetter
@@ -36,10 +36,11 @@ def sample_messages(path: Path, day: int = 0) -> list[tuple[Any, ...]]:
         sorted(_expand_puts(series_rows, number), key=itemgetter(c.PUT_TIME))
         for number in range(day + 1)
     ]
-    all_puts = list(_with_put_seq(chain(*days)))
-    # Only the last day's puts are returned.
-    puts = all_puts[-len(days[day]) :]
-    return [tuple(map(put.get, MESSAGES.names)) for put in puts]
+    last: Counter[str] = Counter()
+    for put in chain(*days):
+        last[put[c.QMGR]] += 1
+        put[c.PUT_SEQ] = last[put[c.QMGR]]
+    return [tuple(map(put.get, MESSAGES.names)) for put in days[day]]
 
 
 def _expand_puts(series_rows: list[dict[str, str]], day: int) -> Iterator[dict[str, Any]]:
@@ -63,11 +64,3 @@ def _expand_puts(series_rows: list[dict[str, str]], day: int) -> Iterator[dict[s
     for puts, _ in expand_series(table, series, ()):
         for put in puts.to_pylist():
             yield put | {c.PUT_TIME: put[c.PUT_TIME].astimezone(UTC)}
-
-
-def _with_put_seq(puts: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
-    """Yield the puts with a put_seq that counts from 1 for each queue manager."""
-    last: defaultdict[str, int] = defaultdict(int)
-    for put in puts:
-        last[put[c.QMGR]] += 1
-        yield {**put, c.PUT_SEQ: last[put[c.QMGR]]}

@@ -1,13 +1,13 @@
 """The result of a load, for the command and the Python API."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
-from typing import Any
+from typing import Any, Self
 
 from clwl_spark.lakehouse.load.linking.link import LinkCounts
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedChange
-from clwl_spark.lakehouse.load.model import LoadWarning
+from clwl_spark.lakehouse.load.model import LoadFile, LoadWarning
 from clwl_spark.lakehouse.load.read.record_files import TraceNotes
 from clwl_spark.lakehouse.load.tabular.file_table import LoadReject
 from clwl_spark.mq.read.records import PassedOver
@@ -15,7 +15,7 @@ from clwl_spark.tables.puts.mapping import FieldMapping
 from clwl_spark.tables.timestamps import format_timestamp
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class LoadSummary:
     """What a load did.
 
@@ -48,22 +48,22 @@ class LoadSummary:
     """
 
     files: int
-    known: int
-    set_aside: int
     rows: Mapping[str, int]
-    rejects: tuple[LoadReject, ...]
-    passed: tuple[PassedOver, ...]
-    mappings: Mapping[str, FieldMapping]
-    first: datetime | None
-    last: datetime | None
-    guessed: int
-    late: int
-    trace: TraceNotes
-    synthetic: int
-    outside: int
-    read_once: int
-    restarted: int
     written: bool
+    known: int = 0
+    set_aside: int = 0
+    rejects: tuple[LoadReject, ...] = ()
+    passed: tuple[PassedOver, ...] = ()
+    mappings: Mapping[str, FieldMapping] = field(default_factory=dict)
+    first: datetime | None = None
+    last: datetime | None = None
+    guessed: int = 0
+    late: int = 0
+    trace: TraceNotes = field(default_factory=TraceNotes)
+    synthetic: int = 0
+    outside: int = 0
+    read_once: int = 0
+    restarted: int = 0
     unused: Mapping[str, Sequence[str]] = field(default_factory=dict)
     warnings: tuple[LoadWarning, ...] = ()
     reused: int = 0
@@ -78,6 +78,15 @@ class LoadSummary:
     known_files: Sequence[str] = ()
     """The names of the files that were already loaded."""
 
+    def with_files(self, files: Sequence[LoadFile]) -> Self:
+        """Add what was found in reading some files."""
+        return replace(
+            self,
+            mappings={file.name: file.fields for file in files if file.fields},
+            unused={file.name: file.unused for file in files if file.unused},
+            outside=sum(file.outside for file in files),
+        )
+
     def to_json(self) -> dict[str, Any]:
         """Return the load's summary as the JSON object that `clwl load --json` prints."""
         return {
@@ -85,15 +94,7 @@ class LoadSummary:
             "known": self.known,
             "set_aside": self.set_aside,
             "rows": dict(self.rows),
-            "rejects": [
-                {
-                    "file": reject.file,
-                    "line": reject.line,
-                    "hash": reject.hash,
-                    "reason": reject.reason,
-                }
-                for reject in self.rejects
-            ],
+            "rejects": list(map(asdict, self.rejects)),
             "passed_over": [{"file": passed.file, "why": passed.why} for passed in self.passed],
             "mappings": self.mappings,
             "unused_fields": self.unused,

@@ -7,10 +7,7 @@ the same put, and then takes that load's values from `repeated_puts`. An "heir" 
 the same growing file; it relies on the leaving load's rows, and takes them all.
 
 A "load" is also one row of the table `loads`, which has a row for each file content and each table
-that it wrote to. Its CONTINUES is the load that supplied the start of a file that has grown. Its
-CONTENT is the file's hash, unless --since or --until left rows out; that hash is then in WHOLE. A
-load without a TRANSACTION_ID gave its rows no load ID. WITH_LOAD_ID
-names the tables whose rows have one, and so can be removed.
+that it wrote to. A load without a TRANSACTION_ID gave its rows no load ID.
 """
 
 import tempfile
@@ -19,10 +16,10 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from functools import reduce
+from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final
 
-import pyarrow as pa
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
@@ -46,7 +43,7 @@ from clwl_spark.lakehouse.load.tabular.containers import Unpacker
 from clwl_spark.lakehouse.load.tabular.file_table import replace_surrogates
 from clwl_spark.lakehouse.load.write.backouts import apply_backouts
 from clwl_spark.lakehouse.load.write.listed_backouts import restore_listed_puts
-from clwl_spark.lakehouse.load.write.writing import WITH_LOAD_ID
+from clwl_spark.lakehouse.load.write.writing import WITH_LOAD_ID, write_loads
 from clwl_spark.lakehouse.runs.journal import record_changed
 from clwl_spark.lakehouse.runs.staleness import changing_messages, stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
@@ -67,12 +64,20 @@ from clwl_spark.tables import (
     RUNS,
     SIGHTINGS,
     UNIT_ENDS,
-    Table,
     loading,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros
 
+_UNLOADED: Final = (
+    CLOSED_HANDLES,
+    PENDING_PUTS,
+    UNIT_ENDS,
+    OBSERVED_ROUTES,
+    MESSAGES,
+    SIGHTINGS,
+    REPEATED_PUTS,
+)
 _MAX_LISTED: Final = 5
 _OLD: Final = {c.PUT_SEQ: "old_put_seq", loading.LOAD_ID: "old_load_id"}
 _SAME_PUT_AND_LOAD: Final = {name: name for name in IDENTITY} | {
@@ -120,49 +125,43 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
     """
     current = current_loads(lake)
     problems = Problems.read(lake)
-    chosen, dismissed = _find_targets(targets, current, problems)
+    chosen: list[Row] = []
+    dismissed: list[Row] = []
+    for target in targets:
+        try:
+            chosen += _find_loads(target, current)
+        except UsageError:
+            # A target that names no load may still name a problem.
+            if not problems.dismissible(target):
+                raise
+            dismissed += problems.dismissible(target)
 
     summary = UnloadSummary({}, 0, 0, (), needs_restate=False, written=not dry_run)
     if chosen:
         summary = _unload_rows(lake, chosen, current, problems, dry_run=dry_run)
     if not dry_run:
         problems.delete(dismissed)
-    return replace(summary, loads={**summary.loads, **_files_of_problems(dismissed, targets)})
-
-
-def _find_targets(
-    targets: Sequence[str], loads: Sequence[Row], problems: Problems
-) -> tuple[list[Row], list[Row]]:
-    """Return the rows of `loads` to undo, and the rows of `load_problems` to dismiss."""
-    chosen: list[Row] = []
-    dismissed: list[Row] = []
-    for target in targets:
-        try:
-            chosen += _find_loads(target, loads)
-        except UsageError:
-            # A target that names no load may still name a problem.
-            if not problems.dismissible(target):
-                raise
-            dismissed += problems.dismissible(target)
-    return chosen, dismissed
-
-
-def _files_of_problems(dismissed: Sequence[Row], targets: Sequence[str]) -> dict[str, str]:
-    """Return the dismissed problems that the unload's summary lists, as problem ID -> file."""
     # A doubt that a file repeats several loads has a row for each, with that load in REPEATS. They
     # are all dismissed together, but only the row that the user named is listed.
-    return {
-        problem[loading.PROBLEM_ID]: problem[loading.FILE]
-        for problem in dismissed
-        if problem[loading.PROBLEM_ID] in targets or not problem[loading.REPEATS]
-    }
+    return replace(
+        summary,
+        loads={
+            **summary.loads,
+            **{
+                problem[loading.PROBLEM_ID]: problem[loading.FILE]
+                for problem in dismissed
+                if problem[loading.PROBLEM_ID] in targets or not problem[loading.REPEATS]
+            },
+        },
+    )
 
 
 def _unload_rows(
     lake: Lake, chosen: Sequence[Row], current: Sequence[Row], problems: Problems, *, dry_run: bool
 ) -> UnloadSummary:
     """Undo the `chosen` rows of the table `loads`. `current` has all rows that are not unloaded."""
-    leaving = _distinct_loads(chosen)
+    # Two targets can match the same load.
+    leaving = list({(load[loading.CONTENT], load[c.TABLE]): load for load in chosen}.values())
     other_loads = [load for load in current if load not in leaving]
     load_ids = sorted({load[loading.LOAD_ID] for load in leaving})
     _check_removable(lake, leaving, has_problems=bool(problems.of_loads(load_ids)))
@@ -174,40 +173,22 @@ def _unload_rows(
     if not dry_run:
         _apply_removal(lake, removal, files, problems)
         _mark_unloaded(lake, leaving, other_loads)
-        needs_restate |= _has_made_others_stale(lake, leaving)
+        # The puts of receiving channels, and commits and backouts, decide which puts of other loads
+        # count as messages.
+        affects_others = any(load[c.TABLE] in (SIGHTINGS.name, *OF_UNITS) for load in leaving)
+        needs_restate |= affects_others and bool(stale_causes(lake))
         # The release of waiting messages may also have used the unloaded records.
         needs_restate = needs_restate or bool(unapplied_records(lake))
 
+    written_tables = {load[c.TABLE] for load in leaving if load[loading.ROWS]}
     return UnloadSummary(
         loads=files,
         removed=removal.removed,
         kept=removal.kept,
-        unchanged_tables=_tables_that_keep_rows(leaving),
+        unchanged_tables=sorted(written_tables - set(WITH_LOAD_ID)),
         needs_restate=needs_restate,
         written=not dry_run,
     )
-
-
-def _distinct_loads(loads: Sequence[Row]) -> list[Row]:
-    """Return each row of `loads` once, since two targets can match the same load."""
-    by_key = {(load[loading.CONTENT], load[c.TABLE]): load for load in loads}
-    return list(by_key.values())
-
-
-def _has_made_others_stale(lake: Lake, unloaded: Sequence[Row]) -> bool:
-    """Return whether an unload has made the routing results of other loads' puts stale.
-
-    That can happen if it removed puts of receiving channels (SIGHTINGS), or commits and backouts
-    (OF_UNITS). Those records decide which puts of other loads count as messages.
-    """
-    affects_others = any(load[c.TABLE] in (SIGHTINGS.name, *OF_UNITS) for load in unloaded)
-    return affects_others and bool(stale_causes(lake))
-
-
-def _tables_that_keep_rows(leaving: Sequence[Row]) -> list[str]:
-    """Return the tables of counts and events that the loads wrote to, whose rows all stay."""
-    written_tables = {load[c.TABLE] for load in leaving if load[loading.ROWS]}
-    return sorted(written_tables - set(WITH_LOAD_ID))
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,9 +222,7 @@ def _plan_removal(lake: Lake, load_ids: Sequence[str], heirs: Mapping[str, str])
     without_heir = [load_id for load_id in load_ids if load_id not in heirs]
     # An heir takes all messages of its load. Any other message stays only if another load supplied
     # it.
-    messages_without_heir = (
-        lake.read_or_empty(MESSAGES.name, loading.LOAD_ID, without_heir) if heirs else messages
-    )
+    messages_without_heir = lake.read_or_empty(MESSAGES.name, loading.LOAD_ID, without_heir)
     staying = (
         _supplied_by_others(lake, messages_without_heir, without_heir)
         if count and without_heir
@@ -266,7 +245,15 @@ def _apply_removal(
     ending_problems = problems.of_loads(removal.ids)
     # A doubt about repeated puts must outlive the load if another load keeps those puts.
     if any(problem[loading.REPEATS] for problem in ending_problems):
-        problems.pass_on(_successors(removal.ids, removal.heirs, removal.staying))
+        # Find the loads that take over some puts of each leaving one.
+        pairs = list(removal.heirs.items())
+        if removal.staying is not None:
+            pairs += (
+                removal.staying.select(_OLD[loading.LOAD_ID], loading.LOAD_ID).distinct().collect()
+            )
+        problems.pass_on(
+            {load_id: [new for old, new in pairs if old == load_id] for load_id in removal.ids}
+        )
 
     staying = removal.staying if removal.staying_count else None
     with _marking_stale(lake, removal, files):
@@ -295,20 +282,6 @@ def _marking_stale(
     return changing_messages(lake, since, f"{first_names(names)} was unloaded")
 
 
-def _successors(
-    load_ids: Sequence[str], heirs: Mapping[str, str], staying: DataFrame | None
-) -> dict[str, list[str]]:
-    """Return, for each leaving load, the loads that take over some of its puts.
-
-    `staying` has the messages that other loads keep, with both the old and the new load ID. None
-    means that there are none.
-    """
-    pairs = list(heirs.items())
-    if staying is not None:
-        pairs += staying.select(_OLD[loading.LOAD_ID], loading.LOAD_ID).distinct().collect()
-    return {load_id: [new for old, new in pairs if old == load_id] for load_id in load_ids}
-
-
 def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
     """Return the rows of the table `loads` for the file, folder or load ID to unload, or raise.
 
@@ -326,7 +299,10 @@ def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
         if not by_content:
             raise _no_single_load(f"the current content of {target} is not loaded", by_name)
         return by_content
-    if not _are_of_one_file(by_name):
+    # Each load of a growing file continues the one before, so exactly one is not continued.
+    continued = {load[loading.CONTINUES] for load in by_name}
+    last_loads = {load[loading.LOAD_ID] for load in by_name} - continued
+    if not (len(last_loads) == 1):
         raise _no_single_load(f"'{target}' does not identify one load", by_name)
     return by_name
 
@@ -336,16 +312,6 @@ def _no_single_load(problem: str, of_same_name: Sequence[Row]) -> UsageError:
     if of_same_name:
         choices = f"Loads of that name: {_describe_loads(of_same_name)}"
     return UsageError(f"{problem}, so nothing was unloaded. Specify a load's ID. {choices}")
-
-
-def _are_of_one_file(loads: Sequence[Row]) -> bool:
-    """Return whether these rows of `loads` all belong to one file, which may have grown.
-
-    Each load of a growing file continues the one before, so exactly one load is not continued.
-    """
-    continued = {load[loading.CONTINUES] for load in loads}
-    last_loads = {load[loading.LOAD_ID] for load in loads} - continued
-    return len(last_loads) == 1
 
 
 def _find_loads_by_content(path: Path, loads: Sequence[Row]) -> Iterator[Row]:
@@ -386,14 +352,15 @@ def _file_hashes(path: Path, sizes: set[int]) -> Iterator[tuple[str, int, set[st
 
 def _describe_loads(rows: Sequence[Row]) -> str:
     """Describe the newest few loads by ID, file and time, for an error message."""
-    times = {}
-    for load in rows:
-        times[load[loading.LOAD_ID], load[loading.FILE]] = load[c.LOADED_AT] or datetime.now(UTC)
-    descriptions = []
-    for load_id, file in sorted(times, key=times.__getitem__, reverse=True)[:_MAX_LISTED]:
-        loaded_at = times[load_id, file].replace(microsecond=0)
-        descriptions.append(f"{load_id} ({file}, {format_timestamp(loaded_at)})")
-    return ", ".join(descriptions)
+    times = {
+        (load[loading.LOAD_ID], load[loading.FILE]): load[c.LOADED_AT] or datetime.now(UTC)
+        for load in rows
+    }
+    newest = sorted(times.items(), key=itemgetter(1), reverse=True)[:_MAX_LISTED]
+    return ", ".join(
+        f"{load_id} ({file}, {format_timestamp(time.replace(microsecond=0))})"
+        for (load_id, file), time in newest
+    )
 
 
 def _check_removable(lake: Lake, rows: Sequence[Row], *, has_problems: bool) -> None:
@@ -433,11 +400,18 @@ def _find_heirs(leaving: Sequence[Row], other_loads: Sequence[Row]) -> dict[str,
         UsageError: several loads need the rows, or one needs only some of them.
     """
     predecessors = _predecessors(leaving)
-    dependants = _find_dependants(other_loads, predecessors)
+    dependants: dict[str, list[Row]] = {}
+    for other in other_loads:
+        *relied_on, _first_staying = _predecessor_chain(other, predecessors)
+        for load_id in relied_on:
+            dependants.setdefault(load_id, []).append(other)
     # A tied load cannot be separated from the leaving ones. Overlapping traces share one load ID.
     tied = [load for load in other_loads if load[loading.LOAD_ID] in predecessors]
     for loads in dependants.values():
-        if not _can_inherit(loads):
+        are_several = len({load[loading.LOAD_ID] for load in loads}) > 1
+        # A load with --since or --until needs only some of the rows.
+        has_time_bounds = any(load[loading.WHOLE] for load in loads)
+        if are_several or has_time_bounds:
             tied += loads
     if tied:
         raise UsageError(
@@ -446,26 +420,6 @@ def _find_heirs(leaving: Sequence[Row], other_loads: Sequence[Row]) -> dict[str,
             "want to keep"
         )
     return {load_id: loads[0][loading.LOAD_ID] for load_id, loads in dependants.items()}
-
-
-def _find_dependants(
-    other_loads: Sequence[Row], predecessors: Mapping[str, str | None]
-) -> dict[str, list[Row]]:
-    """Return the remaining loads that rely on each leaving one, by its ID."""
-    dependants: dict[str, list[Row]] = {}
-    for other in other_loads:
-        *relied_on, _first_staying = _predecessor_chain(other, predecessors)
-        for load_id in relied_on:
-            dependants.setdefault(load_id, []).append(other)
-    return dependants
-
-
-def _can_inherit(dependants: Sequence[Row]) -> bool:
-    """Return whether the dependants of a leaving load are one load that needs all its rows."""
-    are_several = len({load[loading.LOAD_ID] for load in dependants}) > 1
-    # A load with --since or --until needs only some of the rows.
-    has_time_bounds = any(load[loading.WHOLE] for load in dependants)
-    return not (are_several or has_time_bounds)
 
 
 def _predecessors(loads: Sequence[Row]) -> dict[str, str | None]:
@@ -603,16 +557,7 @@ def _remove_rows(
     `staying` has the rows that replace the messages which another load supplied too; None means
     that there are none. `heirs` maps a leaving load to its heir.
     """
-    with_load_id = (
-        CLOSED_HANDLES,
-        PENDING_PUTS,
-        UNIT_ENDS,
-        OBSERVED_ROUTES,
-        MESSAGES,
-        SIGHTINGS,
-        REPEATED_PUTS,
-    )
-    tables = [table for table in with_load_id if lake.exists(table.name)]
+    tables = [table for table in _UNLOADED if lake.exists(table.name)]
     # Another program may have created `messages` without its optional columns.
     lake.create([*tables, LOADS])
     # This reads the loads' failed puts, so it must come before they are reassigned or deleted.
@@ -620,7 +565,11 @@ def _remove_rows(
     if staying is not None:
         _reassign(lake, staying, ALWAYS)
     if heirs:
-        _pass_on_to_heirs(lake, tables, heirs)
+        old_load_id = _OLD[loading.LOAD_ID]
+        schema = f"{old_load_id} string, {loading.LOAD_ID} string"
+        new_ids = frame_from_rows(lake.spark, heirs.items(), schema)
+        for table in tables:
+            lake.update(table.name, new_ids, {loading.LOAD_ID: old_load_id})
     if SIGHTINGS in tables and REPEATED_PUTS in tables:
         _pass_on_sightings(lake, load_ids)
     if OBSERVED_ROUTES in tables and REPEATED_PUTS in tables:
@@ -629,15 +578,6 @@ def _remove_rows(
     link_loads(lake, load_ids, are_leaving=True)
     for table in tables:
         lake.delete(table.name, loading.LOAD_ID, *load_ids)
-
-
-def _pass_on_to_heirs(lake: Lake, tables: Sequence[Table], heirs: Mapping[str, str]) -> None:
-    """Give the rows of each leaving load the ID of the load that continues it."""
-    old_load_id = _OLD[loading.LOAD_ID]
-    schema = f"{old_load_id} string, {loading.LOAD_ID} string"
-    new_ids = frame_from_rows(lake.spark, heirs.items(), schema)
-    for table in tables:
-        lake.update(table.name, new_ids, {loading.LOAD_ID: old_load_id})
 
 
 def hand_over(lake: Lake, leaving: DataFrame, ids: Sequence[str], times: TimeRanges) -> None:
@@ -730,4 +670,4 @@ def _mark_unloaded(lake: Lake, leaving: Sequence[Row], other_loads: Sequence[Row
         if load[loading.CONTINUES] in predecessors:
             *_, last_staying = _predecessor_chain(load, predecessors)
             changed.append({**load, loading.CONTINUES: last_staying})
-    lake.merge(LOADS.name, pa.Table.from_pylist(changed, lake.arrow_schema(LOADS.name)))
+    write_loads(lake, changed)

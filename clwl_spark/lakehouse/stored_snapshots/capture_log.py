@@ -76,8 +76,8 @@ class QmgrCapture:
     @classmethod
     def of(cls, row: Row) -> Self:
         """Convert a stored row."""
-        values = {name: value for name, value in row.items() if name != c.SNAPSHOT_ID}
-        values["state"] = CaptureState(row["state"])
+        values = row | {"state": CaptureState(row["state"])}
+        del values[c.SNAPSHOT_ID]
         return cls(**values)
 
     @property
@@ -147,13 +147,9 @@ def read_log(source: TableSource, snapshot_id: str) -> dict[str, QmgrCapture]:
 def capture_time(source: TableSource, snapshot_id: str, table: str, qmgr: str) -> datetime | None:
     """Return when a snapshot's rows of a table and queue manager were captured, if it is known."""
     rows = source.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
-    times = [
-        row["captured_at"]
-        for row in rows
-        if row[c.TABLE] == table and qmgr in json.loads(row["parts"])
-    ]
-    if times:
-        return cast("datetime", times[0])
+    for row in rows:
+        if row[c.TABLE] == table and qmgr in json.loads(row["parts"]):
+            return cast("datetime", row["captured_at"])
     capture = read_log(source, snapshot_id).get(qmgr)
     return capture.captured_at if capture else None
 

@@ -3,17 +3,20 @@
 import hashlib
 import os
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final, NamedTuple
 
-from clwl_spark.lakehouse.stored_snapshots.clocks import OTHER_QMGRS, Zones, find_clocks, zones_of
-from clwl_spark.logs import ignore_progress
+from clwl_spark.lakehouse.stored_snapshots.clocks import (
+    OTHER_QMGRS,
+    Zones,
+    find_clocks,
+    search_files,
+    zones_of,
+)
 from clwl_spark.mq.read.dumps import COLLECTED, find_dumps
-from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.snapshots.capture_files import parse_stamp
-from clwl_spark.snapshots.input_files import Sources, parse_each_file
+from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.spark.filesystem.locations import source_name
 from clwl_spark.tables.timestamps import format_timestamp
 
@@ -36,26 +39,11 @@ class Start(NamedTuple):
         return f"the snapshot starts at {format_timestamp(self.time)}, {self.reason}"
 
 
-def captured_start(
-    sources: Sources, zone: tzinfo | None, earlier: Mapping[str, datetime], base: datetime | None
-) -> Start:
-    """Return the latest capture time that the files state, or else their last modification.
-
-    The latest time is used so that one outdated dump cannot move today's files into the past.
-
-    Args:
-        zone: that of times without a zone; None = what the files show, or else UTC.
-        earlier: the starts of the other valid snapshots that were ingested from the same paths.
-        base: the start of the snapshot that the files change.
-    """
-    return usable_start(files_time(sources, zone), earlier, base)
-
-
 def files_time(sources: Sources, zone: tzinfo | None, *, by_offsets: bool = True) -> Start | None:
     """Return when some files were captured; None for standard input that does not state it.
 
     That is the later of the times in their content and in their paths, or else the time of their
-    last modification.
+    last modification. With the latest, one outdated dump cannot move today's files into the past.
 
     Args:
         zone: the zone that the user has stated, if any.
@@ -90,8 +78,11 @@ def usable_start(
 ) -> Start:
     """Return the files' time `start`, or now if a snapshot cannot start at that time.
 
-    It cannot if the time is unknown or in the future, or conflicts with the `earlier` snapshots or
-    the `base`. Those arguments are as in `captured_start`.
+    It cannot if the time is unknown or in the future, or conflicts with another snapshot.
+
+    Args:
+        earlier: the starts of the other valid snapshots that were ingested from the same paths.
+        base: the start of the snapshot that the files change.
     """
     now = datetime.now(UTC)
     if start is None:
@@ -106,11 +97,7 @@ def usable_start(
 def _conflict_of(
     start: Start, now: datetime, earlier: Mapping[str, datetime], base: datetime | None
 ) -> str:
-    """Return why a snapshot cannot start at a time, as the end of a sentence; '' if it can.
-
-    `earlier` has the starts of the other snapshots from the same paths, and `base` is the start of
-    --base.
-    """
+    """Return why a snapshot cannot start at a time, as the end of a sentence; '' if it can."""
     # A folder that was not refreshed must not replace the snapshot of the days in between. Only
     # files that state their own time may start before an existing snapshot.
     for name, time in reversed(list(earlier.items())):
@@ -146,7 +133,7 @@ def _latest_stated(sources: Sources, zones: Mapping[str, Zones]) -> Start | None
     """
     starts = []
 
-    def search(text: str, name: str, _observer: str | None) -> FileReading:
+    def search(text: str, name: str) -> None:
         for qmgr, stamp in _timestamps(text):
             likeliest, *other_zones = zones_of(zones, qmgr)
             time = parse_stamp(stamp, likeliest)
@@ -154,10 +141,8 @@ def _latest_stated(sources: Sources, zones: Mapping[str, Zones]) -> Start | None
                 is_assumed = other_zones and not datetime.fromisoformat(stamp).tzinfo
                 caveat = f" (read as {likeliest}; see --time-zone)" if is_assumed else ""
                 starts.append(Start(time, f"when {name} was captured{caveat}", is_stated=True))
-        return FileReading(name, (), ())
 
-    # `search` stands in for the parser, so it gets the text of each file.
-    parse_each_file(replace(sources, parse=search), ignore_progress)
+    search_files(sources, search)
     return max(starts, default=None)
 
 

@@ -7,7 +7,7 @@ zone is the one that the user has set.
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
@@ -27,21 +27,8 @@ Zones = tuple[tzinfo, ...]
 OTHER_QMGRS: Final = ""
 
 _EXTREME_ZONES: Final = (timezone(timedelta(hours=14)), timezone(timedelta(hours=-12)))
-_FRACTIONAL_HOURS: Final = (
-    -9.5,
-    -3.5,
-    -2.5,
-    3.5,
-    4.5,
-    5.5,
-    5.75,
-    6.5,
-    8.75,
-    9.5,
-    10.5,
-    12.75,
-    13.75,
-)
+_HALF_HOURS: Final = (-9.5, -3.5, -2.5, 3.5, 4.5, 5.5, 6.5, 9.5, 10.5)
+_FRACTIONAL_HOURS: Final = (*_HALF_HOURS, 5.75, 8.75, 12.75, 13.75)
 _REAL_OFFSETS: Final = [timedelta(hours=hours) for hours in (*range(-12, 15), *_FRACTIONAL_HOURS)]
 _SAME_CAPTURE: Final = timedelta(minutes=10)
 """A script that saves a dump and then the status takes at most this long."""
@@ -84,6 +71,16 @@ def parse_zone(name: str) -> tzinfo:
     return UTC if name == "UTC" else ZoneInfo(name)
 
 
+def search_files(sources: Sources, search: Callable[[str, str], None]) -> None:
+    """Call a function with the text and the name of each file, in place of its parser."""
+
+    def parse(text: str, name: str, _observer: str | None) -> FileReading:
+        search(text, name)
+        return FileReading(name, (), ())
+
+    parse_each_file(replace(sources, parse=parse), ignore_progress)
+
+
 def find_clocks(sources: Sources, stated: tzinfo | None) -> Clocks:
     """Work out each queue manager's possible time zones from the files of a capture.
 
@@ -91,7 +88,7 @@ def find_clocks(sources: Sources, stated: tzinfo | None) -> Clocks:
     status. `stated` is the zone that the user has set, if any.
     """
     evidence = _ClockEvidence()
-    parse_each_file(replace(sources, parse=evidence.add_file), ignore_progress)
+    search_files(sources, evidence.add_file)
     offsets_by_qmgr = {
         qmgr: _matching_offsets(header, evidence.stamps[qmgr])
         for qmgr, header in evidence.headers.items()
@@ -119,8 +116,7 @@ class _ClockEvidence:
         self.zos_qmgrs: set[str] = set()
         self.zos_files: set[str] = set()
 
-    def add_file(self, text: str, name: str, _observer: str | None) -> FileReading:
-        """Search one file. This stands in for its parser, so it returns an empty reading."""
+    def add_file(self, text: str, name: str) -> None:
         dumps = list(find_dumps(text))
         for dump in dumps:
             self._add_dump(dump)
@@ -128,7 +124,6 @@ class _ClockEvidence:
         if not dumps and _OTHER_DISPLAY not in text and _ZOS_DISPLAY.search(text):
             self.zos_files.add(name)
         self._add_stamps(text, name, dumps)
-        return FileReading(name, (), ())
 
     def _add_dump(self, dump: Dump) -> None:
         """Note a dump's platform, whether another machine took it, and the time in its header."""

@@ -6,25 +6,30 @@ A *stamp* is a time that a file states, such as one in a comment above DISPLAY o
 
 import json
 from bisect import bisect_right
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta, tzinfo
+from operator import attrgetter
 from typing import Final, NamedTuple, Self
 
 import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.stored_snapshots.clocks import Clocks, Zones, find_clocks, parse_zone
-from clwl_spark.logs import ignore_progress
+from clwl_spark.lakehouse.stored_snapshots.clocks import (
+    Clocks,
+    Zones,
+    find_clocks,
+    parse_zone,
+    search_files,
+)
 from clwl_spark.mq.read.captures import DUMP
 from clwl_spark.mq.read.dumps import COLLECTED, find_dumps
 from clwl_spark.mq.read.rest import LineNumbers
-from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
 from clwl_spark.snapshots.archive.path_times import path_time
 from clwl_spark.snapshots.capture_files import parse_stamp
-from clwl_spark.snapshots.input_files import Sources, parse_each_file
+from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.snapshots.reading import Tables
 from clwl_spark.tables import (
     CAPTURE_TIMES,
@@ -82,26 +87,20 @@ class FactTimes:
         # Without zones and without an older status, there is nothing to record.
         if self.zones is None and not self.statuses:
             return
-        merged = self._merged_with(self.read(lake, snapshot_id))
-        new_rows = lake.arrow_rows(CAPTURE_TIMES.name, [merged.as_row(snapshot_id)])
-        lake.replace(CAPTURE_TIMES.name, new_rows, c.SNAPSHOT_ID, [snapshot_id])
-
-    def _merged_with(self, stored: "FactTimes") -> "FactTimes":
-        """Combine these times with the stored ones. Where both have an entry, the new one wins.
-
-        The exception is a time zone that the user stated earlier. Its zones are not replaced by
-        those of an ingest without a stated zone.
-        """
-        weaker = stored
-        stronger: FactTimes = self
-        if stored.time_zone and not self.time_zone:
-            weaker, stronger = stronger, weaker
+        # Where both have an entry, the new one wins. But the zones that the user stated earlier are
+        # not replaced by those of an ingest without a stated zone.
+        stored = self.read(lake, snapshot_id)
+        weaker, stronger = (
+            (self, stored) if stored.time_zone and not self.time_zone else (stored, self)
+        )
 
         zones = None
         if self.zones is not None or stored.zones is not None:
             zones = {**(weaker.zones or {}), **(stronger.zones or {})}
         statuses = {**stored.statuses, **self.statuses}
-        return FactTimes(stronger.time_zone, statuses, zones)
+        merged = FactTimes(stronger.time_zone, statuses, zones)
+        new_rows = lake.arrow_rows(CAPTURE_TIMES.name, [merged.as_row(snapshot_id)])
+        lake.replace(CAPTURE_TIMES.name, new_rows, c.SNAPSHOT_ID, [snapshot_id])
 
     def as_row(self, snapshot_id: str) -> tuple[object, ...]:
         """Return the cells of a row of `capture_times`."""
@@ -266,28 +265,29 @@ def _status_sources(tables: Tables) -> Iterator[_StatusSource]:
     """
     # A row of `captures` with WHOLE set records a DISPLAY that listed all channels.
     is_complete = (pc.field(c.SUBJECT) == "CHSTATUS") & pc.field(c.WHOLE)
-    for row in tables[CAPTURES.name].filter(is_complete).to_pylist():
-        yield _StatusSource(row[c.QMGR], OTHER_CHANNELS, row[c.SOURCE] or "")
-    for table in STATUS_TABLES:
-        for row in tables[table].select([c.QMGR, c.CHANNEL, c.SOURCE]).to_pylist():
-            yield _StatusSource(row[c.QMGR], row[c.CHANNEL], row[c.SOURCE] or "")
+    for rows in (
+        tables[CAPTURES.name].filter(is_complete),
+        *map(tables.__getitem__, STATUS_TABLES),
+    ):
+        for row in rows.to_pylist():
+            yield _StatusSource(
+                row[c.QMGR], row.get(c.CHANNEL, OTHER_CHANNELS), row[c.SOURCE] or ""
+            )
 
 
 def _find_stamps(sources: Sources) -> _Stamps:
     """Search the files for the times in dump headers, and for those that date other output."""
     stamps = _Stamps([], {})
 
-    def search(text: str, name: str, _observer: str | None) -> FileReading:
+    def search(text: str, name: str) -> None:
         stamps.dumps.extend(dump.generated for dump in find_dumps(text))
         # A time is in a comment line (HEADING), or else in a reply that `clwl collect` has saved.
         matches = list(HEADING.finditer(text)) or list(COLLECTED.finditer(text))
         if matches:
             lines = LineNumbers(text)
             stamps.by_file[name] = [_Stamp(lines.at(match.start(1)), match[1]) for match in matches]
-        return FileReading(name, (), ())
 
-    # `search` stands in for the parser, so it gets the text of each file.
-    parse_each_file(replace(sources, parse=search), ignore_progress)
+    search_files(sources, search)
     return stamps
 
 
@@ -302,17 +302,10 @@ def _time_of(source: str, stamps: _Stamps, zone: tzinfo | None) -> datetime | No
     if not file_stamps:
         return None
 
-    stamp = file_stamps[_index_of_stamp(file_stamps, position)].text
+    # A position can have a remark after its line number, or no line number at all.
+    line, _, _remark = position.partition(",")
+    above = bisect_right(file_stamps, int(line), key=attrgetter("line")) if line.isdecimal() else 0
+    stamp = file_stamps[max(above - 1, 0)].text
     time = parse_stamp(stamp, zone)
     has_known_zone = time and (zone or datetime.fromisoformat(stamp).tzinfo)
     return time if has_known_zone else None
-
-
-def _index_of_stamp(file_stamps: Sequence[_Stamp], position: str) -> int:
-    """Return the index of a file's last stamp above a position; 0 if there is none."""
-    # A position can have a remark after its line number, or no line number at all.
-    line, _, _remark = position.partition(",")
-    if not line.isdecimal():
-        return 0
-    stamps_above = bisect_right(file_stamps, int(line), key=lambda stamp: stamp.line)
-    return max(stamps_above - 1, 0)

@@ -24,6 +24,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import EARLIER, SnapshotCatalog, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
+from clwl_spark.snapshots.losses import distinct
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.tables import EVENT_MARKS, GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -114,8 +115,7 @@ def _entry_of(
 
 def derived_snapshots(lake: Lake, snapshot_id: str) -> tuple[str, ...]:
     """Return the names of the snapshots that have this one as their base, in order."""
-    heads = lake.in_memory(SNAPSHOTS.name).to_pylist()
-    return tuple(sorted(head[c.SNAPSHOT_ID] for head in heads if head[c.BASE] == snapshot_id))
+    return tuple(sorted(distinct(lake.in_memory(SNAPSHOTS.name), c.SNAPSHOT_ID, base=snapshot_id)))
 
 
 def has_base_changed(
@@ -138,7 +138,12 @@ def has_base_changed(
 
 def _count_rows(lake: Lake) -> dict[tuple[str, str], int]:
     """Count the rows of each (snapshot, table), including snapshots stored only as changes."""
-    counts = _count_stored_rows(lake)
+    frames = []
+    for table in WRITABLE:
+        by_snapshot = lake.stored(table).groupBy(c.SNAPSHOT_ID).count()
+        frames.append(by_snapshot.select(F.lit(table).alias("of"), "*"))
+    rows = reduce(DataFrame.unionByName, frames).collect()
+    counts = Counter({(snapshot_id, table): count for table, snapshot_id, count in rows})
     patches = lake.patches()
     if not patches:
         return counts
@@ -158,16 +163,6 @@ def _count_rows(lake: Lake) -> dict[tuple[str, str], int]:
     return counts
 
 
-def _count_stored_rows(lake: Lake) -> Counter[tuple[str, str]]:
-    """Count the rows that each (snapshot, table) stores in full, with one query."""
-    frames = []
-    for table in WRITABLE:
-        by_snapshot = lake.stored(table).groupBy(c.SNAPSHOT_ID).count()
-        frames.append(by_snapshot.select(F.lit(table).alias("of"), "*"))
-    rows = reduce(DataFrame.unionByName, frames).collect()
-    return Counter({(snapshot_id, table): count for table, snapshot_id, count in rows})
-
-
 class UncheckedSnapshotError(LakeStateError):
     """Routing would use a snapshot that no gate has checked, and the settings forbid that."""
 
@@ -185,14 +180,12 @@ def checked_snapshots(lake: TableSource) -> set[str]:
     heads = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
     loaded_at = dict(column_tuples(heads, c.SNAPSHOT_ID, c.LOADED_AT))
 
-    checked = set()
-    for validation in _read_validations(lake):
-        snapshot_id = validation[c.SNAPSHOT_ID]
-        # A validation in which a gate could not run does not count, nor one of a dropped snapshot.
-        if validation["has_error_any"] or snapshot_id not in loaded_at:
-            continue
-        if validation[SNAPSHOT_LOADED_AT] == loaded_at[snapshot_id]:
-            checked.add(snapshot_id)
+    keys = ["validation_id", c.SNAPSHOT_ID, SNAPSHOT_LOADED_AT]
+    results = lake.in_memory(GATE_RESULTS.name, "scope", ["topology"], names=(*keys, "verdict"))
+    # A validation in which a gate could not run does not count, nor one of other content.
+    validations = set(column_tuples(results.group_by(keys).aggregate([]), *keys))
+    validations -= set(column_tuples(results.filter(pc.field("verdict") == "ERROR"), *keys))
+    checked = {name for _, name, time in validations if (name, time) in loaded_at.items()}
 
     # The copy that serves the puts before the first capture has that capture's content.
     checked |= {snapshot_id + EARLIER for snapshot_id in checked} & loaded_at.keys()
@@ -201,20 +194,10 @@ def checked_snapshots(lake: TableSource) -> set[str]:
     return checked | {patch for patch, root in automatic_patches(lake).items() if root in checked}
 
 
-def _read_validations(lake: TableSource) -> list[Row]:
-    """Return a row per validation and snapshot. `has_error_any` means that a gate did not run."""
-    keys = ["validation_id", c.SNAPSHOT_ID, SNAPSHOT_LOADED_AT]
-    results = lake.in_memory(GATE_RESULTS.name, "scope", ["topology"], names=(*keys, "verdict"))
-    results = results.append_column("has_error", pc.equal(results["verdict"], "ERROR"))
-    validations = results.group_by(keys).aggregate([("has_error", "any")])
-    return list(validations.to_pylist())
-
-
 def automatic_patches(lake: TableSource) -> dict[str, str]:
     """Map each patch of an automatic timeline to its root, the whole snapshot that it starts from.
 
-    A timeline is automatic if it was derived from
-    loaded events.
+    A timeline is automatic if it was derived from loaded events.
     """
     patches = lake.patches() if isinstance(lake, Lake) else {}
     marks = lake.in_memory(EVENT_MARKS.name)

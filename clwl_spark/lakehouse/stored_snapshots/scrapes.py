@@ -43,8 +43,6 @@ class ScrapeTimes(Sequence[datetime]):
 
 def scrape_times(lake: Lake) -> dict[str, ScrapeTimes]:
     """Return the times of each queue manager's stored scrapes."""
-    if not lake.exists(STATUS_EVENTS.name):
-        return {}
     # Each scrape has one row without a channel.
     rows = lake.in_memory(STATUS_EVENTS.name, c.CHANNEL, [""], names=[c.QMGR, AT, ORIGIN])
     by_qmgr = rows.filter(IS_SCRAPE).group_by(c.QMGR).aggregate([(AT, "list")])

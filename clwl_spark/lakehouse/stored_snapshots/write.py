@@ -6,17 +6,14 @@ again. The head comes last, so that a half-written snapshot is never VALID.
 
 `commit_snapshots` writes whole snapshots, and `write_timeline` those that are stored as changes.
 
-An `Inspection` has new content by table, and in `changed` the snapshots whose stored rows differ
-from it.
-
 Source: CONTRACT, "Topology"; "What MQ's texts become", 9.
 """
 
 import json
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import pyarrow as pa
 from pyspark.sql import DataFrame
@@ -39,7 +36,8 @@ from clwl_spark.snapshots.inspection import (
 )
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.conf import ONE_TASK_ROWS, in_one_task
-from clwl_spark.spark.frames import collect_rows, frame_from_rows, rows_at_hand
+from clwl_spark.spark.frames import collect_rows, rows_at_hand
+from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.tables import (
     HOPS,
     ROUTE_CANDIDATES,
@@ -86,59 +84,36 @@ def commit_snapshots(lake: Lake, inspection: Inspection, snapshots: DataFrame) -
         lake.look_again()  # A run may have begun to use a snapshot while its files were read.
         heads = _by_snapshot_id(collect_rows(snapshots).select(SNAPSHOTS.names))
         stored_heads = _by_snapshot_id(lake.in_memory(SNAPSHOTS.name))
-        changes = _compare_heads(heads, stored_heads)
+        # A head with the source DROPPED is left from an interrupted drop, so its name is free.
+        existing = {name for name, head in stored_heads.items() if head[c.SOURCE] != DROPPED}
+        new = heads.keys() - existing
+        differs = stored_values(SNAPSHOTS.name).differing
+        edited = {name for name in heads.keys() - new if differs(stored_heads[name], heads[name])}
         # An existing snapshot may change only if routing has not used it.
-        altered = (inspection.changed_content | changes.edited) - changes.new
-        _require_unused(lake, frozenset(altered))
+        _require_unused(lake, (inspection.changed_content | edited) - new)
 
         content_tables = [TABLES[name] for name in inspection.frames]
         lake.create([SNAPSHOTS, *content_tables])
         # A new snapshot may reuse the name of a dropped one, but must not get its plans.
-        forget_plans(lake, changes.new)
+        forget_plans(lake, new)
 
         # Routing skips a withdrawn snapshot, so a job that is killed here does no harm.
         withdrawn = withdraw(lake, inspection.changed_content.intersection(stored_heads))
         lake.side_by_side(lambda table: _write_table(lake, table, inspection), inspection.frames)
 
         # The heads come last, which also makes the withdrawn snapshots usable again.
-        _record_replacements(lake, changes.new_starts, stored_heads)
-        _write_heads(lake, heads, changes.new | changes.edited | withdrawn)
+        new_starts = {
+            name: head[c.VALID_FROM]
+            for name, head in heads.items()
+            if name in new or head[c.VALID_FROM] != stored_heads[name][c.VALID_FROM]
+        }
+        _record_replacements(lake, new_starts, stored_heads)
+        _write_heads(lake, heads, new | edited | withdrawn)
     return dict(inspection.rows)
 
 
 def _by_snapshot_id(heads: pa.Table) -> _Heads:
     return {head[c.SNAPSHOT_ID]: head for head in heads.to_pylist()}
-
-
-class _HeadChanges(NamedTuple):
-    """How the heads to write differ from the stored ones. Snapshots are given by their IDs.
-
-    Attributes:
-        new: the snapshots that the lake lacks, or has begun to drop.
-        edited: the other snapshots whose head changes.
-        new_starts: the `valid_from` of each snapshot that is new, or that moves in time.
-    """
-
-    new: set[str]
-    edited: set[str]
-    new_starts: dict[str, datetime | None]
-
-
-def _compare_heads(heads: _Heads, stored_heads: _Heads) -> _HeadChanges:
-    """Find which of the heads to write are new, edited or moved in time."""
-    # A head with the source DROPPED is left from an interrupted drop, so its name is free.
-    existing = {name for name, head in stored_heads.items() if head[c.SOURCE] != DROPPED}
-    new = heads.keys() - existing
-
-    differs = stored_values(SNAPSHOTS.name).differing
-    edited = {name for name in heads.keys() - new if differs(stored_heads[name], heads[name])}
-
-    new_starts = {}
-    for name in new | edited:
-        start = heads[name][c.VALID_FROM]
-        if name in new or start != stored_heads[name][c.VALID_FROM]:
-            new_starts[name] = start
-    return _HeadChanges(new, edited, new_starts)
 
 
 def _require_unused(lake: Lake, snapshot_ids: frozenset[str]) -> None:
@@ -219,7 +194,8 @@ def withdraw(lake: Lake, snapshot_ids: frozenset[str], source: str | None = None
             c.SOURCE: F.col(c.SOURCE) if source is None else F.lit(source),
         }
     )
-    _replace_snapshots(lake, SNAPSHOTS.name, quarantined, ids, len(ids))
+    if ids:
+        lake.replace(SNAPSHOTS.name, quarantined, c.SNAPSHOT_ID, ids, len(ids))
     return ids
 
 
@@ -228,55 +204,29 @@ def _write_table(lake: Lake, table: str, inspection: Inspection) -> None:
     snapshot_ids = inspection.changed[table]
     row_count = inspection.rows[table]
     frame = inspection.frames[table]
-    # `few` has the tables in which most rows stay as they are.
-    if snapshot_ids and table in inspection.few:
-        _write_differences(lake, table, inspection)
+    if not snapshot_ids:
+        return
+
+    # If most rows stay as they are, replacing all would copy them to the change data feed.
+    if table in inspection.few:
+        edits = inspection.edits.get(table)
+        if edits is None:
+            edits = rows_to_change(lake, TABLES[table], frame, sorted(snapshot_ids))
+        lake.change(table, edits, IS_DELETED, c.SNAPSHOT_ID, snapshot_ids, row_count)
         return
 
     # Sorting keeps a queue manager's rows together, which makes the files compress well.
     keys = TABLES[table].keys or TABLES[table].names
-    is_small_write = snapshot_ids and row_count <= SMALL_ROWS
-    # A small frame can carry its rows as an Arrow table. If it does not, this is None.
-    rows = rows_at_hand(frame) if is_small_write else None
-    if rows is not None:
-        _replace_from_arrow(lake, table, rows, snapshot_ids, keys)
-        return
-
-    file_count = 1 + row_count // _ROWS_PER_FILE
-    in_order = frame.repartitionByRange(file_count, *keys).sortWithinPartitions(*keys)
-    _replace_snapshots(lake, table, in_order, snapshot_ids, row_count)
-
-
-def _replace_from_arrow(
-    lake: Lake, table: str, rows: pa.Table, snapshot_ids: frozenset[str], sort_keys: Sequence[str]
-) -> None:
-    """Replace some snapshots' rows, without a Spark job to sort them or to read the table back."""
-    rows = select_rows(rows, c.SNAPSHOT_ID, sorted(snapshot_ids)).select(TABLES[table].names)
-    rows = rows.sort_by([(key, "ascending") for key in sort_keys])
-    lake.replace(table, rows.cast(lake.arrow_schema(table)), c.SNAPSHOT_ID, snapshot_ids)
-
-
-def _write_differences(lake: Lake, table: str, inspection: Inspection) -> None:
-    """Write only the rows that change. Replacing all would copy them to the change data feed."""
-    snapshot_ids = inspection.changed[table]
-    # The edits are the rows to insert or replace, and those to delete, which IS_DELETED marks. The
-    # inspection may have found them already.
-    edits = inspection.edits.get(table)
-    if edits is None:
-        edits = rows_to_change(lake, TABLES[table], inspection.frames[table], sorted(snapshot_ids))
-    lake.change(table, edits, IS_DELETED, c.SNAPSHOT_ID, snapshot_ids, inspection.rows[table])
-
-
-def _replace_snapshots(
-    lake: Lake, table: str, frame: DataFrame, snapshot_ids: frozenset[str], max_rows: int
-) -> None:
-    """Replace some snapshots' rows in a table with their rows in `frame`.
-
-    `max_rows` is an upper bound of the number of new rows, by which the lake chooses its writer.
-    """
-    if snapshot_ids:
-        rows = _of_snapshots(frame, snapshot_ids)
-        lake.replace(table, rows, c.SNAPSHOT_ID, snapshot_ids, max_rows)
+    rows = rows_at_hand(frame) if row_count <= SMALL_ROWS else None
+    if rows is None:
+        file_count = 1 + row_count // _ROWS_PER_FILE
+        in_order = frame.repartitionByRange(file_count, *keys).sortWithinPartitions(*keys)
+        changed = _of_snapshots(in_order, snapshot_ids)
+        lake.replace(table, changed, c.SNAPSHOT_ID, snapshot_ids, row_count)
+    else:  # This takes no Spark job to sort the rows, or to read the table back.
+        rows = select_rows(rows, c.SNAPSHOT_ID, sorted(snapshot_ids)).select(TABLES[table].names)
+        rows = rows.sort_by([(key, "ascending") for key in keys])
+        lake.replace(table, rows.cast(lake.arrow_schema(table)), c.SNAPSHOT_ID, snapshot_ids)
 
 
 def _of_snapshots(rows: DataFrame, snapshot_ids: Collection[str]) -> DataFrame:
@@ -292,27 +242,16 @@ def _record_replacements(
     table = SNAPSHOT_REPLACEMENTS.name
     # What was recorded for these names applied to their earlier starts, or to dropped snapshots.
     _delete_rows_naming(lake, table, (c.SNAPSHOT_ID, c.REPLACES), sorted(new_starts))
-    replacements = sorted(_replacements(lake, new_starts, stored_heads))
-    lake.append(table, lake.arrow_rows(table, replacements))
-
-
-def _replacements(
-    lake: Lake, new_starts: Mapping[str, datetime | None], stored_heads: _Heads
-) -> Iterator[tuple[str, str]]:
-    """Yield (snapshot, replaced snapshot) for each stored one that a new or moved one replaces.
-
-    A snapshot replaces those with the same `valid_from`. `new_starts` has that time for the new and
-    moved snapshots.
-    """
     patches = lake.patches()
+    replacements = []
     for earlier_id in stored_heads.keys() - new_starts.keys():
         earlier_starts = [stored_heads[earlier_id][c.VALID_FROM]]
         if earlier_id in patches:  # A patch is replaced together with the root of its timeline.
-            root = stored_heads.get(patches[earlier_id].root, {})
-            earlier_starts.append(root.get(c.VALID_FROM))
+            earlier_starts.append(stored_heads.get(patches[earlier_id].root, {}).get(c.VALID_FROM))
         for snapshot_id, start in new_starts.items():
             if start is not None and start in earlier_starts:
-                yield snapshot_id, earlier_id
+                replacements.append((snapshot_id, earlier_id))
+    lake.append(table, lake.arrow_rows(table, sorted(replacements)))
 
 
 def _write_heads(lake: Lake, heads: _Heads, snapshot_ids: set[str]) -> None:
@@ -390,20 +329,15 @@ def snapshot_frame(lake: Lake, snapshot: SnapshotRow) -> DataFrame:
         c.BASE: snapshot.base,
         c.BASE_LOADED_AT: snapshot.base_loaded_at,
     }
-    cells = tuple(head.get(column) for column in SNAPSHOTS.names)
-    return frame_from_rows(lake.spark, [cells], SNAPSHOTS.schema)
+    return frame_at_hand(lake.spark, _as_head_table(lake, [head]))
 
 
 def renew_base(lake: Lake, snapshot: SnapshotRow) -> None:
     """Update a snapshot's `base_loaded_at`, which says what version of its base it came from."""
-    heads = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot.snapshot_id])
-    loaded_at = snapshot.base_loaded_at
-    outdated = [head for head in heads if head[c.BASE_LOADED_AT] != loaded_at]
-    if not outdated:
-        return
-
-    renewed = [head | {c.BASE_LOADED_AT: loaded_at} for head in outdated]
-    lake.merge(SNAPSHOTS.name, _as_head_table(lake, renewed))
+    head = _read_head(lake, snapshot.snapshot_id)
+    renewed = head | {c.BASE_LOADED_AT: snapshot.base_loaded_at}
+    if renewed != head:
+        lake.merge(SNAPSHOTS.name, _as_head_table(lake, [renewed]))
 
 
 @dataclass(frozen=True, slots=True)
@@ -424,7 +358,7 @@ class RowChange:
     @property
     def key(self) -> str:
         """The changed row's key columns as a JSON array, as `snapshot_changes` stores them."""
-        key_columns = [column for column in TABLES[self.table].keys if column != c.SNAPSHOT_ID]
+        _snapshot_id, *key_columns = TABLES[self.table].keys
         key_values = [self.row[column] for column in key_columns]
         return json.dumps(key_values, ensure_ascii=False)
 
@@ -452,7 +386,8 @@ def write_timeline(lake: Lake, base: str, patches: Sequence[TimelinePatch]) -> N
     changes = [row for patch in patches for row in change_rows(patch)]
     lake.append(SNAPSHOT_CHANGES.name, lake.arrow_rows(SNAPSHOT_CHANGES.name, changes))
 
-    heads = _heads_of_patches(patches, base=_read_head(lake, _last_of_timeline(lake, base)))
+    stored = [name for name, patch in lake.patches().items() if patch.root == base]
+    heads = _heads_of_patches(patches, base=_read_head(lake, [base, *stored][-1]))
     lake.append(SNAPSHOTS.name, _as_head_table(lake, heads))
 
 
@@ -494,14 +429,6 @@ def _source_files(patch: TimelinePatch) -> str:
     return "; ".join(dict.fromkeys(files))
 
 
-def _last_of_timeline(lake: Lake, base: str) -> str:
-    """Return the last patch of a snapshot's timeline, or the snapshot itself if it has none."""
-    # A patch's `place` is its position after the root.
-    patches = [patch for patch in lake.patches().values() if patch.root == base]
-    last_patch = max(patches, key=lambda patch: patch.place, default=None)
-    return base if last_patch is None else last_patch.snapshot_id
-
-
 def _read_head(lake: Lake, snapshot_id: str) -> Row:
     return lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])[0]
 
@@ -520,14 +447,13 @@ def require_unused_names(lake: Lake, patches: Iterable[TimelinePatch]) -> None:
 
 def require_no_timeline(lake: Lake, snapshot_ids: Iterable[str]) -> None:
     """Raise if a snapshot is in, or is the base of, a timeline that is not derived again."""
-    names = sorted(snapshot_ids)
-    patches = lake.patches() if names else {}
+    patches = lake.patches()
     if not patches:
         return
     # The root of an automatic timeline may change, because that timeline is derived again.
     automatic_roots = set(automatic_patches(lake).values())
     roots = {patch.root for patch in patches.values()} - automatic_roots
-    for name in names:
+    for name in sorted(snapshot_ids):
         if name in patches or name in roots:
             raise LakeStateError(
                 f"snapshot '{name}' in {lake.root} is part of a timeline of events, so "
@@ -548,7 +474,7 @@ def require_no_later_patches(lake: Lake, snapshot_id: str) -> None:
 
     later = [patch for patch in patches.values() if patch.root == root and patch.place > place]
     if later:
-        last = max(later, key=lambda patch: patch.place)
+        last = later[-1]
         raise LakeStateError(
             f"cannot drop snapshot '{snapshot_id}' in {lake.root}, because {len(later)} later "
             "snapshot(s) were built on it from events. Drop those first, starting "

@@ -14,7 +14,7 @@ from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.stored_snapshots.capture_time import captured_start
+from clwl_spark.lakehouse.stored_snapshots.capture_time import files_time, usable_start
 from clwl_spark.snapshots.input_files import find_sources
 
 SIX = datetime(2024, 3, 4, 6, tzinfo=UTC)
@@ -33,7 +33,7 @@ def start_of(folder, *contents, zone=None, earlier=None, base=None):
         path = folder / f"file{n}"
         path.write_bytes(content.encode() if isinstance(content, str) else content)
         os.utime(path, (0, MODIFIED.timestamp()))
-    return captured_start(find_sources([folder]), zone, earlier or {}, base).time
+    return usable_start(files_time(find_sources([folder]), zone), earlier or {}, base).time
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,6 @@ import operator
 from collections.abc import Iterator, Mapping
 from functools import reduce
 
-from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.load.compare.distinctions import kept_cells
@@ -50,13 +49,7 @@ def note_changed_values(
     # Another source can have the same put with a time up to a second away.
     period = TimeRanges.of([(first - SECOND, last + SECOND)])
     stored = lake.read_times(MESSAGES.name, period).where(has_message_id())
-    count = _count_changed(repeats, stored, kept_types)
-    if count:
-        yield changed_values_warning(file.name, count)
-
-
-def _count_changed(repeats: DataFrame, stored: DataFrame, kept_types: Mapping[str, str]) -> int:
-    """Count the repeated puts with a kept value that none of their stored copies has."""
+    # Count the repeated puts with a kept value that none of their stored copies has.
     new_values = []
     old_values = []
     changes = []
@@ -71,4 +64,6 @@ def _count_changed(repeats: DataFrame, stored: DataFrame, kept_types: Mapping[st
 
     stored = stored.groupBy(*IDENTITY).agg(*old_values)
     pairs = repeats.select(*IDENTITY, *new_values).join(stored, [*IDENTITY])
-    return pairs.where(reduce(operator.or_, changes)).count()
+    count = pairs.where(reduce(operator.or_, changes)).count()
+    if count:
+        yield changed_values_warning(file.name, count)

@@ -14,11 +14,7 @@ process, and a DataFrame is checked on its cluster.
 
 A "source" is one table of put keys in a comparison: the lake's, or one file's. Sources are listed
 oldest first. A "suspect" is a put whose hash another put has too; only suspects are compared in
-full.
-
-The columns IDENTITY identify a put, and MESSAGE is the same without the time. A file with `fields`
-is a user's table of puts, and one without has MQ's records. The rows of both are compared, but only
-those of a table are changed or skipped here.
+full. MQ's records are compared too, but only the rows of tables are changed or skipped here.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -78,36 +74,24 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
         return 0
     keys = [file.rows[MESSAGES.name].select(_WITH_TARGET) for file in sources]
     first, last = _period_around(pa.concat_tables(keys)[c.PUT_TIME])
-    stored = _read_stored_keys(lake, first, last)
+    names = (*_WITH_TARGET, LOAD_ID)
+    batches = read_rows_in_period(lake, MESSAGES.name, names, (first, last))
+    stored = spool_tables(MESSAGES.arrow(names), batches)
     backed_out = _read_backed_out(lake, files, to_epoch_micros(first))
     known = pa.concat_tables([stored.select(IDENTITY), *backed_out])
     whole_files = _as_whole_files(sources, keys, stored)
     has_others = bool(known.num_rows) or len(sources) > 1
     if not has_others and not whole_files[0].is_copy.any():
         return 0
-    return _skip_repeats_in_tables(known, whole_files)
-
-
-def _read_stored_keys(lake: Lake, first: datetime, last: datetime) -> pa.Table:
-    """Return the IDENTITY, object_qmgr and load ID of the lake's messages in a period."""
-    names = (*_WITH_TARGET, LOAD_ID)
-    batches = read_rows_in_period(lake, MESSAGES.name, names, (first, last))
-    return spool_tables(MESSAGES.arrow(names), batches)
-
-
-def _skip_repeats_in_tables(known: pa.Table, files: Sequence["_WholeFile"]) -> int:
-    """Skip the repeated puts in the users' tables among `files`, and return their number.
-
-    A put is repeated if the lake has it, or an earlier one of the `files`. `known` has the IDENTITY
-    of the lake's puts.
-    """
-    _align_times(known, files)
+    _align_times(known, whole_files)
     # Each array has 0 for a new put. The first one is for `known`, and is not needed.
-    is_copy = np.concatenate([np.zeros(len(known), np.bool_), *(whole.is_copy for whole in files)])
-    sources = [known, *(whole.keys for whole in files)]
-    _of_known, *copies_by_file = _copies_of_repeats(sources, is_copy)
+    is_copy = np.concatenate(
+        [np.zeros(len(known), np.bool_), *(whole.is_copy for whole in whole_files)]
+    )
+    all_keys = [known, *(whole.keys for whole in whole_files)]
+    _of_known, *copies_by_file = _copies_of_repeats(all_keys, is_copy)
     skipped = 0
-    for whole, copies in zip(files, copies_by_file, strict=True):
+    for whole, copies in zip(whole_files, copies_by_file, strict=True):
         if whole.file.fields:
             skipped += whole.file.skip_puts(copies[whole.loaded_rows :])
     return skipped

@@ -5,14 +5,10 @@ records, a file that is unusable as a whole, or a doubt about some puts. An "ove
 that puts count twice (REPEATED), or that a new version has dropped them (DROPPED). A doubt's column
 `repeats` has the ID of the earlier load that it is about.
 
-A problem has its file's name (FILE) and hash (CONTENT), and the period in doubt from SINCE until
-UNTIL. ROWS counts the records concerned, and is 0 for a harmless file, such as an empty one. The
-kinds for a usable file are INVALID (some records were rejected) and INCOMPLETE (the last one is cut
-off). A file without any valid record is UNUSABLE, or FAILED if its whole load failed; these two
-kinds have no load (_WITHOUT_LOAD). REPLACING marks a load that has begun to remove the puts that it
-replaces.
-
-A file's `part.earlier_loads` are the loads that supplied its content so far.
+ROWS counts the records concerned, and is 0 for a harmless file, such as an empty one. The kinds for
+a usable file are INVALID (some records were rejected) and INCOMPLETE (the last one is cut off). A
+file without any valid record is UNUSABLE, or FAILED if its whole load failed. REPLACING is for a
+load that has begun to remove the puts that it replaces.
 """
 
 import hashlib
@@ -25,7 +21,6 @@ from itertools import product
 from operator import itemgetter
 from typing import Final, NamedTuple
 
-import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.load.loaded.contents import (
@@ -38,7 +33,8 @@ from clwl_spark.lakehouse.load.loaded.contents import (
 from clwl_spark.lakehouse.load.model import WHEN_WHOLE, LoadFile
 from clwl_spark.lakehouse.load.tabular.file_table import LoadReject
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
+from clwl_spark.snapshots.reading import as_table
 from clwl_spark.tables import LOAD_PROBLEMS, MESSAGES, REPEATED_PUTS, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import (
@@ -121,7 +117,7 @@ class Problems:
         # The file may have failed its own night's load. If newer puts were routed since, a later
         # load has succeeded while it stayed in the folder.
         failed_at = _latest_end(row for row in earlier if row[ROWS])
-        newest = self._newest_put() if failed_at else None
+        newest = self._newest_put()
         return bool(newest and failed_at and newest > failed_at)
 
     def loaded_versions(self, files: Sequence[LoadFile]) -> list[FileVersion]:
@@ -154,24 +150,24 @@ class Problems:
         rows: list[Row] = []
         for file in files:
             if file.is_usable:
-                problems = list(_problems_of_usable(file))
+                by_kind = group_by(file.rejects, _kind_of_reject)
+                problems = [_rejection(kind, rejects) for kind, rejects in by_kind.items()]
             elif self._is_left_over(file, has_known_files=has_known_files):
                 continue  # An earlier load has recorded this file's problem already.
             else:
-                problems = [_problem_of_unusable(file, has_load_failed=has_failed)]
+                kind = LoadProblem.FAILED if has_failed else LoadProblem.UNUSABLE
+                # A harmless file is recorded with no rejects, so that its ROWS is 0.
+                rejects = [] if has_lost_nothing(file) else file.rejects
+                problems = [_rejection(kind, rejects)]
             rows += [
                 _problem_row(file, self._period(file, load_times), problem) for problem in problems
             ]
             rows += _overlap_rows(file)
         self._store(rows)
 
-    def overlaps_of(self, file: LoadFile) -> list[Row]:
-        """Return the overlaps that were found when a file, or its start, was loaded."""
-        return self.overlaps_of_loads(file.part.earlier_loads)
-
-    def overlaps_of_loads(self, load_ids: Sequence[str]) -> list[Row]:
-        overlaps = (row for row in self.stored if row[c.KIND] in _OVERLAPS)
-        return [row for row in overlaps if row[LOAD_ID] in load_ids]
+    def overlaps_of(self, load_ids: Sequence[str]) -> list[Row]:
+        """Return the doubts that some loads have repeated or dropped puts."""
+        return [row for row in self.stored if row[c.KIND] in _OVERLAPS and row[LOAD_ID] in load_ids]
 
     def pass_on(self, successors: Mapping[str, Sequence[str]]) -> None:
         """Copy the overlaps of loads that are being undone to the loads that keep their puts.
@@ -188,22 +184,21 @@ class Problems:
     def _store(self, rows: Sequence[Row]) -> None:
         """Append the problems that were not stored when the load began."""
         known = {row[PROBLEM_ID] for row in self.stored}
-        rows = [row for row in rows if row[PROBLEM_ID] not in known]
-        if rows:
-            schema = self.lake.arrow_schema(LOAD_PROBLEMS.name)
-            self.lake.append(LOAD_PROBLEMS.name, pa.Table.from_pylist(rows, schema))
+        new = as_table(LOAD_PROBLEMS.name, (row for row in rows if row[PROBLEM_ID] not in known))
+        self.lake.append(LOAD_PROBLEMS.name, new)
 
     def settle(self, versions: Sequence[FileVersion]) -> None:
         """Delete the stored problems that these files correct, such as a damaged earlier export."""
-        corrected = [
-            (row, version) for row in self.stored for version in versions if _corrects(version, row)
-        ]
         loads = current_loads(self.lake)
         loads_of_puts = {load[LOAD_ID] for load in loads if load[c.TABLE] == MESSAGES.name}
         # A file can have the right name and period, and still be another export than the damaged
         # one.
         self.delete(
-            [row for row, version in corrected if not _is_other_export(version, row, loads_of_puts)]
+            [
+                row
+                for row, version in product(self.stored, versions)
+                if _corrects(version, row) and not _is_other_export(version, row, loads_of_puts)
+            ]
         )
 
     def dismissible(self, target: str) -> list[Row]:
@@ -212,28 +207,29 @@ class Problems:
         The target is the name of an unusable file, or the ID of a problem. An ID dismisses only an
         unusable file or a doubt, and not the rejected records of a file that was loaded.
         """
-        unusable = [row for row in self.stored if row[c.KIND] in _WITHOUT_LOAD]
-        problems = [row for row in unusable if is_same_file(target, row[FILE])]
+        doubt_of = itemgetter(c.KIND, CONTENT, c.REASON, SINCE, UNTIL)
+        problems = []
         for named in self.stored:
-            if named[PROBLEM_ID] != target:
-                continue
             if named[c.KIND] in _WITHOUT_LOAD:
-                problems.append(named)
-            elif named[REPEATS]:
+                if named[PROBLEM_ID] == target or is_same_file(target, named[FILE]):
+                    problems.append(named)
+            elif named[PROBLEM_ID] == target and named[REPEATS]:
                 # This is a doubt. It has a row for each earlier load, and all of them go.
-                doubt_of = itemgetter(c.KIND, CONTENT, c.REASON, SINCE, UNTIL)
                 problems += [row for row in self.stored if doubt_of(row) == doubt_of(named)]
         return problems
 
     def of_loads(self, load_ids: Sequence[str]) -> list[Row]:
         """Return the problems that end when these loads are unloaded."""
         # A REPLACING problem must outlive the unload, until the new version has been written.
-        rows = (row for row in self.stored if row[c.KIND] != LoadProblem.REPLACING)
-        return [row for row in rows if row[LOAD_ID] in load_ids or row[REPEATS] in load_ids]
+        return [
+            row
+            for row in self.stored
+            if row[c.KIND] != LoadProblem.REPLACING
+            and (row[LOAD_ID] in load_ids or row[REPEATS] in load_ids)
+        ]
 
     def delete(self, rows: Sequence[Row]) -> None:
-        if rows:
-            self.lake.delete(LOAD_PROBLEMS.name, PROBLEM_ID, *(row[PROBLEM_ID] for row in rows))
+        self.lake.delete(LOAD_PROBLEMS.name, PROBLEM_ID, *(row[PROBLEM_ID] for row in rows))
 
     def _newest_put(self) -> datetime | None:
         """Return the latest put time that any routing run has seen; None if there is none."""
@@ -242,8 +238,11 @@ class Problems:
 
     def _problems_of(self, file: LoadFile) -> list[Row]:
         """Return the stored problems of a file with this name and content."""
-        same_content = [row for row in self.stored if row[CONTENT] == file.part.content]
-        return [row for row in same_content if is_same_file(row[FILE], file.name)]
+        return [
+            row
+            for row in self.stored
+            if row[CONTENT] == file.part.content and is_same_file(row[FILE], file.name)
+        ]
 
     def _is_left_over(self, file: LoadFile, *, has_known_files: bool) -> bool:
         """Return whether an unusable file is an old failure that has merely stayed in its folder.
@@ -320,23 +319,8 @@ def _is_among(name: str, others: Iterable[str]) -> bool:
     return any(is_same_file(name, other) for other in others)
 
 
-def _problem_of_unusable(file: LoadFile, *, has_load_failed: bool) -> Row:
-    """Describe a file without usable content. A load has failed if none of its files has any."""
-    kind = LoadProblem.FAILED if has_load_failed else LoadProblem.UNUSABLE
-    # A harmless file is recorded with no rejects, so that its ROWS is 0.
-    rejects = [] if has_lost_nothing(file) else file.rejects
-    return _rejection(kind, rejects)
-
-
-def _problems_of_usable(file: LoadFile) -> Iterator[Row]:
-    """Yield the problems of a file that is loaded: a cut-off end, and invalid records."""
-    # The reason for rejecting an incomplete last record always ends with WHEN_WHOLE.
-    cut = [reject for reject in file.rejects if reject.reason.endswith(WHEN_WHOLE)]
-    invalid = [reject for reject in file.rejects if not reject.reason.endswith(WHEN_WHOLE)]
-    if cut:
-        yield _rejection(LoadProblem.INCOMPLETE, cut)
-    if invalid:
-        yield _rejection(LoadProblem.INVALID, invalid)
+def _kind_of_reject(reject: LoadReject) -> LoadProblem:
+    return LoadProblem.INCOMPLETE if reject.reason.endswith(WHEN_WHOLE) else LoadProblem.INVALID
 
 
 def _overlap_rows(file: LoadFile) -> Iterator[Row]:

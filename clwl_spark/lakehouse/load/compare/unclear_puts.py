@@ -7,14 +7,12 @@ collected, and nothing is read unless the periods of two loads overlap.
 A load *covers* a sender from its first put to its last, except for pauses of more than a day. So a
 file of Monday and Wednesday does not cover Tuesday, and one wrong clock does not cover years.
 
-An input is a `LoadFile` with its `times` and `load_id`. It has `frames` if its rows stay on Spark's
-executors, and then also `remote` if it is a file. MQ's records have neither `frames` nor `fields`.
 """
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import reduce
-from itertools import pairwise, product
+from itertools import product
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -32,7 +30,7 @@ from clwl_spark.lakehouse.load.compare.overlap import (
 )
 from clwl_spark.lakehouse.load.loaded.contents import RecordTimes, current_loads
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
-from clwl_spark.lakehouse.load.model import LoadFile, Overlap
+from clwl_spark.lakehouse.load.model import LoadFile, share_a_period
 from clwl_spark.lakehouse.load.remote_puts import puts_of
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
@@ -72,8 +70,13 @@ class SharedPuts(NamedTuple):
 def describe_unclear_puts(lake: Lake, inputs: Sequence[LoadFile]) -> str:
     """Return why some inputs cannot be appended until the user states what they are; else ''."""
     for table in inputs:
-        if table.changed_rows:
-            return _describe_changed_rows(table.changed_rows)
+        if rows := table.changed_rows:
+            return (
+                f"{rows.file} has {rows.puts:,} new row(s) in place of loaded ones, "
+                f"{_period_text(rows.first, rows.last)}, so nothing was loaded. If they are "
+                "corrections, load that period with --feed and --period, and then unload the "
+                f"table's earlier load of it. {_ADD}"
+            )
     files = [file for file in inputs if file.times and file.counts.get(MESSAGES.name)]
     if not files:
         return ""
@@ -82,15 +85,6 @@ def describe_unclear_puts(lake: Lake, inputs: Sequence[LoadFile]) -> str:
         or _describe_equal_rows(lake, files)
         or _describe_second_export(lake, files)
         or _describe_traced_rows(lake, files)
-    )
-
-
-def _describe_changed_rows(rows: Overlap) -> str:
-    return (
-        f"{rows.file} has {rows.puts:,} new row(s) in place of loaded ones, "
-        f"{_period_text(rows.first, rows.last)}, so nothing was loaded. If they are corrections, "
-        "load that period with --feed and --period, and then unload the table's earlier load of "
-        f"it. {_ADD}"
     )
 
 
@@ -148,7 +142,7 @@ def _describe_equal_rows(lake: Lake, files: Sequence[LoadFile]) -> str:
     The parts of an export can be divided in any way, so a shared period means nothing here.
     """
     tables = [file for file in files if _is_table(file) and _may_lack_ids(file)]
-    if not _share_a_period(tables):
+    if not share_a_period(tables):
         return ""
     rows = _new_puts(lake, tables).where(~_has_id()).groupBy(*_VALUES)
     loads = rows.agg(F.min(LOAD_ID).alias("one"), F.max(LOAD_ID).alias("other"))
@@ -166,7 +160,7 @@ def _describe_equal_rows(lake: Lake, files: Sequence[LoadFile]) -> str:
 
 def _describe_second_export(lake: Lake, files: Sequence[LoadFile]) -> str:
     tables = list(filter(_is_table, files))
-    if not _share_a_period(tables):
+    if not share_a_period(tables):
         return ""
     # A skipped repeat has the time of its first copy.
     puts = _new_puts(lake, tables).dropDuplicates([*IDENTITY, c.OBJECT_QMGR])
@@ -186,11 +180,6 @@ def describe_doubled_ids(puts: DataFrame, source: str) -> str:
         f"{doubled:,} of the {total:,} message IDs of {source} occur with two different times, so "
         f"nothing was loaded. If one export corrects another, load only that one. {_ADD}"
     )
-
-
-def _share_a_period(files: Sequence[LoadFile]) -> bool:
-    periods = sorted(file.times for file in files if file.times)
-    return any(earlier.overlaps(later) for earlier, later in pairwise(periods))
 
 
 def _describe_traced_rows(lake: Lake, files: Sequence[LoadFile]) -> str:
@@ -330,13 +319,16 @@ def _count_pairs(pairs: DataFrame) -> list[SharedPuts]:
 
 def _new_puts(lake: Lake, files: Sequence[LoadFile]) -> DataFrame:
     """Return the inputs' puts as one DataFrame, whether the driver or the executors hold them."""
-    in_memory = [_rows_of(file) for file in files if not file.frames]
-    remote = [file for file in files if file.remote]
-    frames = [
-        file.frames[MESSAGES.name].frame.withColumn(LOAD_ID, F.lit(file.load_id))
-        for file in files
-        if file.frames and not file.remote
-    ]
+    in_memory = []
+    remote = []
+    frames = []
+    for file in files:
+        if file.remote:
+            remote.append(file)
+        elif file.frames:
+            frames.append(file.frames[MESSAGES.name].frame.withColumn(LOAD_ID, F.lit(file.load_id)))
+        else:
+            in_memory.append(_rows_of(file))
     if in_memory:
         frames.append(frame_from_arrow(lake.spark, pa.concat_tables(in_memory)))
     if remote:
@@ -346,9 +338,12 @@ def _new_puts(lake: Lake, files: Sequence[LoadFile]) -> DataFrame:
 
 def _rows_of(file: LoadFile) -> pa.Table:
     """Return the puts of an input that the driver holds, including the skipped repeats."""
-    names = [name for name in (MESSAGES.name, REPEATED_PUTS.name) if name in file.rows]
     schema = MESSAGES.arrow(_COLUMNS)
-    rows = pa.concat_tables(file.rows[name].select(_COLUMNS).cast(schema) for name in names)
+    rows = pa.concat_tables(
+        file.rows[name].select(_COLUMNS).cast(schema)
+        for name in (MESSAGES.name, REPEATED_PUTS.name)
+        if name in file.rows
+    )
     # The calls in MQ's records have been compared with the lake by their own identity.
     return rows if file.fields else rows.filter(~lacks_message_id(rows))
 

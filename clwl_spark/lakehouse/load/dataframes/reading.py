@@ -29,7 +29,6 @@ from clwl_spark.lakehouse.load.inputs.record_sources import NothingLoadedError
 from clwl_spark.lakehouse.load.kept.columns import INTEGERS, KeptColumn, require_fields
 from clwl_spark.lakehouse.load.loaded.contents import (
     NewPart,
-    RecordTimes,
     current_loads,
     derive_load_id,
 )
@@ -37,7 +36,7 @@ from clwl_spark.lakehouse.load.model import CountedFrame, FileOptions, LoadFile
 from clwl_spark.lakehouse.load.read.put_tables import add_table_puts
 from clwl_spark.lakehouse.load.source_tables.catalog_tables import add_frame_puts
 from clwl_spark.lakehouse.load.tabular.file_table import FileTable
-from clwl_spark.lakehouse.load.write.frames import SenderSurvey, survey_senders
+from clwl_spark.lakehouse.load.write.frames import SenderSurvey, period_of, survey_senders
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.routing.intake.entrance import require_columns, stated_fields
 from clwl_spark.spark.conf import ONE_JOB_ROWS, tuned_for
@@ -49,7 +48,6 @@ from clwl_spark.tables import MESSAGES, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.puts.mapping import map_fields, suggested_column
 from clwl_spark.tables.require import cast_to_table
-from clwl_spark.tables.timestamps import from_epoch_micros
 
 _CALL_LENGTH: Final = 24
 """Enough of a text to show whether it is the name of an MQI call."""
@@ -105,11 +103,18 @@ def read_frame(lake: Lake, messages: Frame, options: FileOptions) -> Batch:
     file.part = NewPart(0, _content_of(lake, file, senders, kept_keys))
     file.load_id = derive_load_id(file.part.content)
     file.has_put_seq = any(sender.numbered for sender in senders)
-    file.times = RecordTimes.spanning(
-        RecordTimes(from_epoch_micros(sender.first or 0), from_epoch_micros(sender.last or 0))
-        for sender in senders
-    )
-    _log_findings(file)
+    file.times = period_of(senders)
+    log = structlog.get_logger()
+    if file.rejects:
+        first = [f"row {row.line}: {row.reason}" for row in file.rejects[:_LOGGED_REJECTS]]
+        log.warning("rejected rows", rows=len(file.rejects), why="; ".join(first))
+    if file.unused:
+        why = (
+            "some columns of the DataFrame are not stored. Name those that you want in the view "
+            "puts with keep_columns=[...], or map them to clwl's columns with fields={...}. "
+            "Drop the others from the DataFrame"
+        )
+        log.warning("unused columns", table=MESSAGES.name, columns=file.unused, why=why)
     return Batch(file, puts.frame, senders, file.closes)
 
 
@@ -190,17 +195,3 @@ def _content_of(
     # The earlier loads are needed to recognize the same puts with other kept columns.
     loaded_contents = (load[loading.CONTENT] for load in current_loads(lake))
     return with_kept_values(content, kept_keys, kept_sum, loaded_contents)
-
-
-def _log_findings(file: LoadFile) -> None:
-    log = structlog.get_logger()
-    if file.rejects:
-        first = [f"row {row.line}: {row.reason}" for row in file.rejects[:_LOGGED_REJECTS]]
-        log.warning("rejected rows", rows=len(file.rejects), why="; ".join(first))
-    if file.unused:
-        why = (
-            "some columns of the DataFrame are not stored. Name those that you want in the view "
-            "puts with keep_columns=[...], or map them to clwl's columns with fields={...}. "
-            "Drop the others from the DataFrame"
-        )
-        log.warning("unused columns", table=MESSAGES.name, columns=file.unused, why=why)

@@ -11,7 +11,6 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
-import pyarrow as pa
 import structlog
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -38,13 +37,11 @@ from clwl_spark.lakehouse.load.kept.columns import (
 from clwl_spark.lakehouse.load.linking.link import link_loads
 from clwl_spark.lakehouse.load.loaded.contents import (
     current_loads,
-    derive_load_id,
     load_transaction,
     read_loaded_contents,
 )
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedChange
-from clwl_spark.lakehouse.load.loaded.numbering import mark_late
-from clwl_spark.lakehouse.load.model import FileOptions, LoadFile
+from clwl_spark.lakehouse.load.model import FileOptions
 from clwl_spark.lakehouse.load.tabular.file_table import LoadReject
 from clwl_spark.lakehouse.load.write.earlier_closes import (
     store_added_closes,
@@ -52,7 +49,12 @@ from clwl_spark.lakehouse.load.write.earlier_closes import (
     with_earlier_closes,
 )
 from clwl_spark.lakehouse.load.write.frames import NewPuts, prepare_new_puts
-from clwl_spark.lakehouse.load.write.writing import DatedRejects, write_rejects, write_rows
+from clwl_spark.lakehouse.load.write.writing import (
+    DatedRejects,
+    write_loads,
+    write_new_puts,
+    write_rejects,
+)
 from clwl_spark.lakehouse.runs.run_record import RunSummary
 from clwl_spark.lakehouse.runs.runs import outcomes_of_run
 from clwl_spark.lakehouse.store.lake import Lake
@@ -170,40 +172,22 @@ def ingest_frames(  # noqa: PLR0913
     """
     check_snapshot_name(snapshot)
     start = None if valid_from is None else parse_time_option("valid_from", valid_from)
-    # The inspection also shows which tables differ from the stored snapshot (`changed_content`).
-    # CONTENT, below, names the tables that make up a snapshot.
     inspection = checked_frames(lake, tables, snapshot, fields, ignore)
-    result = None
+    stored = None
     if policy:
         # Missing queue managers are filled in as for ingested files, which needs the rows in Arrow.
         arrow_tables = {name: to_arrow(inspection.frames[name]) for name in tables}
-        result = _ingest_with_gaps(lake, arrow_tables, snapshot, start, policy)
-    if result is None:
-        changed = bool(inspection.changed_content)
-        row = _snapshot_row(lake, snapshot, start, has_changed=changed)
-        written = commit_snapshots(lake, inspection, snapshot_frame(lake, row))
-        counts = {table: written[table] for table in CONTENT if table in written}
-        result = FrameIngestResult(snapshot, counts, changed)
-    if policy:
-        renew_kept_statuses(lake, policy, result.snapshot_id)
-    if policy and start:
-        record_stated_start(lake, result.snapshot_id)
-    return result
-
-
-def _ingest_with_gaps(
-    lake: Lake,
-    tables: dict[str, pa.Table],
-    snapshot: str,
-    start: datetime | None,
-    policy: GapPolicy,
-) -> FrameIngestResult | None:
-    """Store tables as a snapshot, with the last known definitions of missing queue managers."""
-    stored = store_tables(lake, tables, snapshot, start, SOURCE, policy)
+        stored = store_tables(lake, arrow_tables, snapshot, start, SOURCE, policy)
     if stored is None:
-        return None
-    snapshot, inspection, captures = stored
-    counts = {name: count for name, count in inspection.rows.items() if name in CONTENT}
+        row = _snapshot_row(lake, snapshot, start, has_changed=bool(inspection.changed_content))
+        commit_snapshots(lake, inspection, snapshot_frame(lake, row))
+    snapshot, inspection, captures = stored or (snapshot, inspection, ())
+    if policy:
+        renew_kept_statuses(lake, policy, snapshot)
+    if policy and start:
+        record_stated_start(lake, snapshot)
+
+    counts = {table: count for table, count in inspection.rows.items() if table in CONTENT}
     reported = [capture.to_json() for capture in captures]
     return FrameIngestResult(snapshot, counts, bool(inspection.changed_content), reported)
 
@@ -278,7 +262,7 @@ def load_frame(
     load_id = contents.ids[batch.content]
     if keep_repeated:  # The user confirms that the puts in doubt are all real.
         problems = Problems.read(lake)
-        problems.delete(problems.overlaps_of_loads([load_id]))
+        problems.delete(problems.overlaps_of([load_id]))
     # Closes are not part of the puts' fingerprint, which lakes store.
     if batch.closes is not None:
         store_added_closes(lake, load_id, batch.closes)
@@ -290,7 +274,7 @@ def load_frame(
 
 def _store_batch(lake: Lake, batch: Batch, options: FileOptions) -> FrameLoadResult:
     """Write the puts and closes of a DataFrame that is not loaded yet."""
-    load_id = derive_load_id(batch.content)
+    load_id = batch.file.load_id
     count = sum(sender.rows for sender in batch.senders)
     lake.create([MESSAGES, LOADS])
     if batch.closes is not None:
@@ -308,11 +292,7 @@ def _store_batch(lake: Lake, batch: Batch, options: FileOptions) -> FrameLoadRes
         )
         # Separate the puts that the lake already has, and give the others their put_seq.
         new = prepare_new_puts(
-            lake,
-            puts,
-            batch.senders,
-            load_id,
-            keep_repeated=options.keep_repeated,
+            lake, puts, batch.senders, load_id, keep_repeated=options.keep_repeated
         )
         warnings = _compare_with_lake(lake, batch, new, options)
         return replace(_append_load(lake, new, batch), warnings=warnings)
@@ -337,22 +317,27 @@ def _append_load(lake: Lake, new: NewPuts, batch: Batch) -> FrameLoadResult:
 
     Duplicates of stored puts go to `repeated_puts`, and the load is recorded in the table `loads`.
     """
-    load_id = derive_load_id(batch.content)
-    # `loads` already has rows for this content if it was loaded and then unloaded.
+    file = batch.file
+    load_id = file.load_id
+    # The transaction is named after the content, so that a retry, even a concurrent one, writes
+    # nothing twice. After an unload the same content must be written again.
     earlier_rows = lake.in_memory(LOADS.name, loading.CONTENT, [batch.content])
-    transaction_id = _transaction_id(batch.content, earlier_rows)
-    _store_problems(lake, batch.file, transaction_id)
-    if REPEATED_PUTS.name in new.tables:
-        lake.create([REPEATED_PUTS])
-    mark_late(lake, new.late_times)
-    for name, rows in new.tables.items():
-        write_rows(lake, name, rows, load_transaction(transaction_id))
+    unloaded_at = max(earlier_rows[loading.UNLOADED_AT].drop_null().to_pylist(), default=None)
+    transaction_id = (
+        f"{batch.content}-{unloaded_at:%Y%m%d%H%M%S%f}" if unloaded_at else batch.content
+    )
+
+    # The problems are stored before the puts, so that a kill cannot hide them.
+    if file.rejects or file.doubts:
+        lake.create([LOAD_REJECTS])
+        Problems.read(lake).add([file], has_known_files=False)
+        write_rejects(
+            lake, *DatedRejects.of(file.rejects, [file]), load_transaction(transaction_id)
+        )
+    write_new_puts(lake, new, transaction_id)
     # Stored puts of receiving channels may turn out to be later hops of the new puts.
     link_loads(lake, [load_id])
-
-    load_rows = _load_rows(new, batch, transaction_id)
-    loads = pa.Table.from_pylist(load_rows, lake.arrow_schema(LOADS.name))
-    lake.merge(LOADS.name, loads)
+    write_loads(lake, _load_rows(new, batch, transaction_id))
     return FrameLoadResult(
         new.count(MESSAGES.name),
         reused=new.reused,
@@ -363,27 +348,6 @@ def _append_load(lake: Lake, new: NewPuts, batch: Batch) -> FrameLoadResult:
     )
 
 
-def _store_problems(lake: Lake, file: LoadFile, transaction_id: str) -> None:
-    """Store a DataFrame's rejects and doubts, before its puts, so that a kill cannot hide them."""
-    if file.rejects or file.doubts:
-        lake.create([LOAD_REJECTS])
-        Problems.read(lake).add([file], has_known_files=False)
-        rejects = DatedRejects.of(file.rejects, [file])
-        write_rejects(lake, *rejects, load_transaction(transaction_id))
-
-
-def _transaction_id(content: str, earlier_rows: pa.Table) -> str:
-    """Return the ID of the Delta transaction that writes a DataFrame.
-
-    It is the content's fingerprint, so that a retry, even a concurrent one, writes nothing twice.
-    After an unload the same content must be written again, so the time of the last unload is added.
-
-    `earlier_rows` has the rows of `loads` with this content.
-    """
-    unload_times = earlier_rows[loading.UNLOADED_AT].drop_null().to_pylist()
-    return f"{content}-{max(unload_times):%Y%m%d%H%M%S%f}" if unload_times else content
-
-
 def _load_rows(new: NewPuts, batch: Batch, transaction_id: str) -> list[dict[str, Any]]:
     """Return a DataFrame's rows for `loads`: one for each table that it has written."""
     first, last = batch.file.times or (None, None)
@@ -391,7 +355,7 @@ def _load_rows(new: NewPuts, batch: Batch, transaction_id: str) -> list[dict[str
         loading.CONTENT: batch.content,
         loading.BYTES: 0,
         loading.FILE: SOURCE,
-        loading.LOAD_ID: derive_load_id(batch.content),
+        loading.LOAD_ID: batch.file.load_id,
         loading.TRANSACTION_ID: transaction_id,
         c.LOADED_AT: datetime.now(UTC),
         loading.NUMBERED: batch.file.needs_put_seq,

@@ -40,13 +40,13 @@ from clwl_spark.lakehouse.load.remote_puts import FILE_SHIFT, puts_of
 from clwl_spark.lakehouse.load.spool import releasing_pages
 from clwl_spark.lakehouse.load.summary import LoadSummary
 from clwl_spark.lakehouse.load.write.earlier_closes import apply_earlier_closes, with_earlier_closes
-from clwl_spark.lakehouse.load.write.writing import SENT_ROWS
+from clwl_spark.lakehouse.load.write.writing import SENT_ROWS, send_in_parts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.logs import OnProgress
 from clwl_spark.spark.filesystem.locations import Location, StorePath
 from clwl_spark.spark.filesystem.store_inputs import StoreFile, in_threads
 from clwl_spark.spark.frames import frame_from_arrow
-from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables.loading import LINE
 from clwl_spark.time_options import TimeSpan
@@ -79,7 +79,12 @@ def load_feed_files(
     options = replace(options, kept=with_stored_types(lake, options.kept))
     listing = list_parts(paths)
     sources = find_record_sources(paths) if paths else RecordSources()
-    table_sources, record_files = _separate_records(sources, options.reading.encoding)
+    are_records = in_threads(
+        lambda file: is_record_file(file, options.reading.encoding), sources.files
+    )
+    record_files = list(compress(sources.files, are_records))
+    table_files = [file for file in sources.files if file not in record_files]
+    table_sources = replace(sources, files=table_files)
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
         # The reader is told of no earlier load, so that it reads every file whole. Two equal files
         # both count, too.
@@ -96,7 +101,17 @@ def load_feed_files(
         lake, delivery, keep_repeated=options.keep_repeated, dry_run=options.dry_run
     )
     on_progress("writing", 1, 1)
-    summary = _with_file_details(summary, inputs, delivery)
+    # The `renumbered` queue managers restart their numbers, and are not warned of.
+    duplicates = warn_of_duplicate_put_seq(inputs.in_memory, summary.renumbered)
+    summary = replace(
+        summary,
+        files=len(inputs.files),
+        rejects=tuple(delivery.rejects),
+        passed=tuple(inputs.passed),
+        warnings=(*inputs.warnings, *summary.warnings, *duplicates),
+        loads={file.name: delivery.period.load_id for file in inputs.files},
+        empty_folders=delivery.empty_folders,
+    ).with_files(inputs.files)
     if not record_files:
         return summary
 
@@ -104,34 +119,6 @@ def load_feed_files(
     record_options = replace(options, tables=(), kept=())
     record_summary = load(lake, list(map(_location, record_files)), record_options, on_progress)
     return _joined(summary, record_summary)
-
-
-def _separate_records(
-    sources: RecordSources, encoding: str | None
-) -> tuple[RecordSources, list[SourceFile]]:
-    """Return the sources without the files of MQ's records, and those files."""
-    are_records = in_threads(lambda file: is_record_file(file, encoding), sources.files)
-    record_files = list(compress(sources.files, are_records))
-    table_files = [file for file in sources.files if file not in record_files]
-    return replace(sources, files=table_files), record_files
-
-
-def _with_file_details(summary: LoadSummary, inputs: Inputs, delivery: Delivery) -> LoadSummary:
-    """Add what was found while reading the files to the summary of their delivery."""
-    # The `renumbered` queue managers restart their numbers, and are not warned of.
-    duplicates = warn_of_duplicate_put_seq(inputs.in_memory, summary.renumbered)
-    return replace(
-        summary,
-        files=len(inputs.files),
-        rejects=tuple(delivery.rejects),
-        passed=tuple(inputs.passed),
-        mappings={file.name: file.fields for file in inputs.files if file.fields},
-        outside=sum(file.outside for file in inputs.files),
-        unused={file.name: file.unused for file in inputs.files if file.unused},
-        warnings=(*inputs.warnings, *summary.warnings, *duplicates),
-        loads={file.name: delivery.period.load_id for file in inputs.files},
-        empty_folders=delivery.empty_folders,
-    )
 
 
 def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOptions) -> Delivery:
@@ -180,8 +167,7 @@ def _require_whole_table(file: LoadFile, period: FeedPeriod) -> None:
     A delivery replaces its period, so the puts that a damaged file lacks would be removed from the
     lake. A file with only a header, or a README, is accepted.
     """
-    # MQ's records are either still unparsed (`parts`), or gave rows without a mapping of `fields`.
-    if file.parts or (file.rows and not file.fields):
+    if file.has_records:
         raise UsageError(
             f"{file.name} has MQ's records, which belong to no feed, so nothing was loaded. Load "
             "it without --feed"
@@ -190,22 +176,19 @@ def _require_whole_table(file: LoadFile, period: FeedPeriod) -> None:
     if file.rejects and (file.is_cut or is_unusable):
         # The reject of an incomplete record is the last one.
         reject = file.rejects[-1 if file.is_cut else 0]
-        place = f"{file.name}:{reject.line}" if reject.line else file.name
         # A reject's reason ends with its own remedy.
         reason = reject.reason
         if file.is_cut:
             reason = "its last record is incomplete. Load it again when it is whole"
         raise NothingLoadedError(
-            f"{period.label} is incomplete, so nothing was loaded. {place}: {reason}"
+            f"{period.label} is incomplete, so nothing was loaded. {reject.place}: {reason}"
         )
 
 
 def _all_puts(lake: Lake, inputs: Inputs) -> DataFrame:
     """Return the puts of all inputs as one DataFrame, with a column `line` that orders them.
 
-    Puts with the same time are later numbered in that order. The inputs are of three kinds, by
-    where their rows are: on the driver (`in_memory`), in files that the executors have read
-    (`remote`), and in catalog tables that stay on the executors (`large`).
+    Puts with the same time are later numbered in that order.
     """
     parts = [_from_driver(lake, inputs.in_memory)]
     if inputs.remote:
@@ -238,10 +221,7 @@ def _from_driver(lake: Lake, files: Sequence[LoadFile]) -> DataFrame:
     # Only a lake that Spark writes (`needs_jobs`) has to get a large table in slices.
     if not lake.backend.needs_jobs or rows.num_rows <= SENT_ROWS:
         return frame_from_arrow(lake.spark, rows)
-    # The driver's heap holds all of a frame from Arrow, so each slice is moved out by a checkpoint.
-    slices = (rows.slice(start, SENT_ROWS) for start in range(0, rows.num_rows, SENT_ROWS))
-    parts = [checkpoint(frame_from_arrow(lake.spark, part), detached=True) for part in slices]
-    return reduce(DataFrame.union, parts)
+    return send_in_parts(lake, rows)
 
 
 def _location(file: SourceFile) -> Location:
@@ -250,7 +230,7 @@ def _location(file: SourceFile) -> Location:
 
 def _joined(feed: LoadSummary, records: LoadSummary) -> LoadSummary:
     """Return one summary for a feed and the MQ records that came with it."""
-    times = [time for part in (feed, records) for time in (part.first, part.last) if time]
+    times = list(filter(None, (feed.first, feed.last, records.first, records.last)))
     messages = feed.rows[MESSAGES.name] + records.rows.get(MESSAGES.name, 0)
     return replace(
         records,

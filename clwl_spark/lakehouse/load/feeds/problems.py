@@ -8,9 +8,10 @@ load's name in REASON.
 import hashlib
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import astuple
 from datetime import UTC, date, datetime, timedelta
+from operator import attrgetter
 
-import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -30,7 +31,8 @@ from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.load.write.writing import write_rejects
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
+from clwl_spark.snapshots.reading import as_table
 from clwl_spark.tables import LOAD_PROBLEMS, LOAD_REJECTS, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.days import local_sql
@@ -47,26 +49,17 @@ def store_problems(
     An earlier problem that reaches beyond the period is kept for the time outside it.
     """
     problems = Problems.read(lake)
-    earlier = [
-        row for row in problems.stored if row[loading.FILE] == period.label and row[c.KIND] in kinds
-    ]
-    remaining = [part for row in earlier for part in _parts_outside(row, period)]
-    _write_difference(problems, earlier, [*remaining, *current])
-
-
-def _write_difference(problems: Problems, earlier: Sequence[Row], rows: Sequence[Row]) -> None:
-    """Replace the `earlier` problems by `rows`, writing only those that differ.
-
-    The new ones are appended before the old ones are deleted, so a kill cannot hide a problem.
-    """
-    lake = problems.lake
-    wanted = {row[loading.PROBLEM_ID]: row for row in rows}
-    known = {row[loading.PROBLEM_ID] for row in earlier}
-    new = [row for problem_id, row in wanted.items() if problem_id not in known]
-    if new:
-        schema = lake.arrow_schema(LOAD_PROBLEMS.name)
-        lake.append(LOAD_PROBLEMS.name, pa.Table.from_pylist(new, schema))
-    problems.delete([row for row in earlier if row[loading.PROBLEM_ID] not in wanted])
+    earlier = {
+        row[loading.PROBLEM_ID]: row
+        for row in problems.stored
+        if row[loading.FILE] == period.label and row[c.KIND] in kinds
+    }
+    remaining = [part for row in earlier.values() for part in _parts_outside(row, period)]
+    wanted = {row[loading.PROBLEM_ID]: row for row in (*remaining, *current)}
+    # The new ones are appended before the old ones are deleted, so a kill cannot hide a problem.
+    new = [row for problem_id, row in wanted.items() if problem_id not in earlier]
+    lake.append(LOAD_PROBLEMS.name, as_table(LOAD_PROBLEMS.name, new))
+    lake.delete(LOAD_PROBLEMS.name, loading.PROBLEM_ID, *(earlier.keys() - wanted))
 
 
 def _parts_outside(problem: Row, period: FeedPeriod) -> Iterator[Row]:
@@ -130,7 +123,7 @@ def store_rejects(lake: Lake, delivery: Delivery) -> list[Row]:
     """
     if not delivery.rejects:
         return []
-    rows = [(row.file, row.line, row.hash, row.reason) for row in delivery.rejects]
+    rows = list(map(astuple, delivery.rejects))
     # The same rejects give the same transaction, which Delta commits only once.
     transaction = load_transaction(_digest(repr((delivery.period.load_id, rows))))
     lake.create([LOAD_REJECTS])
@@ -173,8 +166,7 @@ def overlap_problems(
         found += puts_with_same_id(puts, read_puts(stored.lake, of_other_feeds, times))
     if of_unknown_source:
         found += puts_in_covered_time(puts, read_puts(stored.lake, of_unknown_source, times))
-    for other_id in sorted({shared.other_id for shared in found}):
-        of_load = [shared for shared in found if shared.other_id == other_id]
+    for other_id, of_load in sorted(group_by(found, attrgetter("other_id")).items()):
         details = {
             loading.ROWS: sum(shared.puts for shared in of_load),
             c.REASON: names[other_id],

@@ -7,10 +7,6 @@ deliveries except by comparing with the stored rows, so a killed delivery is sim
 Puts are deleted in one commit and appended in another. After a commit that did both, routing on
 Spark would have to search the whole lake for the new ones.
 
-A `Difference` has the instants (queue manager and put time) at which the delivery and the lake
-differ; its `times` are empty if there are none. The difference is None if the feed has no load in
-the period yet.
-
 Source: CONTRACT, "Feeds".
 """
 
@@ -21,7 +17,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -42,9 +37,8 @@ from clwl_spark.lakehouse.load.feeds.stored import PUT_TABLES, Difference, Store
 from clwl_spark.lakehouse.load.inputs.record_sources import NothingLoadedError
 from clwl_spark.lakehouse.load.kept.columns import store_types
 from clwl_spark.lakehouse.load.linking.link import link_period
-from clwl_spark.lakehouse.load.loaded.contents import RecordTimes, load_transaction
+from clwl_spark.lakehouse.load.loaded.contents import RecordTimes
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedChange
-from clwl_spark.lakehouse.load.loaded.numbering import mark_late
 from clwl_spark.lakehouse.load.model import LoadWarning
 from clwl_spark.lakehouse.load.read.record_files import TraceNotes
 from clwl_spark.lakehouse.load.summary import LoadSummary
@@ -53,10 +47,11 @@ from clwl_spark.lakehouse.load.write.earlier_closes import store_closes
 from clwl_spark.lakehouse.load.write.frames import (
     NewPuts,
     SenderSurvey,
+    period_of,
     prepare_new_puts,
     survey_senders,
 )
-from clwl_spark.lakehouse.load.write.writing import write_rows
+from clwl_spark.lakehouse.load.write.writing import write_loads, write_new_puts
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.staleness import changing_messages, recorded_changes
 from clwl_spark.lakehouse.store.lake import Lake
@@ -163,7 +158,7 @@ def replace_period(
         # The puts are back, so the problem that `remove_puts` stored is over.
         store_problems(lake, period, [], [LoadProblem.REPLACING])
         if unfinished:
-            lake.merge(LOADS.name, _as_loads(lake, unfinished | {c.LOADED_AT: datetime.now(UTC)}))
+            write_loads(lake, [unfinished | {c.LOADED_AT: datetime.now(UTC)}])
     summary = _summary(change, survey, new, copies, is_written=bool(change.added or change.removed))
     return replace(summary, warnings=tuple(warnings))
 
@@ -184,7 +179,14 @@ def _find_change(
         change = FeedChange(period, survey.puts, difference.added, difference.removed)
     _check_removals(delivery, change)
     if survey.times:
-        _require_unexpired(stored.lake, period.label, survey.times.first)
+        expiries = recorded_changes(stored.lake, ChangeKind.EXPIRED)
+        horizon = max((expiry.put_time for expiry in expiries), default=None)
+        if horizon and survey.times.first < horizon:
+            raise NothingLoadedError(
+                f"{period.label} has puts from before {format_timestamp(horizon)}, where the "
+                "lake's puts have expired, so nothing was loaded. Start the period at that time "
+                "or later"
+            )
     if difference and difference.removed:
         stored.require_same_days(difference)
     if difference and not delivery.may_have_fewer:
@@ -210,21 +212,12 @@ def _summary(
     repeated = min(new.count(REPEATED_PUTS.name), change.added)
     return LoadSummary(
         files=1,
-        known=0,
-        set_aside=0,
         rows={MESSAGES.name: change.added - repeated},
-        rejects=(),
-        passed=(),
-        mappings={},
         first=first,
         last=last,
         guessed=min(new.guessed, change.added),
         late=min(new.late, change.added),
         trace=TraceNotes(repeated=repeated + copies),
-        synthetic=0,
-        outside=0,
-        read_once=0,
-        restarted=0,
         written=is_written,
         renumbered=new.renumbered,
         feed=change,
@@ -241,16 +234,7 @@ def _survey(delivery: Delivery) -> _Survey:
     totals = [sum(sender.sums[position] for sender in senders) for position in range(len(flags))]
     puts = sum(sender.rows for sender in senders)
     numbered = sum(sender.numbered for sender in senders)
-    return _Survey(senders, _period_of(senders), puts, numbered, *totals)
-
-
-def _period_of(senders: Sequence[SenderSurvey]) -> RecordTimes | None:
-    """Return the times of the senders' first and last put; None if no put has a time."""
-    return RecordTimes.spanning(
-        RecordTimes(from_epoch_micros(sender.first), from_epoch_micros(sender.last))
-        for sender in senders
-        if sender.first is not None and sender.last is not None
-    )
+    return _Survey(senders, period_of(senders), puts, numbered, *totals)
 
 
 def _check_rows(delivery: Delivery, survey: _Survey) -> None:
@@ -298,17 +282,6 @@ def _check_removals(delivery: Delivery, change: FeedChange) -> None:
         )
 
 
-def _require_unexpired(lake: Lake, feed_label: str, first_put: datetime) -> None:
-    """Raise if a delivery starts before the time up to which retention has removed the puts."""
-    expiries = recorded_changes(lake, ChangeKind.EXPIRED)
-    horizon = max((expiry.put_time for expiry in expiries), default=None)
-    if horizon and first_put < horizon:
-        raise NothingLoadedError(
-            f"{feed_label} has puts from before {format_timestamp(horizon)}, where the lake's "
-            "puts have expired, so nothing was loaded. Start the period at that time or later"
-        )
-
-
 def _store_load(stored: StoredPeriod, survey: _Survey) -> Row | None:
     """Record the delivery in the table `loads`, unless an equal row is there already.
 
@@ -338,16 +311,12 @@ def _store_load(stored: StoredPeriod, survey: _Survey) -> Row | None:
     earlier: Row = next(iter(earlier_rows), {})
     is_finished = earlier.get(c.LOADED_AT) and not earlier[loading.UNLOADED_AT]
     if not is_finished:
-        lake.merge(LOADS.name, _as_loads(lake, load))
+        write_loads(lake, [load])
         return load
     # A stored row is equal if it has all these values. Its other columns do not matter.
     if not load.items() <= earlier.items():
-        lake.merge(LOADS.name, _as_loads(lake, load | {c.LOADED_AT: datetime.now(UTC)}))
+        write_loads(lake, [load | {c.LOADED_AT: datetime.now(UTC)}])
     return None
-
-
-def _as_loads(lake: Lake, load: Row) -> pa.Table:
-    return pa.Table.from_pylist([load], lake.arrow_schema(LOADS.name))
 
 
 def _store_problems(
@@ -471,12 +440,6 @@ def _add_puts(
         keep_repeated=keep_repeated,
         earlier_loads=stored.load_ids,
     )
-    if REPEATED_PUTS.name in new.tables:
-        lake.create([REPEATED_PUTS])
-    # Some puts are older than stored ones, so the routing results from those times on are stale.
-    mark_late(lake, new.late_times)
     # The ID is random, because the same period is written again whenever it changes.
-    transaction = load_transaction(uuid.uuid4().hex)
-    for table, rows in new.tables.items():
-        write_rows(lake, table, rows, transaction)
+    write_new_puts(lake, new, uuid.uuid4().hex)
     return new

@@ -10,7 +10,6 @@ Source: CONTRACT, "Feeds".
 import re
 from collections import Counter
 from collections.abc import Mapping
-from itertools import pairwise
 from typing import Final
 
 from pyspark.sql import DataFrame
@@ -19,7 +18,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.load.compare.distinctions import DETAILS
 from clwl_spark.lakehouse.load.compare.overlap import IDENTITY, has_message_id
 from clwl_spark.lakehouse.load.feeds.model import Delivery
-from clwl_spark.lakehouse.load.model import LoadFile
+from clwl_spark.lakehouse.load.model import LoadFile, share_a_period
 from clwl_spark.lakehouse.load.remote_puts import FILE_SHIFT
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
@@ -42,9 +41,7 @@ def describe_second_export(delivery: Delivery) -> str:
     """Describe two files whose common puts would count twice; return '' if there are none."""
     files = {number: file for number, file in delivery.files.items() if file.times}
     export_of = _number_exports(files)
-    periods = sorted(file.times for file in files.values() if file.times)
-    do_overlap = any(earlier.overlaps(later) for earlier, later in pairwise(periods))
-    if not (do_overlap and len(set(export_of.values())) > 1):
+    if not (share_a_period(files.values()) and len(set(export_of.values())) > 1):
         return ""
     sizes: Counter[int] = Counter()
     for number, file in files.items():

@@ -7,7 +7,6 @@ A feed's put is in one of the PUT_TABLES: in `repeated_puts` if another source s
 and otherwise in `messages`. An "instant" is one queue manager and one put time.
 """
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import reduce
 from typing import Final, NamedTuple, Self
@@ -178,18 +177,6 @@ def compare(stored: StoredPeriod, puts: DataFrame, ignored: set[str]) -> Differe
     Puts are compared in all columns except the `ignored` ones.
     """
     sources = {_DELIVERED: puts, **{table: stored.rows(table) for table in PUT_TABLES}}
-    equal_puts = _count_copies(sources, ignored)
-    # A put is normally stored in one of the two tables. A repeat that became a message, when the
-    # other source was unloaded, is in both. So take the greater count, and not the sum.
-    surplus = F.col(_DELIVERED) - F.greatest(*PUT_TABLES)
-    differing = equal_puts.select(*_INSTANT, c.OBJECT_NAME, VALUES, surplus.alias(SURPLUS))
-    differing = checkpoint(differing.where(F.col(SURPLUS) != 0), on_disk=True)
-
-    return _summarize(differing)
-
-
-def _count_copies(sources: Mapping[str, DataFrame], ignored: set[str]) -> DataFrame:
-    """Return each distinct put with a column for each source, which counts its copies there."""
     values = _hash_of_values(ignored).alias(VALUES)
     key = (*_INSTANT, c.OBJECT_NAME)
     labelled = []
@@ -197,11 +184,13 @@ def _count_copies(sources: Mapping[str, DataFrame], ignored: set[str]) -> DataFr
     for number, (name, rows) in enumerate(sources.items()):
         labelled.append(rows.select(*key, values, F.lit(number).alias("side")))
         counts.append(F.count_if(F.col("side") == number).alias(name))
-    return reduce(DataFrame.union, labelled).groupBy(*key, VALUES).agg(*counts)
+    equal_puts = reduce(DataFrame.union, labelled).groupBy(*key, VALUES).agg(*counts)
+    # A put is normally stored in one of the two tables. A repeat that became a message, when the
+    # other source was unloaded, is in both. So take the greater count, and not the sum.
+    surplus = F.col(_DELIVERED) - F.greatest(*PUT_TABLES)
+    differing = equal_puts.select(*_INSTANT, c.OBJECT_NAME, VALUES, surplus.alias(SURPLUS))
+    differing = checkpoint(differing.where(F.col(SURPLUS) != 0), on_disk=True)
 
-
-def _summarize(differing: DataFrame) -> Difference:
-    """Total the puts that differ. A positive SURPLUS is added, and a negative one is removed."""
     time = F.unix_micros(c.PUT_TIME)
     ((added, removed, first, last),) = differing.agg(
         F.sum(F.greatest(F.col(SURPLUS), F.lit(0))),

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, tzinfo
 
-import pyarrow as pa
-
 from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.coverage.feeds import left_out_period
 from clwl_spark.lakehouse.load.compare.problems import Problems
@@ -18,10 +16,11 @@ from clwl_spark.lakehouse.load.feeds.stored import StoredPeriod, compare
 from clwl_spark.lakehouse.load.linking.link import link_period
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.load.unload import UnloadSummary, unload
+from clwl_spark.lakehouse.load.write.writing import write_loads
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.tables import CLOSED_HANDLES, LOADS, MESSAGES, RUNS, loading
+from clwl_spark.tables import CLOSED_HANDLES, MESSAGES, RUNS, loading
 from clwl_spark.tables.loading import LoadProblem
 
 
@@ -37,7 +36,11 @@ def unload_with_feeds(
     other_targets = [target for target in targets if target not in periods]
     summary = unload(lake, other_targets, dry_run=dry_run)
     for period in periods.values():
-        removed = _count_puts(StoredPeriod.read(lake, period)) if dry_run else _remove(lake, period)
+        removed = (
+            StoredPeriod.read(lake, period).rows(MESSAGES.name).count()
+            if dry_run
+            else _remove(lake, period)
+        )
         summary = replace(
             summary,
             loads={**summary.loads, period.load_id: period.label},
@@ -72,10 +75,6 @@ def _is_between_deliveries(stored: StoredPeriod) -> bool:
     loads = [load for load in stored.loads if load[loading.FILE] == period.label]
     has_earlier = any(load[loading.SINCE] < period.start for load in loads)
     return has_earlier and any(load[loading.UNTIL] > period.end for load in loads)
-
-
-def _count_puts(stored: StoredPeriod) -> int:
-    return stored.rows(MESSAGES.name).count()
 
 
 def _remove(lake: Lake, period: FeedPeriod) -> int:
@@ -118,4 +117,4 @@ def _mark_unloaded(stored: StoredPeriod) -> None:
     # This row shows that the whole period is left out on purpose, and so is no hole.
     if period.load_id not in load_ids:
         emptied.append(left_out_period(period.feed, period.start, period.end))
-    lake.merge(LOADS.name, pa.Table.from_pylist(emptied, lake.arrow_schema(LOADS.name)))
+    write_loads(lake, emptied)

@@ -3,7 +3,7 @@
 A task reads whole files with the code that the driver uses. So the hash, the rows and each reject's
 line and text are the same, which Spark's own CSV and JSON readers could not guarantee.
 
-A file whose puts are on the executors has a `remote` summary instead of `rows`. Its "report" is its
+A file's "report" is its
 pickled `LoadFile`, which returns to the driver as one more row among the puts. A file's "position"
 is its index among the files that are read together.
 """
@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
+from itertools import compress
 from math import ceil
 from pathlib import Path
 from typing import Final
@@ -72,12 +73,10 @@ def read_on_executors(
     The result also has the local files that turn out to be loaded already. The driver must read
     every source that is not in the result.
     """
-    # The driver reads less than TASK_BYTES faster than Spark starts the jobs.
     if sum(map(_size, sources)) < TASK_BYTES:
         return {}
     is_table_file = partial(_is_table, encoding=options.reading.encoding)
-    detected = zip(sources, in_threads(is_table_file, sources), strict=True)
-    tables = [source for source, is_table in detected if is_table]
+    tables = list(compress(sources, in_threads(is_table_file, sources)))
     files = dict(_loaded_local_files(tables, loaded, options))
     unread = [source for source in tables if source not in files]
     unread_bytes = sum(map(_size, unread))
@@ -295,15 +294,14 @@ def _needs_driver(file: LoadFile) -> bool:
     Only the driver resumes a killed load, parses MQ's records, links the puts of receiving
     channels, reports the line of a duplicate put_seq, and applies MQCLOSEs across files.
     """
-    # `part.written` names the tables that a killed load has written.
     is_interrupted = bool(file.part.written)
-    # MQ's records are either unparsed `parts`, or rows without `fields`.
-    has_records = bool(file.parts or (file.rows and not file.fields))
     puts = file.rows.get(MESSAGES.name)
     has_channel_puts = puts is not None and puts[c.INBOUND_CHANNEL].null_count < puts.num_rows
     # `keys` has each put's queue manager and put_seq.
     repeats_numbers = file.keys is not None and len(repeated_keys(file.keys)) > 0
-    return is_interrupted or has_records or has_channel_puts or repeats_numbers or file.has_calls
+    return (
+        is_interrupted or file.has_records or has_channel_puts or repeats_numbers or file.has_calls
+    )
 
 
 def _positions(batches: Iterable[pa.RecordBatch]) -> list[int]:

@@ -8,13 +8,13 @@ are the files in it.
 """
 
 from collections.abc import Sequence
-
-import pyarrow as pa
+from operator import itemgetter
 
 from clwl_spark.lakehouse.load.loaded.contents import LoadedContents
 from clwl_spark.lakehouse.load.model import LoadFile
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
+from clwl_spark.snapshots.reading import as_table
 from clwl_spark.spark.filesystem.store_inputs import StoreFile
 from clwl_spark.tables import FETCHED_FILES
 from clwl_spark.tables.loading import BYTES, CONTENT, FILE, OBJECT_VERSION, URI
@@ -27,10 +27,8 @@ class FetchedFiles:
         """Read the stored hashes, but only if the load has objects among its input."""
         self._lake = lake
         self._new: list[Row] = []
-        self._members: dict[tuple[str, str], list[Row]] = {}
         stored = lake.in_memory(FETCHED_FILES.name).to_pylist() if has_objects else []
-        for row in stored:
-            self._members.setdefault((row[URI], row[OBJECT_VERSION]), []).append(row)
+        self._members = group_by(stored, itemgetter(URI, OBJECT_VERSION))
 
     def loaded_members(
         self, source: StoreFile, loaded: LoadedContents, bounds: str
@@ -64,6 +62,4 @@ class FetchedFiles:
 
     def write(self) -> None:
         """Store the new hashes. Call it last, so that a killed load's retry reads the files."""
-        if self._new:
-            schema = self._lake.arrow_schema(FETCHED_FILES.name)
-            self._lake.append(FETCHED_FILES.name, pa.Table.from_pylist(self._new, schema))
+        self._lake.append(FETCHED_FILES.name, as_table(FETCHED_FILES.name, self._new))

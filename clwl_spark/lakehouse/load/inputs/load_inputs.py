@@ -1,10 +1,6 @@
-"""Read the input files of a load, on the driver or the executors, and sort out what is new.
+"""Read the input files of a load, on the driver or the executors, and sort out what is new."""
 
-Each input becomes a `LoadFile`. If its rows stay on the executors, it has `frames`. It then also
-has `remote` if it is a file, and not a catalog's table.
-"""
-
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -26,7 +22,6 @@ from clwl_spark.logs import OnProgress
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.mq.text import limits
 from clwl_spark.spark.conf import capabilities
-from clwl_spark.spark.filesystem.locations import Location
 from clwl_spark.spark.filesystem.store_inputs import StoreFile, in_threads
 from clwl_spark.tables import MESSAGES
 
@@ -94,22 +89,16 @@ class Inputs:
                 "been written completely"
             )
             self.passed.append(PassedOver(file.name, why))
-        elif self._is_copy(file):
+        # Empty files all have the same bytes, but do not count as copies of each other.
+        elif file.size and file.part.content in self._contents:
             self.known.append(source)
         else:
             self._add_new(source, file)
 
-    def _is_copy(self, file: LoadFile) -> bool:
-        """Return whether an earlier file of this load has the same bytes.
-
-        Empty files all have the same bytes, but do not count as copies of each other.
-        """
-        return file.size > 0 and file.part.content in self._contents
-
     def _add_new(self, source: PlainFile, file: LoadFile) -> None:
         """List a file with new content, and raise if the load's series now have too many puts."""
         self.files.append(file)
-        if not self.keeps_copies:  # Remember the hash, so that `_is_copy` finds later copies.
+        if not self.keeps_copies:  # Remember the hash, to find later copies.
             self._contents.add(file.part.content)
         self._series_puts += file.series_puts
         if self._series_puts > limits.SERIES_TOTAL_PUTS:
@@ -143,7 +132,9 @@ class InputReader:
         total = len(sources.files) + len(sources.delta_tables) + int(has_standard_input)
         on_progress("reading", 0, total)
         ready = self._read_without_driver(sources)
-        self._download([source for source in sources.objects if source not in ready])
+        # This is done in parallel, so that `on_disk` later finds the copies.
+        objects = [source for source in sources.objects if source not in ready]
+        in_threads(lambda source: on_disk(source, self.folder), objects)
 
         unpacker = Unpacker(self.folder, self.options.fields, self.inputs.passed)
         for done, source in enumerate(sources.files):
@@ -151,37 +142,20 @@ class InputReader:
                 on_progress("reading", done, total)
             self._add_source(source, ready, unpacker)
         if sources.text is not None:
-            self._add_standard_input(sources.text, unpacker)
-        self._add_delta_folders(sources.delta_tables)
-        self._add_unreadable(unpacker.rejects)
-        on_progress("reading", total, total)
-        self._add_catalog_tables(self.options.tables)
-
-    def _download(self, objects: Sequence[StoreFile]) -> None:
-        """Download objects in parallel, so that `on_disk` later finds their copies."""
-        in_threads(lambda source: on_disk(source, self.folder), objects)
-
-    def _add_standard_input(self, text: bytes, unpacker: Unpacker) -> None:
-        standard_input = PlainFile(STANDARD_INPUT_NAME, self.folder / "input")
-        standard_input.path.write_bytes(text)
-        self._add_members(unpacker, standard_input)
-
-    def _add_delta_folders(self, locations: Sequence[Location]) -> None:
-        for location in locations:
+            standard_input = PlainFile(STANDARD_INPUT_NAME, self.folder / "input")
+            standard_input.path.write_bytes(sources.text)
+            self._add_members(unpacker, standard_input)
+        for location in sources.delta_tables:
             table = read_delta_folder(self.lake, location, self.loaded, self.options)
             # A table has no local file to read again, so its path is a placeholder.
             self.inputs.add(PlainFile(str(location), Path()), table)
-
-    def _add_unreadable(self, rejects: Sequence[LoadReject]) -> None:
-        """List each file that could not be unpacked, without content, to report its reject."""
-        for reject in rejects:
+        # List each file that could not be unpacked, without content, to report its reject.
+        for reject in unpacker.rejects:
             file = LoadFile(reject.file, NewPart(0, reject.file), 0, rejects=[reject])
             self.inputs.files.append(file)
-
-    def _add_catalog_tables(self, names: Sequence[str]) -> None:
-        for name in names:
+        on_progress("reading", total, total)
+        for name in self.options.tables:
             table = read_catalog_table(self.lake, name, self.loaded, self.options)
-            # A table has no local file to read again, so its path is a placeholder.
             self.inputs.add(PlainFile(name, Path()), table)
 
     def move_to_driver_if_needed(self) -> None:

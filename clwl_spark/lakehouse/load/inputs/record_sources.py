@@ -64,40 +64,26 @@ def find_record_sources(locations: Sequence[Location]) -> RecordSources:
         IngestError: a local path does not exist, or there are no files.
     """
     local = _find_local([path for path in locations if isinstance(path, Path)])
-    in_stores = _find_in_stores([path.uri for path in locations if isinstance(path, StorePath)])
-    files = [*local.files, *in_stores.files]
-    tables = [*local.delta_tables, *in_stores.delta_tables]
-    # `text` is standard input, which is enough by itself.
+    files, tables, passed = list(local.files), list(local.delta_tables), list(local.passed)
+    empty_folders = []
+    for location in locations:
+        if isinstance(location, StorePath):
+            found = _find_in_store(location.uri)
+            files += found.files
+            tables += found.delta_tables
+            if not (found.files or found.delta_tables):
+                passed.append(PassedOver(location.uri, "it does not exist, or has no input files"))
+                empty_folders.append(location.uri)
+
     if not (files or tables) and local.text is None:
         raise NoRecordFilesError(
             f"no files in {', '.join(map(str, locations))}: the folder is empty, or has only "
             "hidden, marker or temporary files. Check the export of the puts or MQ's records"
         )
+
     # Two locations can include the same file or table, which is then listed once.
-    files_by_name = {str(file): file for file in files}
-    return RecordSources(
-        files=list(files_by_name.values()),
-        delta_tables=list(dict.fromkeys(tables)),
-        text=local.text,
-        passed=[*local.passed, *in_stores.passed],
-        empty_folders=in_stores.empty_folders,
-    )
-
-
-def _find_in_stores(uris: Sequence[str]) -> RecordSources:
-    """List the files and Delta tables under some URIs, and note the URIs that have neither."""
-    files: list[SourceFile] = []
-    tables: list[Location] = []
-    passed = []
-    empty_folders = []
-    for uri in uris:
-        found = _find_in_store(uri)
-        files += found.files
-        tables += found.delta_tables
-        if not (found.files or found.delta_tables):
-            passed.append(PassedOver(uri, "it does not exist, or has no input files"))
-            empty_folders.append(uri)
-    return RecordSources(files, tables, passed=passed, empty_folders=empty_folders)
+    files = list({str(file): file for file in files}.values())
+    return RecordSources(files, list(dict.fromkeys(tables)), local.text, passed, empty_folders)
 
 
 def _find_local(paths: Sequence[Path]) -> RecordSources:

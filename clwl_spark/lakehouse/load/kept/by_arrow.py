@@ -3,10 +3,7 @@
 `kept_values` is the column of `messages` that holds the user's own columns (--keep-columns). It is
 a JSON object whose values are all text, such as {"order_id":"17"}.
 
-Types are named as in Spark, with two additions. NO_VALUES is the type of a field that is empty in
-all rows. LONG_BIGINT is a bigint with a LONG_NUMBER, which has 16 or more digits, so that a double
-would round it. An "untyped" table, such as a CSV file, has only text, so its types are derived from
-its values.
+An "untyped" table, such as a CSV file, has only text, so its types are derived from its values.
 """
 
 import json
@@ -94,17 +91,16 @@ class KeptFields:
                 # Remove padding and a spreadsheet's marks. `is_topic` keeps quotes, which can be
                 # part of the user's value.
                 texts = clean_cells(texts, is_topic=True)
-                self._note_type(column, texts.filter(is_put).drop_null())
+                # Widen the column's type, if needed, so that it also holds these values.
+                loaded = texts.filter(is_put).drop_null()
+                so_far = self.types[column.name]
+                if len(loaded) and so_far != STRING:
+                    type_ = _type_of_texts(loaded, column.stored_type)
+                    self.types[column.name] = common_type(so_far, type_)
             member = _joined(f'"{column.key}":"', _escaped(texts), '"')
             # The joined text is null if either side is, and then the other side is taken.
             members = pc.coalesce(_joined(members, ",", member), members, member)
         return _joined("{", members, "}")
-
-    def _note_type(self, column: KeptColumn, texts: pa.Array) -> None:
-        """Widen a kept column's type, if needed, so that it also holds these text values."""
-        so_far = self.types[column.name]
-        if len(texts) and so_far != STRING:
-            self.types[column.name] = common_type(so_far, _type_of_texts(texts, column.stored_type))
 
 
 def _type_of_texts(texts: pa.Array, stored_type: str) -> str:

@@ -91,11 +91,11 @@ def _letters(field: str) -> str:
 def parse_keep_columns(options: Iterable[str]) -> tuple[KeptColumn, ...]:
     """Parse the values of --keep-columns: lists of `FIELD` or `NAME=FIELD`, with commas."""
     pairs = []
-    for option in options:
-        for entry in option.split(","):
-            name, has_field, field = entry.strip().partition("=")
-            pairs.append((name.strip(), field.strip() if has_field else name))
-    return kept_columns(pair for pair in pairs if any(pair))
+    for entry in ",".join(options).split(","):
+        name, has_field, field = map(str.strip, entry.partition("="))
+        if name or field:
+            pairs.append((name, field if has_field else name))
+    return kept_columns(pairs)
 
 
 def kept_columns(pairs: Iterable[tuple[str, str]]) -> tuple[KeptColumn, ...]:
@@ -128,7 +128,7 @@ def _invalid_name(column: KeptColumn, problem: str, example: str) -> UsageError:
 
 def with_stored_types(lake: Lake, columns: Sequence[KeptColumn]) -> tuple[KeptColumn, ...]:
     """Fill in the lake's name and type for each column that the lake already keeps."""
-    stored = read_kept_types(lake) if columns else {}
+    stored = read_kept_types(lake)
     names = {name.lower(): name for name in stored}
     typed = []
     for column in columns:
@@ -316,14 +316,6 @@ def store_types(lake: Lake, columns: Sequence[KeptColumn], changes: KeptTypes) -
     if not (changes or any(column.stored_type for column in columns)):
         return
     # The view reads `kept_values` as soon as a column is recorded.
-    _add_kept_values(lake)
-    if changes:
-        lake.merge(KEPT_COLUMNS.name, lake.arrow_rows(KEPT_COLUMNS.name, changes.items()))
-        update_stored_views(lake)
-
-
-def _add_kept_values(lake: Lake) -> None:
-    """Add the column `kept_values` to `messages`."""
     try:
         lake.create([MESSAGES.requesting(KEPT_VALUES)])
     except LakeStateError as error:
@@ -333,3 +325,6 @@ def _add_kept_values(lake: Lake) -> None:
         name = lake.sql_name(MESSAGES.name)
         statement = f"ALTER TABLE {name} ADD COLUMNS ({KEPT_VALUES} STRING)"
         raise LakeStateError(f"{error}. To keep your columns, also run: {statement}") from error
+    if changes:
+        lake.merge(KEPT_COLUMNS.name, lake.arrow_rows(KEPT_COLUMNS.name, changes.items()))
+        update_stored_views(lake)

@@ -27,7 +27,6 @@ from clwl_spark.lakehouse.backlogs.corrections.records import dead_letter_queues
 from clwl_spark.lakehouse.load.linking.matching import EVIDENCE, LINK, RESULT, link_puts, own_hops
 from clwl_spark.lakehouse.load.linking.stored import (
     Corrections,
-    StoredPuts,
     read_stored,
     rows_since,
     stands_for_message,
@@ -35,7 +34,6 @@ from clwl_spark.lakehouse.load.linking.stored import (
 from clwl_spark.lakehouse.load.model import LoadFile, interrupted_loads
 from clwl_spark.lakehouse.load.spool import (
     Gatherer,
-    Mask,
     TableSpool,
     count_slices,
     index_slices,
@@ -93,31 +91,29 @@ def link_files(lake: Lake, files: Sequence[LoadFile]) -> tuple[LinkCounts, Corre
     since = _first_affected_day(first_put)
     stored = read_stored(lake, _ids_to_link(lake, new_puts, since), since, interrupted)
     if _has_sightings(new_puts) or stored.sightings.num_rows:
-        return _link_with_stored(lake, files, stored, since)
+        tables = [file.rows[MESSAGES.name] for file in files]
+        # The results come in this order: two for the stored puts, and then one for each file.
+        results = _link([stored.sightings, stored.origins, *tables], since)
+        corrections = Corrections.of(
+            lake, stored, of_sightings=next(results), of_origins=next(results)
+        )
+        counts = LinkCounts(
+            merged=corrections.removed.num_rows,
+            ambiguous=pc.sum(corrections.sightings[AMBIGUOUS]).as_py() or 0,
+        )
+        dead_letters = dead_letter_queues(lake)
+        for file, links in zip(files, results, strict=True):
+            _separate_sightings(file, links, counts, dead_letters)
+        return counts, corrections
 
     # Without sightings there is nothing to link, and each put's recorded route is just its own hop.
     for file in files:
         if not file.fields:  # It has MQ's records, and is not a user's table.
-            _add_own_hops(file)
+            puts = file.rows[MESSAGES.name]
+            schema = MESSAGES.arrow([c.RECORDED_ROUTE])
+            routes = (pa.table([own_hops(batch)], schema=schema) for batch in puts.to_batches())
+            file.rows[MESSAGES.name] = with_columns(puts, spool_tables(schema, routes))
     return LinkCounts(), None
-
-
-def _link_with_stored(
-    lake: Lake, files: Sequence[LoadFile], stored: StoredPuts, since: int
-) -> tuple[LinkCounts, Corrections]:
-    """Link the files' puts and the `stored` ones together, and separate each file's sightings."""
-    tables = [file.rows[MESSAGES.name] for file in files]
-    # The results come in this order: two for the stored puts, and then one for each file.
-    results = _link([stored.sightings, stored.origins, *tables], since)
-    corrections = Corrections.of(lake, stored, of_sightings=next(results), of_origins=next(results))
-    counts = LinkCounts(
-        merged=corrections.removed.num_rows,
-        ambiguous=pc.sum(corrections.sightings[AMBIGUOUS]).as_py() or 0,
-    )
-    dead_letters = dead_letter_queues(lake)
-    for file, links in zip(files, results, strict=True):
-        _separate_sightings(file, links, counts, dead_letters)
-    return counts, corrections
 
 
 def _has_sightings(puts: pa.Table) -> bool:
@@ -226,7 +222,11 @@ def _link_by_bucket(puts: pa.Table, since: int) -> tuple[Gatherer, np.ndarray]:
     Return the results in the order of the buckets, and the row that each put has among them.
     """
     bucket_count = count_slices(puts.num_rows)
-    bucket_of_put = _assign_buckets(puts, bucket_count)
+    # All puts with one message ID get the same bucket.
+    bucket_of_put = scratch_array(puts.num_rows, np.int32)
+    for start, part in table_slices(puts.select([c.MESSAGE_ID])):
+        hashes = _hash_ids(part[c.MESSAGE_ID].combine_chunks())
+        bucket_of_put[start : start + len(part)] = hashes % bucket_count
     result_of_put = scratch_array(puts.num_rows)
     source = Gatherer(puts)
     spool = TableSpool(RESULT)
@@ -236,15 +236,6 @@ def _link_by_bucket(puts: pa.Table, since: int) -> tuple[Gatherer, np.ndarray]:
             result_of_put[rows] = spool.rows + np.arange(len(rows))
             spool.write(link_puts(source.take(rows), since))
     return Gatherer(spool.table()), result_of_put
-
-
-def _assign_buckets(puts: pa.Table, bucket_count: int) -> np.ndarray:
-    """Return each put's bucket, which is the same for all puts with one message ID."""
-    bucket_of_put = scratch_array(puts.num_rows, np.int32)
-    for start, part in table_slices(puts.select([c.MESSAGE_ID])):
-        hashes = _hash_ids(part[c.MESSAGE_ID].combine_chunks())
-        bucket_of_put[start : start + len(part)] = hashes % bucket_count
-    return bucket_of_put
 
 
 def _input(puts: pa.RecordBatch) -> pa.Table:
@@ -277,14 +268,6 @@ def _hash_ids(ids: pa.Array) -> np.ndarray:
     return np.where(ids.is_valid(), hashes, np.arange(len(ids), dtype=np.uint64))
 
 
-def _add_own_hops(file: LoadFile) -> None:
-    """Set each message's `recorded_route` to its own hop, if there are no sightings to add."""
-    puts = file.rows[MESSAGES.name]
-    schema = MESSAGES.arrow([c.RECORDED_ROUTE])
-    routes = (pa.table([own_hops(batch)], schema=schema) for batch in puts.to_batches())
-    file.rows[MESSAGES.name] = with_columns(puts, spool_tables(schema, routes))
-
-
 def _separate_sightings(
     file: LoadFile, links: pa.Table, counts: LinkCounts, dead_letters: Sequence[str]
 ) -> None:
@@ -306,7 +289,11 @@ def _separate_sightings(
         # A sighting without an earlier put stays a message too.
         is_first_record = stands_for_message(sighted, dead_letters)
         is_message[start + np.flatnonzero(is_sighting)] = is_first_record
-        _count_sightings(sighted, is_first_record, counts)
+        # A sighting is linked if it has an origin.
+        counts.linked += len(sighted) - sighted[ORIGIN_QMGR].null_count
+        counts.unlinked += int(is_first_record.sum())
+        counts.without_id += sighted[c.MESSAGE_ID].filter(is_first_record).null_count
+        counts.ambiguous += pc.sum(sighted[AMBIGUOUS]).as_py() or 0
 
         # POSITION numbers the file's sightings, so that equal ones can be told apart later.
         sighted = with_columns(sighted, {POSITION: sightings.rows + np.arange(len(sighted))})
@@ -316,12 +303,3 @@ def _separate_sightings(
     file.rows |= {MESSAGES.name: messages.table(), SIGHTINGS.name: sightings.table()}
     # The file's other references to its messages must follow their new positions.
     file.keep_messages(is_message)
-
-
-def _count_sightings(sightings: pa.Table, is_first_record: Mask, counts: LinkCounts) -> None:
-    """Add some sightings to `counts`. `is_first_record` marks those that stay messages."""
-    # A sighting is linked if it has an origin.
-    counts.linked += len(sightings) - sightings[ORIGIN_QMGR].null_count
-    counts.unlinked += int(is_first_record.sum())
-    counts.without_id += sightings[c.MESSAGE_ID].filter(is_first_record).null_count
-    counts.ambiguous += pc.sum(sightings[AMBIGUOUS]).as_py() or 0

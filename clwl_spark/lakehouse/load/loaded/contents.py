@@ -8,7 +8,7 @@ recorded under a hash of the content and the bounds.
 
 import hashlib
 import os
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from mmap import mmap
@@ -65,11 +65,8 @@ class RecordTimes(NamedTuple):
     @classmethod
     def of(cls, row: Mapping[str, Any]) -> "RecordTimes | None":
         """Return the times in a row of `loads` or `load_problems`."""
-        return (
-            cls(row[loading.FIRST_RECORD], row[loading.LAST_RECORD])
-            if row[loading.FIRST_RECORD]
-            else None
-        )
+        first, last = row[loading.FIRST_RECORD], row[loading.LAST_RECORD]
+        return cls(first, last) if first else None
 
     @classmethod
     def of_rows(cls, table: str, rows: pa.Table) -> "RecordTimes | None":
@@ -220,8 +217,8 @@ class LoadedContents:
         loads: the rows of `loads` for the `contents`, oldest first.
     """
 
-    contents: Mapping[int, frozenset[str]] = field(default_factory=dict)
-    written: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    contents: Mapping[int, Collection[str]] = field(default_factory=dict)
+    written: Mapping[str, Collection[str]] = field(default_factory=dict)
     bounded: Mapping[str, Sequence[tuple[str, TimeBounds]]] = field(default_factory=dict)
     ids: Mapping[str, str] = field(default_factory=dict)
     has_unfinished: bool = False
@@ -240,10 +237,7 @@ class LoadedContents:
         end = len(data) if size is None else size
         # Hash the whole file, and also its start at the size of each shorter content that is
         # loaded.
-        sizes = {
-            end,
-            *(loaded_size for loaded_size in self.contents if grows and loaded_size < end),
-        }
+        sizes = {end, *(size for size in self.contents if grows and size < end)}
         return self.new_part(prefix_hashes(data, sizes), bounds)
 
     def new_part(self, hashes: Mapping[int, str], bounds: str) -> NewPart:
@@ -269,8 +263,8 @@ class LoadedContents:
         whole_hash = hashes[max(hashes)]
         bounded_hash = _bounded_hash(whole_hash, bounds)
         # A killed attempt may have recorded the input under either hash.
-        written_tables = self.written.get(whole_hash, frozenset()) | self.written.get(
-            bounded_hash, frozenset()
+        written_tables = frozenset(
+            [*self.written.get(whole_hash, ()), *self.written.get(bounded_hash, ())]
         )
         return NewPart(
             start=loaded_size,
@@ -313,43 +307,28 @@ def read_loaded_contents(lake: Lake) -> LoadedContents:
     written_rows = [row for row in rows if _write_of(row) not in missing_writes]
     partly_written = {row[loading.CONTENT] for row in rows if _write_of(row) in missing_writes}
 
-    # A content counts as loaded only if none of its writes is missing.
-    complete_rows = []
-    partial_rows = []
-    for row in written_rows:
-        if row[loading.CONTENT] in partly_written:
-            partial_rows.append(row)
-        else:
-            complete_rows.append(row)
-    return LoadedContents(
-        contents=_values_by_key(complete_rows, key=loading.BYTES, value=loading.CONTENT),
-        written=_values_by_key(partial_rows, key=loading.CONTENT, value=c.TABLE),
-        bounded=_bounded_loads(written_rows),
-        ids={row[loading.CONTENT]: row[loading.LOAD_ID] for row in written_rows},
-        has_unfinished=any(row[c.LOADED_AT] is None for row in written_rows),
-        loads=sorted(complete_rows, key=lambda row: row[c.LOADED_AT] or datetime.now(UTC)),
-    )
-
-
-def _values_by_key(
-    rows: Iterable[Mapping[str, Any]], *, key: str, value: str
-) -> dict[Any, frozenset[str]]:
-    """Group rows by the column `key`, and return each group's values of the column `value`."""
-    groups: dict[Any, set[str]] = {}
-    for row in rows:
-        groups.setdefault(row[key], set()).add(row[value])
-    return {group: frozenset(values) for group, values in groups.items()}
-
-
-def _bounded_loads(loads: Iterable[Mapping[str, Any]]) -> dict[str, list[tuple[str, TimeBounds]]]:
-    """Return the table and time bounds of each load of part of a file, by the file's hash."""
+    contents: dict[int, set[str]] = {}
+    written: dict[str, set[str]] = {}
     bounded: dict[str, list[tuple[str, TimeBounds]]] = {}
-    for load in loads:
+    ids = {}
+    complete_rows = []
+    for row in written_rows:
+        content = row[loading.CONTENT]
+        ids[content] = row[loading.LOAD_ID]
+        # A content counts as loaded only if none of its writes is missing.
+        if content in partly_written:
+            written.setdefault(content, set()).add(row[c.TABLE])
+        else:
+            contents.setdefault(row[loading.BYTES], set()).add(content)
+            complete_rows.append(row)
         # Only a load that its time bounds cut short has WHOLE, the hash of its whole file.
-        if load[loading.WHOLE]:
-            bounds = TimeBounds(load[loading.SINCE], load[loading.UNTIL])
-            bounded.setdefault(load[loading.WHOLE], []).append((load[c.TABLE], bounds))
-    return bounded
+        if row[loading.WHOLE]:
+            bounds = TimeBounds(row[loading.SINCE], row[loading.UNTIL])
+            bounded.setdefault(row[loading.WHOLE], []).append((row[c.TABLE], bounds))
+
+    has_unfinished = any(row[c.LOADED_AT] is None for row in written_rows)
+    complete_rows.sort(key=lambda row: row[c.LOADED_AT] or datetime.now(UTC))
+    return LoadedContents(contents, written, bounded, ids, has_unfinished, complete_rows)
 
 
 class _Write(NamedTuple):

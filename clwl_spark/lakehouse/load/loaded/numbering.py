@@ -54,7 +54,7 @@ from clwl_spark.lakehouse.runs.staleness import (
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import Period
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges
-from clwl_spark.spark.conf import broadcast
+from clwl_spark.spark.conf import ONE_JOB_ROWS, broadcast, tuned_for
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, where_in
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, Table, loading
@@ -110,28 +110,25 @@ def read_last_puts(lake: Lake, qmgrs: list[str], lowest: int | None = None) -> d
     """Return the lake's greatest put_seq and put_time (microseconds) by queue manager.
 
     New puts are numbered after these. If they all have a put_seq already, pass the least as
-    `lowest`. The Parquet files with only lower numbers may then be skipped, and the result can lack
-    the queue managers whose numbers are all lower.
+    `lowest`. The puts with lower numbers are then left out.
     """
-    if not lake.exists(MESSAGES.name):
+    if not (qmgrs and lake.exists(MESSAGES.name)):
         return {}
-    last = _last_stored_puts(lake, qmgrs, lowest)
+    rows = lake.read_from(MESSAGES.name, {} if lowest is None else {c.PUT_SEQ: lowest})
+    if lowest is not None:  # This lets Delta skip the files too.
+        rows = rows.where(F.col(c.PUT_SEQ) >= lowest)
+    senders = rows.where(F.col(c.QMGR).isin(qmgrs)).groupBy(c.QMGR)
+    time = F.unix_micros(c.PUT_TIME)
+    # A put from a clock that is far ahead would make all later ones seem late.
+    credible = F.max(F.when(time <= credible_until(lake), time))
+    with tuned_for(lake.spark, ONE_JOB_ROWS):  # Only a few rows for each sender are shuffled.
+        maxima = senders.agg(F.max(c.PUT_SEQ), F.coalesce(credible, F.max(time))).collect()
+    last = {qmgr: LastPut(put_seq or 0, put_time or 0) for qmgr, put_seq, put_time in maxima}
     # With `lowest`, no number has to be generated, so a missing queue manager does no harm.
     # Otherwise look for the missing ones among those whose messages have expired.
     if lowest is not None or len(last) == len(qmgrs):
         return last
     return last | _last_expired_puts(lake, set(qmgrs) - last.keys())
-
-
-def _last_stored_puts(lake: Lake, qmgrs: list[str], lowest: int | None) -> dict[str, LastPut]:
-    """Return the last put of each of these queue managers that has one in `messages`."""
-    rows = lake.read_from(MESSAGES.name, {} if lowest is None else {c.PUT_SEQ: lowest})
-    senders = rows.where(F.col(c.QMGR).isin(qmgrs)).groupBy(c.QMGR)
-    time = F.unix_micros(c.PUT_TIME)
-    # A put from a clock that is far ahead would make all later ones seem late.
-    credible = F.max(F.when(time <= credible_until(lake), time))
-    maxima = senders.agg(F.max(c.PUT_SEQ), F.coalesce(credible, F.max(time))).collect()
-    return {qmgr: LastPut(put_seq or 0, put_time or 0) for qmgr, put_seq, put_time in maxima}
 
 
 def _last_expired_puts(lake: Lake, qmgrs: Collection[str]) -> dict[str, LastPut]:
@@ -203,7 +200,8 @@ class _Numberer:
         for start, part in table_slices(rows.select((c.QMGR, c.PUT_TIME, c.PUT_SEQ))):
             codes = _encode_qmgrs(part, code_of)
             self._codes[start : start + len(codes)] = codes
-            self._times[start : start + len(codes)] = _put_time_micros(part)
+            micros: Longs = part[c.PUT_TIME].combine_chunks().view(pa.int64()).to_numpy()
+            self._times[start : start + len(codes)] = micros
             _update_highest_put_seq(highest_given, codes, part[c.PUT_SEQ].combine_chunks())
 
         # By sender.
@@ -266,8 +264,20 @@ class _Numberer:
         generated = self._generate(codes, needs_number)
         put_seq: Longs = np.where(is_given, given.fill_null(0).to_numpy(), generated)
 
-        self._count_ties(codes, times, needs_number)
-        self._count_late(times[needs_number & (times < self._newest_stored[codes])])
+        # The order of a message with the same sender and time as the one before, which can be in
+        # the previous slice, is only that of its file.
+        has_same_sender = codes == _shift_right(self._previous_code, codes)
+        has_same_time = times == _shift_right(self._previous_time, times)
+        self.guessed += int(np.count_nonzero(needs_number & has_same_sender & has_same_time))
+        self._previous_code = int(codes[-1])
+        self._previous_time = int(times[-1])
+
+        late = np.sort(times[needs_number & (times < self._newest_stored[codes])])
+        self.late += len(late)
+        _, day_starts = np.unique(late // DAY, return_index=True)
+        for first in late[day_starts].tolist():
+            day = first // DAY
+            self.late_times[day] = min(first, self.late_times.get(day, LAST))
         self.reused += int(np.count_nonzero(is_given & (put_seq <= self._highest_stored[codes])))
         return put_seq
 
@@ -287,27 +297,6 @@ class _Numberer:
         self._last_number[codes[needs_number]] = numbers[needs_number]
         return numbers
 
-    def _count_ties(self, codes: NDArray[np.int32], times: Longs, needs_number: Mask) -> None:
-        """Add to `guessed` the messages whose generated put_seq depends only on their file order.
-
-        Those have the same sender and time as the message before, which can be in the previous
-        slice.
-        """
-        has_same_sender = codes == _shift_right(self._previous_code, codes)
-        has_same_time = times == _shift_right(self._previous_time, times)
-        self.guessed += int(np.count_nonzero(needs_number & has_same_sender & has_same_time))
-        self._previous_code = int(codes[-1])
-        self._previous_time = int(times[-1])
-
-    def _count_late(self, times: Longs) -> None:
-        """Count the late messages with these put times, and note the first time of each day."""
-        self.late += len(times)
-        times = np.sort(times)
-        _, day_starts = np.unique(times // DAY, return_index=True)
-        for first in times[day_starts].tolist():
-            day = first // DAY
-            self.late_times[day] = min(first, self.late_times.get(day, LAST))
-
 
 def _encode_qmgrs(rows: pa.Table, code_of: dict[str, int]) -> NDArray[np.int32]:
     """Return the code of each row's queue manager, and add the new ones to `code_of`."""
@@ -320,12 +309,6 @@ def _encode_qmgrs(rows: pa.Table, code_of: dict[str, int]) -> NDArray[np.int32]:
 def _shift_right(last: int, numbers: NDArray[Any]) -> NDArray[Any]:
     """Shift an array right by one position, with `last` as its new first element."""
     return np.concatenate([np.array([last], dtype=numbers.dtype), numbers[:-1]])
-
-
-def _put_time_micros(rows: pa.Table) -> Longs:
-    """Return an Arrow table's put_time column as a NumPy array of epoch microseconds."""
-    micros: Longs = rows[c.PUT_TIME].combine_chunks().view(pa.int64()).to_numpy()
-    return micros
 
 
 def _update_highest_put_seq(
@@ -458,47 +441,33 @@ def _find_restarting_senders(lake: Lake, keys: DataFrame, last: LastPuts) -> Res
     Numbers restart if two puts at least an hour apart share one.
     """
     new = _plain_keys(keys)
-    starts = _lowest_numbers_and_times(new)
+    minima = new.groupBy(c.QMGR).agg(F.min(c.PUT_SEQ), F.min(F.unix_micros(c.PUT_TIME))).collect()
     # Stored numbers matter only for the senders whose new numbers are not all above them.
-    reusing = [
-        qmgr
-        for qmgr, start in starts.items()
-        if qmgr in last and start.put_seq <= last[qmgr].put_seq
-    ]
+    reusing = [qmgr for qmgr, lowest, _ in minima if qmgr in last and lowest <= last[qmgr].put_seq]
     stored = new.limit(0)
     if reusing:
         stored = _plain_keys(lake.read(MESSAGES.name, c.QMGR, reusing).select(*_KEYS))
 
     # A sender that has prefixed numbers in the lake is known to restart.
     restarting = {qmgr for qmgr in reusing if last[qmgr].put_seq >= PREFIXED}
-    if restarting != starts.keys():  # The other senders' numbers have to be compared.
-        restarting |= _senders_that_reuse_numbers(new, stored)
+    if len(restarting) < len(minima):  # The other senders' numbers have to be compared.
+        # Equal numbers within an hour are duplicates, not a restart.
+        micros = F.unix_micros(c.PUT_TIME)
+        both = new.unionByName(stored.join(new, [c.QMGR, c.PUT_SEQ], "left_semi"))
+        spread = (F.max(micros) - F.min(micros)).alias("spread")
+        numbers = both.groupBy(c.QMGR, c.PUT_SEQ).agg(spread)
+        senders = numbers.where(F.col("spread") >= HOUR).select(c.QMGR).distinct()
+        restarting |= {row[c.QMGR] for row in senders.collect()}
 
     plain = _plain_periods(stored, restarting)
     # A new put before the plain period gets a prefix, and so a higher number than later puts.
-    late_times = [
-        start.put_time
-        for qmgr, start in starts.items()
-        if qmgr in plain and start.put_time < plain[qmgr].first
-    ]
+    late_times = [time for qmgr, _, time in minima if qmgr in plain and time < plain[qmgr].first]
     return Restarts(plain, late_times)
-
-
-class _Start(NamedTuple):
-    """The lowest put_seq among a sender's new puts, and their first time in microseconds."""
-
-    put_seq: int
-    put_time: int
 
 
 def _plain_keys(keys: DataFrame) -> DataFrame:
     """Return the rows that have no null, and whose put_seq has no prefix."""
     return keys.where(F.col(c.PUT_SEQ) < _PER_MINUTE).dropna()
-
-
-def _lowest_numbers_and_times(keys: DataFrame) -> dict[str, _Start]:
-    minima = keys.groupBy(c.QMGR).agg(F.min(c.PUT_SEQ), F.min(F.unix_micros(c.PUT_TIME)))
-    return {qmgr: _Start(put_seq, put_time) for qmgr, put_seq, put_time in minima.collect()}
 
 
 def _plain_periods(stored: DataFrame, qmgrs: Collection[str]) -> dict[str, PlainPeriod]:
@@ -509,18 +478,6 @@ def _plain_periods(stored: DataFrame, qmgrs: Collection[str]) -> dict[str, Plain
     rows = stored.groupBy(c.QMGR).agg(F.min(micros), F.max(micros)).collect()
     periods = {qmgr: PlainPeriod(first, last) for qmgr, first, last in rows}
     return {qmgr: periods.get(qmgr, _NO_PERIOD) for qmgr in qmgrs}
-
-
-def _senders_that_reuse_numbers(new: DataFrame, stored: DataFrame) -> set[str]:
-    """Return the senders that give a new put the number of a put at least an hour apart from it.
-
-    The other put can be new or stored. Equal numbers within an hour are duplicates, not a restart.
-    """
-    micros = F.unix_micros(c.PUT_TIME)
-    both = new.unionByName(stored.join(new, [c.QMGR, c.PUT_SEQ], "left_semi"))
-    gaps = both.groupBy(c.QMGR, c.PUT_SEQ).agg((F.max(micros) - F.min(micros)).alias("gap"))
-    senders = gaps.where(F.col("gap") >= HOUR).select(c.QMGR).distinct()
-    return {row[c.QMGR] for row in senders.collect()}
 
 
 _LATE_REASON: Final = "puts were loaded after later ones"
@@ -547,13 +504,18 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
     Raises:
         LakeStateError: the restatement is not possible; nothing is changed.
     """
-    late_times = _recorded_late_times(lake)
+    late_times = [
+        to_epoch_micros(change.put_time)
+        for change in recorded_changes(lake, ChangeKind.STALE)
+        if change.reason == _LATE_REASON
+    ]
     loads = current_loads(lake)
     # Either no put was loaded late, or everything has been unloaded since.
     if not (late_times and loads):
         return
     # Only puts that will be routed again may change their numbers.
-    since = max(min(late_times), _start_of_restatement(lake, restated_from))
+    period = preview(lake, restated_from).period
+    since = max(min(late_times), (period and period.since) or FIRST)
     # `messages` goes last, so that a retry after a kill finds the same moves.
     tables = [table for table in (OBSERVED_ROUTES, MESSAGES) if lake.exists(table.name)]
     lake.check_writable([table.name for table in tables], deletes=True)
@@ -563,23 +525,6 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
         until = max(credible_until(lake), *late_times)
         for moved in _find_moves(lake, loads, since, until):
             _store_new_numbers(lake, tables, moved, since)
-
-
-def _recorded_late_times(lake: Lake) -> list[int]:
-    """Return the times, in microseconds, that `mark_late` has recorded."""
-    return [
-        to_epoch_micros(change.put_time)
-        for change in recorded_changes(lake, ChangeKind.STALE)
-        if change.reason == _LATE_REASON
-    ]
-
-
-def _start_of_restatement(lake: Lake, restated_from: datetime | None) -> int:
-    """Return the time from which puts will be routed again, and so may change their numbers."""
-    period = preview(lake, restated_from).period
-    if period and period.since:
-        return period.since
-    return FIRST
 
 
 def _find_moves(

@@ -125,11 +125,8 @@ def mark_closes(calls: DataFrame, is_close: Column, order: Column | str) -> Data
 def with_separate_opens(puts: DataFrame) -> DataFrame:
     """Return the puts with a different open_id after each MQCLOSE of their handle.
 
-    This uses the column _CLOSED that `mark_closes` adds. Without that column the input had no
-    closes, and the puts are unchanged.
+    This uses the column _CLOSED that `mark_closes` adds.
     """
-    if _CLOSED not in puts.columns:
-        return puts
     return puts.withColumn(c.OPEN_ID, _separate_open_id()).drop(_CLOSED)
 
 

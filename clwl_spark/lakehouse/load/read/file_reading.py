@@ -1,9 +1,4 @@
-"""Read the part of one input file that is not loaded yet.
-
-The result is a `LoadFile`. Its `part` describes what is new: `part.start` is the number of bytes
-that earlier loads have read, and is 0 unless the file has grown. Its `size` is the number of bytes
-that will count as loaded afterwards. A reject with line 0 is about the whole new content.
-"""
+"""Read the part of an input file that is not loaded yet."""
 
 from codecs import BOM_UTF8
 from dataclasses import replace
@@ -22,7 +17,6 @@ from clwl_spark.lakehouse.load.records.parts import (
 )
 from clwl_spark.lakehouse.load.tabular.containers import PlainFile
 from clwl_spark.lakehouse.load.tabular.file_table import (
-    FileTable,
     LoadReject,
     TableLimitError,
     UnreadableFileError,
@@ -67,9 +61,8 @@ def read_new_content(
     data, has_records = identifying_bytes(original, options.reading.encoding)
     if is_text(head):
         check_line_length(data, source.name)
-    problem = encoding_problem(original, options.reading.encoding) if is_text(head) else ""
-    if problem:
-        return _reject_unless_loaded(source.name, data, problem, loaded, options)
+        if problem := encoding_problem(original, options.reading.encoding):
+            return _reject_unless_loaded(source.name, data, problem, loaded, options)
     if has_records:
         file = _split_record_file(index, source, data, loaded, options)
     else:
@@ -122,7 +115,12 @@ def _read_put_table(
         return file
     cut_line = 0
     try:
-        table = _read_new_rows(data, part.start, options)
+        if part.start:
+            table = read_appended_rows(data, part.start, options.fields, options.reading.encoding)
+        else:
+            table = read_file_table(data, options.fields, options.reading.encoding)
+        # In a text format, the types of the user's kept columns must be derived from their values.
+        table.is_untyped = is_text(data)
         add_table_puts(file, table, options)
         cut_line = table.cut_line
     except TableLimitError as error:
@@ -140,17 +138,6 @@ def _read_put_table(
     # A killed attempt at this file may have stored some of its rows already.
     file.drop_written_tables()
     return file
-
-
-def _read_new_rows(data: Bytes, start: int, options: FileOptions) -> FileTable:
-    """Parse a table of puts after its first `start` bytes, which are loaded already."""
-    if start:
-        table = read_appended_rows(data, start, options.fields, options.reading.encoding)
-    else:
-        table = read_file_table(data, options.fields, options.reading.encoding)
-    # In a text format, the types of the user's kept columns must be derived from their values.
-    table.is_untyped = is_text(data)
-    return table
 
 
 def _defer_incomplete_record(

@@ -151,41 +151,20 @@ def _reject_sizes_with_ids(series_columns: dict[str, pa.Array], cells: Converted
             cells.reject(pc.and_(has_size, has_id), why)
 
 
-def _as_reject_texts(rows: pa.Table) -> list[pa.Array]:
-    """Return each column as text without nulls, cut to the length that a reject's hash covers."""
-    columns = []
-    for column in rows.columns:
-        texts = cells_as_text(column.combine_chunks()).fill_null("")
-        columns.append(pc.utf8_slice_codeunits(texts, 0, MAX_REJECT_TEXT))
-    return columns
-
-
-def _keys_to_check(
-    files: Sequence[LoadFile], restarted: Sequence[str]
-) -> list[tuple[str, pa.Table]]:
-    """Return each file's name and `keys`, for the search for duplicate put_seq values.
-
-    `keys` has the queue manager, put_seq and line of each put, and is None if the file gives no
-    put_seq. The queue managers in `restarted` are left out: they start their numbers again, such as
-    each day, and clwl has made those distinct.
-    """
-    keys_by_file = [(file.name, file.keys) for file in files if file.keys is not None]
-    if not restarted:
-        return keys_by_file
-    is_checked = ~pc.field(c.QMGR).isin(restarted)
-    return [(name, keys.filter(is_checked)) for name, keys in keys_by_file]
-
-
 def warn_of_duplicate_put_seq(
     files: Sequence[LoadFile], restarted: Sequence[str] = ()
 ) -> Iterator[LoadWarning]:
     """Yield a warning for each file with a put_seq that it or an earlier file already used.
 
-    A file's `keys` have the queue manager, put_seq and line of each put; they are None if it
-    supplies no put_seq. `restarted` names the queue managers whose numbers start again, such as
-    each day.
+    `restarted` names the queue managers whose numbers start again, such as each day.
     """
-    keys_by_file = _keys_to_check(files, restarted)
+    # clwl has made the numbers of the `restarted` queue managers distinct.
+    is_checked = ~pc.field(c.QMGR).isin(restarted)
+    keys_by_file = [
+        (file.name, file.keys.filter(is_checked) if restarted else file.keys)
+        for file in files
+        if file.keys is not None
+    ]
     if not keys_by_file:
         return
     repeats = repeated_keys(pa.concat_tables([keys for _, keys in keys_by_file]))
@@ -260,7 +239,13 @@ class _PutTable:
             self._note_keys(rows, put_lines.table()[LINES])
         file.warnings += self._warnings.values()
         file.kept_types = self._kept.types
-        file.unused = self._unused_fields()
+        used = {*self._fields.values(), *self._kept.fields.values()}
+        rows = self._table.rows
+        file.unused = [
+            field
+            for field in self._table.fields
+            if field not in used and rows[field].null_count < rows.num_rows
+        ]
 
     def _spool_rows(self) -> tuple[pa.Table, TableSpool]:
         """Convert the whole table, and return its puts and closes in a temporary file.
@@ -304,16 +289,6 @@ class _PutTable:
             )
             file.warnings.append(LoadWarning(file.name, line, why, empty_count))
 
-    def _unused_fields(self) -> list[str]:
-        """Return the fields that have values, but are neither mapped nor kept."""
-        used = {*self._fields.values(), *self._kept.fields.values()}
-        rows = self._table.rows
-        return [
-            field
-            for field in self._table.fields
-            if field not in used and rows[field].null_count < rows.num_rows
-        ]
-
     def _earlier_closes(self) -> Iterator[pa.Table]:
         """Yield the closes in the part of a growing file that is already loaded.
 
@@ -353,7 +328,11 @@ class _PutTable:
             self._reject_invalid_rows(rows, cells, lines)
             self._warn_of_remarks(cells, lines, own_values)
             if cells.other_calls is not None and cells.other_calls.any():
-                self._note_other_calls(lines[cells.other_calls])
+                skipped = lines[cells.other_calls]
+                self._file.needless["a call that is not a put"] += len(skipped)
+                field = self._fields[OPERATION]
+                why = f"the row is skipped, because its {field} is not MQPUT or MQPUT1"
+                self._warn(OPERATION, skipped, why)
             self._note_repeated_hour(cells)
             yield _Slice(cells, lines, series)
 
@@ -388,19 +367,17 @@ class _PutTable:
         warning = self._warnings.get(key, new)
         self._warnings[key] = replace(warning, rows=warning.rows + len(lines))
 
-    def _note_other_calls(self, lines: Longs) -> None:
-        """Count and report the rows that are skipped because they are not MQPUT or MQPUT1."""
-        self._file.needless["a call that is not a put"] += len(lines)
-        why = f"the row is skipped, because its {self._fields[OPERATION]} is not MQPUT or MQPUT1"
-        self._warn(OPERATION, lines, why)
-
     def _reject_invalid_rows(self, rows: pa.Table, cells: ConvertedRows, lines: Longs) -> None:
         """Add invalid input rows to the rejects, except empty rows and repeated headers."""
         if not cells.reasons:
             return
         # `reasons` has the error of each invalid row, by index.
         invalid = sorted(cells.reasons)
-        columns = _as_reject_texts(rows.take(np.array(invalid)))
+        # A reject's hash covers only the start of its text.
+        columns = []
+        for column in rows.take(np.array(invalid)).columns:
+            texts = cells_as_text(column.combine_chunks()).fill_null("")
+            columns.append(pc.utf8_slice_codeunits(texts, 0, MAX_REJECT_TEXT))
         joined = pc.binary_join_element_wise(*columns, ",")
         # A row with something like a time cannot be a header, which saves the slow `_is_data`.
         has_time = cells_matching(joined, r"\d[:.]\d\d|\d{6}").to_pylist()

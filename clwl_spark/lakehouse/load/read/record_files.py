@@ -322,7 +322,15 @@ def add_traced_puts(
     if not operations.num_rows:
         return TraceNotes(), None
     trace = derive_traced_puts(operations, [file.name for file in files])
-    trace = _with_stored_opens(lake, trace)
+    # The MQOPEN of some puts came with an earlier load.
+    opens = stored_opens(lake, trace.unopened_handles)
+    messages = with_opens(trace.messages, opens)
+    routes = with_opens(trace.routes, opens)
+    # If any MQOPEN was found, count again the puts that still lack one. Those are the puts that
+    # have no bind option, and that no channel made.
+    lacks_open = pc.and_(messages[c.BIND].is_null(), messages[c.INBOUND_CHANNEL].is_null())
+    unopened = pc.sum(lacks_open, min_count=0).as_py() if opens.num_rows else trace.unopened
+    trace = replace(trace, messages=messages, routes=routes, unopened=unopened)
     in_lake = _find_in_lake(lake, trace, interrupted_loads(files))
 
     _divide_among_files(files, trace, in_lake)
@@ -380,18 +388,6 @@ def _add_units(files: Sequence[LoadFile], trace: ActivityRows) -> None:
                 append_rows(files[number], table, rows_of_file)
 
 
-def _with_stored_opens(lake: Lake, trace: ActivityRows) -> ActivityRows:
-    """Fill in the open options of the puts whose MQOPEN came with an earlier load."""
-    opens = stored_opens(lake, trace.unopened_handles)
-    messages = with_opens(trace.messages, opens)
-    routes = with_opens(trace.routes, opens)
-    # If any MQOPEN was found, count again the puts that still lack one. Those are the puts that
-    # have no bind option, and that no channel made.
-    lacks_open = pc.and_(messages[c.BIND].is_null(), messages[c.INBOUND_CHANNEL].is_null())
-    unopened = pc.sum(lacks_open, min_count=0).as_py() if opens.num_rows else trace.unopened
-    return replace(trace, messages=messages, routes=routes, unopened=unopened)
-
-
 @dataclass(frozen=True, slots=True)
 class _LakeRows:
     """Masks of the traced rows that the lake has, from an earlier load or another program.
@@ -408,9 +404,19 @@ class _LakeRows:
 
 
 def _find_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> _LakeRows:
-    messages = _puts_in_lake(lake, trace, without)
+    keys = trace.messages.select(IDENTITY)
+    # An application can reuse an ID, so an exact match also needs a time with microseconds.
+    is_identifiable = trace.is_exact & keys[c.MESSAGE_ID].is_valid().to_numpy()
+    is_stored = is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_identifiable), without)
+    # `is_listed` finds the puts that a user's table has supplied, whose times can differ slightly.
+    messages = is_stored | is_listed(lake, keys, without)
     routes = _routes_in_lake(lake, trace, messages)
-    failures = _failures_in_lake(lake, trace, without)
+    # A failed call may have no message ID, so it is recognized by its target, its reason and its
+    # exact time.
+    keys = trace.routes.select(_FAILURE_KEY)
+    has_failed = pc.not_equal(keys[c.REASON], 0).to_numpy()
+    to_check = np.flatnonzero(trace.is_exact_route & has_failed)
+    failures = is_in_lake(lake, OBSERVED_ROUTES.name, keys, to_check, without)
     return _LakeRows(messages=messages, failures=failures, routes=routes)
 
 
@@ -441,7 +447,13 @@ def _add_new_traced_rows(
     is_stored_failure = in_lake.failures[routes]
     file.repeated += int(np.count_nonzero(is_stored)) + int(np.count_nonzero(is_stored_failure))
     route_messages = _RouteMessages(trace.message_of[routes], messages.start, is_stored)
-    is_new_route = _routes_to_store(route_messages, is_stored_failure, in_lake.routes[routes])
+    # A route is not new if it is a failure that the lake has, or if the lake has both it and its
+    # put.
+    is_stored_route = in_lake.routes[routes]
+    is_new_route: Mask = ~is_stored_failure
+    for part in index_slices(len(is_new_route)):
+        has_stored_put = route_messages.look_up(is_stored, part, default=False)
+        is_new_route[part] &= ~(has_stored_put & is_stored_route[part])
     # This counts the file's earlier rows, so it must run before the new ones are appended.
     _link_new_routes(file, route_messages, is_new_route)
 
@@ -478,20 +490,6 @@ class _RouteMessages:
         return values
 
 
-def _routes_to_store(
-    messages: _RouteMessages, is_stored_failure: Mask, is_stored_route: Mask
-) -> Mask:
-    """Return a mask of the routes of a file that are new.
-
-    A route is not new if it is a failure that the lake has, or if the lake has both it and its put.
-    """
-    is_new: Mask = ~is_stored_failure
-    for part in index_slices(len(is_new)):
-        has_stored_put = messages.look_up(messages.is_stored, part, default=False)
-        is_new[part] &= ~(has_stored_put & is_stored_route[part])
-    return is_new
-
-
 def _link_new_routes(file: LoadFile, messages: _RouteMessages, is_new_route: Mask) -> None:
     """Extend `file.message_of` with the message index of each route that is about to be added.
 
@@ -502,7 +500,9 @@ def _link_new_routes(file: LoadFile, messages: _RouteMessages, is_new_route: Mas
     # The file may already have messages and routes, from spans or events.
     earlier_messages = file.counts.get(MESSAGES.name, 0)
     earlier_routes = file.counts.get(OBSERVED_ROUTES.name, 0)
-    new_indices = _indices_of_new(messages.is_stored, first=earlier_messages)
+    new_indices = np.cumsum(~messages.is_stored, out=scratch_array(len(messages.is_stored)))
+    new_indices += earlier_messages - 1
+    new_indices[messages.is_stored] = _NO_MESSAGE
 
     links = scratch_array(earlier_routes + int(np.count_nonzero(is_new_route)))
     links[:earlier_routes] = file.message_of if len(file.message_of) else _NO_MESSAGE
@@ -512,17 +512,6 @@ def _link_new_routes(file: LoadFile, messages: _RouteMessages, is_new_route: Mas
         links[filled : filled + len(new_links)] = new_links
         filled += len(new_links)
     file.message_of = links
-
-
-def _indices_of_new(is_stored: Mask, first: int) -> Longs:
-    """Return the index that each message will have once the stored ones are left out.
-
-    The indices count from `first`. A stored message gets _NO_MESSAGE.
-    """
-    indices: Longs = np.cumsum(~is_stored, out=scratch_array(len(is_stored)))
-    indices += first - 1
-    indices[is_stored] = _NO_MESSAGE
-    return indices
 
 
 def _note_repeated_failures(file: LoadFile, routes: pa.Table, is_stored: Mask) -> None:
@@ -542,16 +531,6 @@ def append_rows(file: LoadFile, name: str, rows: pa.Table) -> None:
         file.rows[name] = pa.concat_tables([file.rows[name], rows]) if name in file.rows else rows
 
 
-def _puts_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> Mask:
-    """Return a mask of the traced puts that the lake already has as messages."""
-    keys = trace.messages.select(IDENTITY)
-    # An application can reuse an ID, so an exact match also needs a time with microseconds.
-    is_identifiable = trace.is_exact & keys[c.MESSAGE_ID].is_valid().to_numpy()
-    is_stored = is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_identifiable), without)
-    # `is_listed` finds the puts that a user's table has supplied, whose times can differ slightly.
-    return is_stored | is_listed(lake, keys, without)
-
-
 def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
     """Return a mask of activity trace's routes that are already stored.
 
@@ -564,16 +543,6 @@ def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
     # A route can be recognized only if it has both a message ID and an exact time.
     is_identifiable = trace.is_exact_route & keys[c.MESSAGE_ID].is_valid().to_numpy()
     return is_in_lake(lake, OBSERVED_ROUTES.name, keys, np.flatnonzero(is_identifiable))
-
-
-def _failures_in_lake(lake: Lake, trace: ActivityRows, without: Sequence[str]) -> Mask:
-    """Return a mask of the trace's routes that are failed calls which the lake already has."""
-    # A failed call may have no message ID, so it is recognized by its target, its reason and its
-    # exact time.
-    keys = trace.routes.select(_FAILURE_KEY)
-    has_failed = pc.not_equal(keys[c.REASON], 0).to_numpy()
-    to_check = np.flatnonzero(trace.is_exact_route & has_failed)
-    return is_in_lake(lake, OBSERVED_ROUTES.name, keys, to_check, without)
 
 
 def link_routes(file: LoadFile, put_seq: Longs, first: int) -> None:

@@ -146,57 +146,27 @@ def counts_from_readings(lake: Lake, fresh: pa.Table) -> ReadingCounts:
     stored = _by_reading_key(lake.in_memory(COUNTER_READINGS.name, c.QMGR, qmgrs)) if qmgrs else {}
     readings = stored | new
 
-    effects = _effects_of_new(readings, new)
+    touched: set[tuple[Any, ...]] = set()
+    read_once = 0
+    restarts = 0
+    for history in _group_by_counter(readings):
+        differences = _differences(history, new)
+        touched.update(map(_count_key, differences.counts))
+        restarts += differences.restarts
+        if len(history) == 1 and _reading_key(history[0]) in new and not differences.counts:
+            read_once += 1
 
     # Several counters can add up to one count, and a written count replaces the stored one. So
     # derive all counts from all readings, and write those that are affected or have changed.
     old_counts = _derive_all_counts(stored)
     new_counts = _derive_all_counts(readings)
     rows = [
-        count
-        for key, count in new_counts.items()
-        if key in effects.touched or old_counts.get(key) != count
+        count for key, count in new_counts.items() if key in touched or old_counts.get(key) != count
     ]
     # A count that no longer results had its interval divided by a new reading.
     split = tuple(count for key, count in old_counts.items() if key not in new_counts)
     table = pa.Table.from_pylist(rows, OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names))
-    return ReadingCounts(table, effects.read_once, effects.restarts, split)
-
-
-class _Effects(NamedTuple):
-    """What some new readings lead to.
-
-    Attributes:
-        touched: the keys of the counts whose interval starts or ends with a new reading.
-        read_once: the number of counters that give no count, because a new reading is their only
-            one.
-        restarts: how often a counter restarted just before or after a new reading.
-    """
-
-    touched: set[tuple[Any, ...]]
-    read_once: int
-    restarts: int
-
-
-def _effects_of_new(readings: Mapping[Any, Row], new: Container[Any]) -> _Effects:
-    """Find which counts the new readings affect, and the totals for the load's summary.
-
-    `readings` has both the stored and the new readings by key, and `new` has the keys of the new
-    ones. The result has the keys of the counts to write again (`touched`), the number of counters
-    that cannot give a count until they are read a second time (`read_once`), and the number of
-    `restarts`.
-    """
-    affected_count_keys: set[tuple[Any, ...]] = set()
-    counters_without_count = 0
-    restarts = 0
-    for history in _group_by_counter(readings):
-        differences = _differences(history, new)
-        affected_count_keys.update(map(_count_key, differences.counts))
-        restarts += differences.restarts
-        has_one_new_reading = len(history) == 1 and _reading_key(history[0]) in new
-        if has_one_new_reading and not differences.counts:
-            counters_without_count += 1
-    return _Effects(affected_count_keys, counters_without_count, restarts)
+    return ReadingCounts(table, read_once, restarts, split)
 
 
 def _by_reading_key(readings: pa.Table) -> dict[tuple[Any, ...], Row]:
@@ -211,11 +181,14 @@ def _group_by_counter(readings: Mapping[Any, Row]) -> list[list[Row]]:
 
 def _derive_all_counts(readings: Mapping[Any, Row]) -> dict[tuple[Any, ...], dict[str, Any]]:
     """Derive the message count of each object and interval from readings of MQ counters."""
-    counts = []
+    totals: dict[tuple[Any, ...], Row] = {}
     for history in _group_by_counter(readings):
         # With `readings` as the second argument, every pair of readings is used.
-        counts += _differences(history, readings).counts
-    return {_count_key(total): total for total in _sum_per_object(counts)}
+        for count in _differences(history, readings).counts:
+            # Several counters can give a count for one object and interval.
+            total = totals.setdefault(_count_key(count), count | {COUNT: 0})
+            total[COUNT] = min(total[COUNT] + count[COUNT], MAX_COUNT)
+    return totals
 
 
 def _counter_key(reading: Row) -> tuple[str, ...]:
@@ -255,7 +228,9 @@ def _differences(history: list[Row], fresh: Container[Any]) -> _Differences:
             counts += _count_between(before, after)
         else:
             restarts += 1
-            counts += _count_since_restart(before, after)
+            # If the restart were earlier than the reading before, the counts would overlap.
+            if after[loading.BEGAN] and after[loading.BEGAN] >= before[loading.AT]:
+                counts += _count_since_start(after)
     return _Differences(counts, restarts)
 
 
@@ -267,16 +242,6 @@ def _count_between(before: Row, after: Row) -> Iterator[Row]:
         messages -= before[loading.VALUE]
     source = f"{before[c.SOURCE]} to {after[c.SOURCE]}"
     return _count_row(after, before[loading.AT], messages, source)
-
-
-def _count_since_restart(before: Row, after: Row) -> Iterator[Row]:
-    """Yield the count from a counter's restart until the reading `after`, if it is known.
-
-    The restart must have a time, which must not be earlier than the reading `before`. The count
-    would otherwise overlap the one that ends there.
-    """
-    if after[loading.BEGAN] and after[loading.BEGAN] >= before[loading.AT]:
-        yield from _count_since_start(after)
 
 
 def _count_since_start(reading: Row) -> Iterator[Row]:
@@ -307,18 +272,6 @@ def _count_row(
             COUNT: messages,
             c.SOURCE: source,
         }
-
-
-def _sum_per_object(rows: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
-    """Add up the message counts that several counters give for one MQ object and interval."""
-    by_key: dict[tuple[Any, ...], dict[str, Any]] = {}
-    for row in rows:
-        key = tuple(row[column] for column in (*_OBJECT, FROM, TO))
-        if key in by_key:
-            by_key[key][COUNT] = min(by_key[key][COUNT] + row[COUNT], MAX_COUNT)
-        else:
-            by_key[key] = row
-    yield from by_key.values()
 
 
 _SYSTEM_PREFIX: Final = "SYSTEM."

@@ -3,8 +3,6 @@
 The rows of a `table_history.Run` are read from the data files that it added, or from Delta's change
 data feed.
 
-A run has the versions from `after` + 1 to `last`. A `history` lists the commits since the table's
-last load, and has `only_appends` if none of them changed or removed rows.
 """
 
 import posixpath
@@ -19,7 +17,7 @@ from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.load.source_tables.new_puts import with_zone_margin
+from clwl_spark.lakehouse.load.source_tables.new_puts import union_by_name, with_zone_margin
 from clwl_spark.lakehouse.load.source_tables.table_history import Change, History, Run
 from clwl_spark.lakehouse.store.history import history_rows
 from clwl_spark.lakehouse.store.mirror import may_read_files
@@ -145,7 +143,7 @@ class CatalogTable:
         if not all(set(part.dtypes) <= set(newest.dtypes) for part in parts):
             return None  # A column was renamed, dropped or given another type.
         # Starting with no rows of the newest version gives the result all its columns.
-        return reduce(_union, parts, _no_rows(newest))
+        return reduce(union_by_name, parts, _no_rows(newest))
 
     def _rows_of_run(self, run: Run, *, may_use_feed: bool) -> DataFrame:
         """Return the rows that one series of commits wrote.
@@ -227,7 +225,7 @@ class CatalogTable:
         # Maps and variants are left out: Spark cannot compare maps, and no column of a put is one.
         incomparable = [name for name, type_ in now.dtypes if "map<" in type_ or "variant" in type_]
         # The union adds the columns that the table has gained since.
-        old_rows = _union(now.limit(0), before).select(*map(quoted_column, now.columns))
+        old_rows = union_by_name(now.limit(0), before).select(*map(quoted_column, now.columns))
         gained = now.drop(*incomparable).exceptAll(old_rows.drop(*incomparable))
         return checkpoint(gained, on_disk=True)
 
@@ -250,7 +248,3 @@ def _select_files(rows: DataFrame, files: Collection[str]) -> DataFrame:
 
 def _no_rows(like: DataFrame) -> DataFrame:
     return like.where(F.lit(False))
-
-
-def _union(rows: DataFrame, more: DataFrame) -> DataFrame:
-    return rows.unionByName(more, allowMissingColumns=True)

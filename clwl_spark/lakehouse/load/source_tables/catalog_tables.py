@@ -95,9 +95,12 @@ def add_frame_puts(
         add_table_puts(file, FileTable(sample), options)
         return
 
-    # Map the fields from a sample that has values of each.
+    # Map the fields from a sample that has values of each, since those help to decide the column.
     filled_fields = _fields_with_values(rows, sample)
-    sample = _with_values_of_each(sample, rows, filled_fields)
+    for name in filled_fields:
+        if sample[name].null_count == sample.num_rows:
+            more = rows.where(quoted_column(name).isNotNull()).limit(SAMPLE_ROWS)
+            sample = pa.concat_tables([sample, to_arrow(more)])
     fields = {} if is_span_table(rows.columns) else map_table_fields(FileTable(sample), options)
     if not fields or COUNT in fields:
         # These must be converted on the driver as a whole. Spans are matched with each other, and
@@ -133,18 +136,6 @@ def add_frame_puts(
     converted = numbered.mapInArrow(converter, from_arrow_schema(_SCHEMA))
     _collect_converted(file, checkpoint(converted, on_disk=True))
     file.apply_bounds(options.bounds)
-
-
-def _with_values_of_each(sample: pa.Table, rows: DataFrame, fields: Sequence[str]) -> pa.Table:
-    """Add rows to a sample until it has a value in each of the `fields`.
-
-    A field's values help to decide which column of `messages` it is.
-    """
-    for name in fields:
-        if sample[name].null_count == sample.num_rows:
-            more = rows.where(quoted_column(name).isNotNull()).limit(SAMPLE_ROWS)
-            sample = pa.concat_tables([sample, to_arrow(more)])
-    return sample
 
 
 def _fields_with_values(rows: DataFrame, sample: pa.Table) -> list[str]:
@@ -294,13 +285,31 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
     """
     reports = list(map(_Report.from_json, _collect_json(converted, _REPORT)))
     reports.sort(key=attrgetter("partition"))
-    totals = _totals_or_raise(reports)
-    _check_reject_limit(converted, totals["rejects"])
+    totals: Counter[str] = Counter()
+    for report in reports:
+        if report.error:
+            raise UnreadableFileError(report.error)
+        totals += report.totals
+    if totals["rejects"] > limits.REJECTED_ROWS:
+        (first,) = converted.select(_REJECT).dropna().limit(1).collect()
+        reason = json.loads(first[_REJECT])["reason"]
+        raise UnreadableFileError(
+            f"the table exceeds the limit of {limits.REJECTED_ROWS:,} rejected rows, so it was not "
+            f"loaded. The first error is: {reason}"
+        )
 
     # The executors know a row only by its partition and its position in it.
-    first_rows = _first_rows(reports)
+    first_rows = {}
+    next_row = 1
+    for report in reports:
+        first_rows[report.partition] = next_row
+        next_row += report.totals["rows"]
     if totals["rejects"]:
-        file.rejects += _collect_rejects(converted, first_rows)
+        rejects = []
+        for reject in _collect_json(converted, _REJECT):
+            reject[LINE] = _row_number(reject[LINE], first_rows)
+            rejects.append(LoadReject(**reject))
+        file.rejects += sorted(rejects, key=attrgetter("line"))
     _add_findings(file, reports, first_rows)
     file.outside = totals["outside"]
     file.loaded_before = totals["before"]
@@ -309,27 +318,6 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
     if totals["closes"]:
         puts, file.closes = _separate_closes(puts)
     file.frames[MESSAGES.name] = CountedFrame(puts, totals["puts"])
-
-
-def _totals_or_raise(reports: Sequence[_Report]) -> Counter[str]:
-    """Add up the partitions' totals, or raise if one of them found the table unusable."""
-    totals: Counter[str] = Counter()
-    for report in reports:
-        if report.error:
-            raise UnreadableFileError(report.error)
-        totals += report.totals
-    return totals
-
-
-def _collect_rejects(
-    converted: DataFrame, first_rows: Mapping[int | None, int]
-) -> list[LoadReject]:
-    """Collect the rejected rows in the table's order, each with its row number."""
-    rejects = []
-    for reject in _collect_json(converted, _REJECT):
-        reject[LINE] = _row_number(reject[LINE], first_rows)
-        rejects.append(LoadReject(**reject))
-    return sorted(rejects, key=attrgetter("line"))
 
 
 def _add_findings(
@@ -361,27 +349,6 @@ def _separate_closes(calls: DataFrame) -> tuple[DataFrame, DataFrame]:
 def _collect_json(converted: DataFrame, column: str) -> list[dict[str, Any]]:
     """Collect and parse the JSON documents in one column of the executors' output."""
     return [json.loads(row[column]) for row in converted.select(column).dropna().collect()]
-
-
-def _check_reject_limit(converted: DataFrame, reject_count: int) -> None:
-    """Raise, with one reject as an example, if the table has too many rejected rows."""
-    if reject_count > limits.REJECTED_ROWS:
-        (first,) = converted.select(_REJECT).dropna().limit(1).collect()
-        reason = json.loads(first[_REJECT])["reason"]
-        raise UnreadableFileError(
-            f"the table exceeds the limit of {limits.REJECTED_ROWS:,} rejected rows, so it was not "
-            f"loaded. The first error is: {reason}"
-        )
-
-
-def _first_rows(reports: Sequence[_Report]) -> dict[int | None, int]:
-    """Return the number that each partition's first row has in the whole table."""
-    first_rows = {}
-    next_row = 1
-    for report in reports:
-        first_rows[report.partition] = next_row
-        next_row += report.totals["rows"]
-    return first_rows
 
 
 def _row_number(row_id: int, first_rows: Mapping[int | None, int]) -> int:

@@ -1,7 +1,4 @@
-"""Read a Delta table of puts in a local folder or an object store, for `new_puts`.
-
-A `history` lists the commits since the table's last load.
-"""
+"""Read a Delta table of puts in a local folder or an object store, for `new_puts`."""
 
 import re
 from collections.abc import Iterable, Sequence

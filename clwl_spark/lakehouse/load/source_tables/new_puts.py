@@ -8,21 +8,14 @@ put times to look at, and `table_comparison` compares those with the lake. The t
 versions are not needed for that, so a VACUUM or an expired log does not stop a load.
 
 A source table's "predecessors" are earlier tables of the same name, which were dropped and created
-again. The rows that are read from it are converted into a `LoadFile`, whose size is the number of
-versions instead of bytes.
-
-So `file.part.start` is the number of versions that are loaded, or 0 if none is. The file has
-`fields` if the table lists puts, and none if it has OpenTelemetry spans. It has `frames` if its
-rows stay on Spark's executors. A table with the column COUNT has "series": rows that each stand for
-many puts.
-
-A `history` lists the commits since the last load. It is None if the log no longer has them all, or
-if only a predecessor was loaded.
+again. Its rows are converted into a `LoadFile`, whose size is the number of versions instead of
+bytes. A `history` is None if the log no longer has all commits since the last load, or if only a
+predecessor was loaded.
 """
 
 import hashlib
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cached_property, reduce
@@ -169,7 +162,10 @@ class TableReader(Generic[Rows]):
         history = self.source.history(loaded_version) if file.part.start else None
         # `written` has the rows written since the last load, or is None if they cannot be read.
         written = history and self._read_written(history)
-        has_only_grown = self._has_only_grown(history)
+        # Every appended row is a new put only if the table has never had anything but appends.
+        # Rows that were deleted before the last load may now have been appended again.
+        was_rewritten = any(load[loading.REWRITTEN] for load in self._table_loads)
+        has_only_grown = bool(history and history.only_appends and not was_rewritten)
         # This is the usual case: all appended rows are new, so nothing is compared.
         if written and has_only_grown and not self._loads_of_predecessors:
             return written
@@ -177,38 +173,20 @@ class TableReader(Generic[Rows]):
         # If the log or some of the written files are gone, all rows have to be compared.
         file = written or self._with_all_rows(file)
         file.is_rewritten = not has_only_grown
-        self._handle_loaded_rows(file, history, is_whole=written is None)
-        return file
-
-    def _with_all_rows(self, file: LoadFile) -> LoadFile:
-        """Add all rows of the newest version to an empty file, and return it."""
-        self.convert(file, self.source.rows_at(self.source.version), self.options)
-        return file
-
-    def _has_only_grown(self, history: History | None) -> bool:
-        """Return whether the table has had nothing but appends since its first load.
-
-        Only then is every appended row certainly a new put.
-        """
-        # `history` starts at the last load. Rows that were deleted before that load may now have
-        # been appended again, so the earlier loads are checked too.
-        was_rewritten = any(load[loading.REWRITTEN] for load in self._table_loads)
-        return bool(history and history.only_appends and not was_rewritten)
-
-    def _handle_loaded_rows(
-        self, file: LoadFile, history: History | None, *, is_whole: bool
-    ) -> None:
-        """Make sure that the file's rows which an earlier load supplied are not stored again.
-
-        If `is_whole`, the file has all rows of the newest version. Otherwise it has the rows that
-        were written since the last load.
-        """
+        # Make sure that the rows which an earlier load supplied are not stored again.
+        is_whole = written is None
         may_have_old_rows = is_whole or (history and history.rewrites_rows)
         if file.fields:
             self._keep_new_puts(file, history, is_whole=is_whole)
         elif file.has_spans and may_have_old_rows:
             # Repeated spans are skipped by a later step, so only check that it can recognize them.
             self._check_spans(file)
+        return file
+
+    def _with_all_rows(self, file: LoadFile) -> LoadFile:
+        """Add all rows of the newest version to an empty file, and return it."""
+        self.convert(file, self.source.rows_at(self.source.version), self.options)
+        return file
 
     @cached_property
     def _hashes(self) -> dict[int, str]:
@@ -297,7 +275,12 @@ class TableReader(Generic[Rows]):
         if versions is None:  # All puts of the file are new.
             return
 
-        file.kept_types = _common_kept_types(file, versions.readable.values())
+        # Find types that hold the kept values of all versions, which can differ or be empty.
+        types = dict(file.kept_types)
+        for version in versions.readable.values():
+            for name, type_ in version.kept_types.items():
+                types[name] = common_type(types.get(name, NO_VALUES), type_)
+        file.kept_types = types
         comparison = self._compare(file, versions.readable, versions.times)
         if comparison.stored:  # The lake already has puts of this table at those times.
             self._continue_earlier_loads(file)
@@ -316,8 +299,11 @@ class TableReader(Generic[Rows]):
             for version in _versions_with_removed_rows(history)
         }
         parts[self.source.version] = newest
-        times = self._put_times_of(filter(None, parts.values()))
-        return _Versions(parts, times, expected_puts)
+        times = NEVER
+        for part in filter(None, parts.values()):
+            times |= _put_times(self._frame_of(part))
+        # This rounds nothing. It only joins the closest ranges until few are left.
+        return _Versions(parts, times.rounded(1), expected_puts)
 
     def _read_written_times(self, written: LoadFile, history: History | None) -> _Versions | None:
         """Read the versions to compare with the lake, but only at the times of the `written` puts.
@@ -331,18 +317,12 @@ class TableReader(Generic[Rows]):
         times = _put_times(puts)
         if not times or (history and self._are_all_new(puts, times, history)):
             return None
-        field = _field_to_filter_by(written)
+        # The time field cannot filter a series, where it has only the first put's time, nor rows
+        # whose date is in another field.
+        field = "" if written.fields.keys() & {COUNT, PUT_DATE} else written.fields[c.PUT_TIME]
         versions = [*_versions_with_removed_rows(history), self.source.version]
         parts = {version: self._read_version(version, field, times) for version in versions}
         return _Versions(parts, times, expected_puts)
-
-    def _put_times_of(self, parts: Iterable[LoadFile]) -> TimeRanges:
-        """Return a few time ranges that include all puts of some converted versions."""
-        times = NEVER
-        for part in parts:
-            times |= _put_times(self._frame_of(part))
-        # This rounds nothing. It only joins the closest ranges until few are left.
-        return times.rounded(1)
 
     def _are_all_new(self, written: DataFrame, times: TimeRanges, history: History) -> bool:
         """Return whether all written puts are certainly new, so that no comparison is needed.
@@ -374,7 +354,11 @@ class TableReader(Generic[Rows]):
         is_large = any(part.frames for part in parts.values())
         # New puts that stay on the executors are taken from the comparison, so it needs all their
         # columns. Otherwise they are selected from `parts` afterwards.
-        puts = self._puts_of_versions(parts, with_all_columns=is_large).where(times.condition)
+        frames = []
+        for version, part in parts.items():
+            puts = self._frame_of(part, with_all_columns=is_large)
+            frames.append(puts.withColumn(VERSION, F.lit(version)))
+        puts = reduce(union_by_name, frames).where(times.condition)
         stored = self._stored(times, puts if c.MESSAGE_ID in file.fields else None)
         if COUNT in file.fields:
             # The IDs of a series depend on where its row is.
@@ -395,16 +379,6 @@ class TableReader(Generic[Rows]):
         if not horizon_time:
             return times
         return times & TimeRanges.of([(to_epoch_micros(horizon_time), END)])
-
-    def _puts_of_versions(
-        self, parts: Mapping[int, LoadFile], *, with_all_columns: bool
-    ) -> DataFrame:
-        """Return the puts of some versions together, each with its VERSION."""
-        frames = []
-        for version, part in parts.items():
-            puts = self._frame_of(part, with_all_columns=with_all_columns)
-            frames.append(puts.withColumn(VERSION, F.lit(version)))
-        return reduce(_union, frames)
 
     def _frame_of(self, part: LoadFile, *, with_all_columns: bool = False) -> DataFrame:
         """Return a file's puts, with a LINE that orders them.
@@ -428,11 +402,11 @@ class TableReader(Generic[Rows]):
         is_from_table = self._is_from_table()
         stored = self.lake.read_times(MESSAGES.name, times).where(is_from_table)
         if self.lake.exists(REPEATED_PUTS.name):
-            stored = _union(stored, self._stored_repeats(times, puts))
+            stored = union_by_name(stored, self._stored_repeats(times, puts))
         if self.lake.exists(SIGHTINGS.name):
             sightings = self.lake.read_times(SIGHTINGS.name, times).where(is_from_table)
             # A channel's put without an origin is in `messages` too, so it has been read already.
-            stored = _union(stored, sightings.where(F.isnotnull(loading.ORIGIN_QMGR)))
+            stored = union_by_name(stored, sightings.where(F.isnotnull(loading.ORIGIN_QMGR)))
         return stored.select(*COMPARED)
 
     def _is_from_table(self) -> Column:
@@ -579,25 +553,6 @@ def _may_have_gap(
     return (has_lost_log or has_lost_version) and not (has_expected_puts or has_loaded_put)
 
 
-def _field_to_filter_by(file: LoadFile) -> str:
-    """Return the table's column by which its rows can be filtered by put time; '' if none."""
-    # The time field is not enough for a series (COUNT), where it has only the first put's time, or
-    # if the date is in another field.
-    return "" if file.fields.keys() & {COUNT, PUT_DATE} else file.fields[c.PUT_TIME]
-
-
-def _common_kept_types(file: LoadFile, versions: Iterable[LoadFile]) -> dict[str, str]:
-    """Return types that hold the kept values of all versions, which can differ or be empty.
-
-    Kept values are those of the user's own columns (--keep-columns). The result is by column name.
-    """
-    types = dict(file.kept_types)
-    for version in versions:
-        for name, type_ in version.kept_types.items():
-            types[name] = common_type(types.get(name, NO_VALUES), type_)
-    return types
-
-
 def _take_new_puts(
     file: LoadFile, parts: Mapping[int, LoadFile], comparison: Comparison, *, is_large: bool
 ) -> None:
@@ -651,5 +606,5 @@ def _without_ids(puts: DataFrame) -> DataFrame:
     return puts.withColumns(dict.fromkeys((c.MESSAGE_ID, c.GROUP_ID), F.lit(None).cast("binary")))
 
 
-def _union(rows: DataFrame, more: DataFrame) -> DataFrame:
+def union_by_name(rows: DataFrame, more: DataFrame) -> DataFrame:
     return rows.unionByName(more, allowMissingColumns=True)

@@ -101,7 +101,11 @@ def compare_puts(
     is_stored = F.isnull(VERSION)
     can_change = F.isnotnull(_ID)
     # A put without an ID is another put in each version where its kept values differ.
-    rows = _in_their_newest_version(rows, F.when(~can_change, F.col(_KEPT)))
+    # Keep each put only in the last version that has it, or it would be loaded several times.
+    distinction = F.when(~can_change, F.col(_KEPT))
+    same_put = Window.partitionBy(*_identity(), distinction)
+    rows = rows.withColumn("_newest", F.max(VERSION).over(same_put))
+    rows = rows.where(F.isnull(VERSION) | (F.col(VERSION) == F.col("_newest"))).drop("_newest")
     rows = checkpoint(_with_matches(rows), on_disk=True)
 
     is_known = F.isnotnull(_MATCH)
@@ -177,18 +181,6 @@ def _identity() -> list[Column]:
     """Return the columns that identify a put. Its put_seq counts only if it has no ID."""
     number = F.when(F.isnull(_ID), F.col(_NUMBER))
     return [F.col(c.QMGR), F.col(c.PUT_TIME), F.col(_ID), number]
-
-
-def _in_their_newest_version(rows: DataFrame, distinction: Column) -> DataFrame:
-    """Keep each put only in the last version of the table that has it.
-
-    A put that several versions have would otherwise be loaded several times. Rows are the same put
-    if they agree in `_identity` and in the expression `distinction`. The lake's rows, which have no
-    VERSION, are all kept.
-    """
-    same_put = Window.partitionBy(*_identity(), distinction)
-    rows = rows.withColumn("_newest", F.max(VERSION).over(same_put))
-    return rows.where(F.isnull(VERSION) | (F.col(VERSION) == F.col("_newest"))).drop("_newest")
 
 
 def _pair(rows: DataFrame, columns: tuple[str, ...], match: str, is_eligible: Column) -> DataFrame:

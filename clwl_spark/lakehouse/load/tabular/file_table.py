@@ -46,6 +46,11 @@ class LoadReject:
     hash: str
     reason: str
 
+    @property
+    def place(self) -> str:
+        """Its file and line. Line 0 stands for the whole file."""
+        return f"{self.file}:{self.line}" if self.line else self.file
+
 
 def replace_surrogates(text: str) -> str:
     """Replace the lone surrogates that JSON allows and UTF-8 does not."""

@@ -13,7 +13,6 @@ shows whether the put is currently taken to be backed out.
 """
 
 from bisect import bisect_right
-from collections import defaultdict
 from collections.abc import Sequence
 from operator import itemgetter
 from typing import Final
@@ -34,7 +33,7 @@ from clwl_spark.lakehouse.load.spool import with_columns
 from clwl_spark.lakehouse.load.write.listed_backouts import LEAVING, remove_listed_puts
 from clwl_spark.lakehouse.runs.staleness import changing_messages
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.tables import (
     MESSAGES,
@@ -69,27 +68,19 @@ def apply_backouts(lake: Lake, new_loads: Sequence[str] = ()) -> None:
         return
     changed = _changed_puts(lake)
     if changed.num_rows:
-        _apply_changes(lake, changed)
+        tables = [table for table in _TABLES if lake.exists(table.name)]
+        lake.check_writable([table.name for table in tables], deletes=True)
+        lake.create(tables)
+        first_time = pc.min(changed[c.PUT_TIME]).as_py()
+        # The block locks out routing, and marks its results from `first_time` on as stale.
+        with changing_messages(lake, first_time, "another trace shows how a unit of work ended"):
+            _remove(lake, changed.filter(pc.field(IS_BACKED_OUT)), tables)
+            _restore(lake, changed.filter(~pc.field(IS_BACKED_OUT)))
+        # This comes last, so that a retry after a kill finds the same changes.
+        key = (*IDENTITY, CONNECTION_ID)
+        update_rows(lake, PENDING_PUTS, changed.select([*key, IS_BACKED_OUT]), key)
     if new_loads:
         remove_listed_puts(lake, backed_out_puts(lake).where(F.col(LOAD_ID).isin(*new_loads)))
-
-
-def _apply_changes(lake: Lake, changed: pa.Table) -> None:
-    """Remove the puts that are now backed out, and restore those that no longer are.
-
-    `changed` has rows of `pending_puts`, with the new value of IS_BACKED_OUT.
-    """
-    tables = [table for table in _TABLES if lake.exists(table.name)]
-    lake.check_writable([table.name for table in tables], deletes=True)
-    lake.create(tables)
-    first_time = pc.min(changed[c.PUT_TIME]).as_py()
-    # The block locks out routing, and marks its results from `first_time` on as stale.
-    with changing_messages(lake, first_time, "another trace shows how a unit of work ended"):
-        _remove(lake, changed.filter(pc.field(IS_BACKED_OUT)), tables)
-        _restore(lake, changed.filter(~pc.field(IS_BACKED_OUT)))
-    # This comes last, so that a retry after a kill finds the same changes.
-    key = (*IDENTITY, CONNECTION_ID)
-    update_rows(lake, PENDING_PUTS, changed.select([*key, IS_BACKED_OUT]), key)
 
 
 def _changed_puts(lake: Lake) -> pa.Table:
@@ -106,14 +97,13 @@ def _changed_puts(lake: Lake) -> pa.Table:
         return schema.empty_table()
 
     ends = ends.join(affected.select(CONNECTION_ID), CONNECTION_ID, "left_semi")
-    ends_by_connection = defaultdict(list)
-    for end in sorted(to_arrow(ends).to_pylist(), key=_call_order):
-        ends_by_connection[end[CONNECTION_ID]].append(end)
+    in_order = sorted(to_arrow(ends).to_pylist(), key=_call_order)
+    ends_by_connection = group_by(in_order, itemgetter(CONNECTION_ID))
 
     # Equal puts are returned once, because the stored rows are updated by their identity.
     changed = {}
     for put in puts:
-        is_backed_out = _is_backed_out(put, ends_by_connection[put[CONNECTION_ID]])
+        is_backed_out = _is_backed_out(put, ends_by_connection.get(put[CONNECTION_ID], ()))
         if is_backed_out != put[IS_BACKED_OUT]:
             changed[_identity(put)] = put | {IS_BACKED_OUT: is_backed_out}
     return pa.Table.from_pylist(list(changed.values()), schema)

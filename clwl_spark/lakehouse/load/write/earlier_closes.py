@@ -81,7 +81,11 @@ def apply_earlier_closes(lake: Lake, files: Sequence[LoadFile]) -> None:
     all_opens = frame_from_arrow(lake.spark, pa.concat_tables(opens))
     next_ids = to_arrow(_next_ids(all_opens, closes))
     for number in next_ids[_FILE].unique().to_pylist():
-        _replace_open_ids(call_files[number], next_ids.filter(pc.field(_FILE) == number))
+        file = call_files[number]
+        next_ids = next_ids.filter(pc.field(_FILE) == number)
+        puts = file.rows[MESSAGES.name]
+        parts = (_with_next_ids(part, next_ids) for _, part in table_slices(puts))
+        file.rows[MESSAGES.name] = spool_tables(puts.schema, parts)
 
 
 def _opens_and_closes(files: Sequence[LoadFile]) -> tuple[list[pa.Table], list[pa.Table]]:
@@ -96,15 +100,12 @@ def _opens_and_closes(files: Sequence[LoadFile]) -> tuple[list[pa.Table], list[p
         if isinstance(file.closes, pa.Table) and file is not files[-1]:
             closes.append(_with_file_number(file.closes, number))
         if MESSAGES.name in file.rows:
-            opens.append(_with_file_number(_first_puts(file.rows[MESSAGES.name]), number))
+            puts = file.rows[MESSAGES.name]
+            first_times = puts.group_by(_OPEN).aggregate([(c.PUT_TIME, "min")])
+            opens.append(
+                _with_file_number(first_times.rename_columns([*_OPEN, c.PUT_TIME]), number)
+            )
     return opens, closes
-
-
-def _replace_open_ids(file: LoadFile, next_ids: pa.Table) -> None:
-    """Give a file's puts the `next_open_id` of their open, if `next_ids` lists that open."""
-    puts = file.rows[MESSAGES.name]
-    parts = (_with_next_ids(part, next_ids) for _, part in table_slices(puts))
-    file.rows[MESSAGES.name] = spool_tables(puts.schema, parts)
 
 
 def with_earlier_closes(lake: Lake, puts: DataFrame, load_id: str) -> DataFrame:
@@ -128,12 +129,6 @@ def _first_put_time(file: LoadFile) -> float:
     A file without puts comes first, so that its closes apply to all others.
     """
     return file.times.first.timestamp() if file.times else -np.inf
-
-
-def _first_puts(puts: pa.Table) -> pa.Table:
-    """Return each open with the time of its first put."""
-    first_times = puts.group_by(_OPEN).aggregate([(c.PUT_TIME, "min")])
-    return first_times.rename_columns([*_OPEN, c.PUT_TIME])
 
 
 def _with_file_number(rows: pa.Table, number: int) -> pa.Table:

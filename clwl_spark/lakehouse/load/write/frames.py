@@ -3,9 +3,6 @@
 One aggregation surveys the rows. Repeats, restarted numbers and missing numbers cost further
 queries only if the survey shows that there may be some.
 
-A put is "numbered" in a survey if the user has given it a put_seq. `last` has each sender's highest
-put_seq and latest put time in the lake, which `_join_last_puts` adds as the columns _HIGHEST and
-_NEWEST.
 """
 
 from collections.abc import Mapping, Sequence
@@ -21,6 +18,7 @@ from clwl_spark.lakehouse.load.compare.overlap import (
     mark_repeats,
     source_order,
 )
+from clwl_spark.lakehouse.load.loaded.contents import RecordTimes
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.load.loaded.numbering import (
     LastPuts,
@@ -35,7 +33,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import MESSAGES, REPEATED_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, LOAD_ID
-from clwl_spark.tables.timestamps import DAY, HOUR
+from clwl_spark.tables.timestamps import DAY, HOUR, from_epoch_micros
 
 _HIGHEST: Final = "highest"
 _NEWEST: Final = "newest"
@@ -130,6 +128,15 @@ def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> list[Sende
     return list(map(_as_survey, by_sender.collect()))
 
 
+def period_of(senders: Sequence[SenderSurvey]) -> RecordTimes | None:
+    """Return the times of the senders' first and last put; None if no put has a time."""
+    return RecordTimes.spanning(
+        RecordTimes(from_epoch_micros(sender.first), from_epoch_micros(sender.last))
+        for sender in senders
+        if sender.first is not None and sender.last is not None
+    )
+
+
 def _as_survey(row: Row) -> SenderSurvey:
     """Convert a row that has the fields of `SenderSurvey`, with a column for each of its sums."""
     first_sum = SenderSurvey._fields.index("sums")
@@ -150,7 +157,7 @@ def shared_numbers(puts: DataFrame) -> list[tuple[str, int, int]]:
         .where("count > 1")
     )
     rows = shared.groupBy(c.QMGR).agg(F.min(c.PUT_SEQ), F.sum(F.col("count") - 1)).collect()
-    return [(qmgr, lowest, count) for qmgr, lowest, count in rows]
+    return list(map(tuple, rows))
 
 
 def prepare_new_puts(
@@ -220,8 +227,18 @@ def _number_puts(
     Numbers that restart get a prefix (see `loaded.numbering`). Missing numbers are generated.
     """
     needs_numbers = any(sender.numbered < sender.rows for sender in senders)
-    last_puts = _read_last_puts_of(lake, senders, has_all_numbers=not needs_numbers)
-    reusing = _reusing_senders(senders, last_puts)
+    qmgrs = [sender.qmgr for sender in senders if sender.qmgr]
+    lowest = {sender.qmgr: sender.lowest for sender in senders if sender.lowest is not None}
+    # If every put has its number, the stored puts with lower ones do not matter.
+    last_puts = read_last_puts(
+        lake, qmgrs, None if needs_numbers else min(lowest.values(), default=0)
+    )
+    # These senders may use a stored put_seq again.
+    reusing = {
+        qmgr: last
+        for qmgr, last in last_puts.items()
+        if qmgr in lowest and lowest[qmgr] <= last.put_seq
+    }
 
     new = NewPuts(senders=senders)
     if reusing or any(sender.may_restart for sender in senders):
@@ -235,50 +252,17 @@ def _number_puts(
         new = replace(new, reused=reused)
     if needs_numbers:
         puts = checkpoint(_assign_put_seq(puts, last_puts), on_disk=True)
-        new = _with_order_counts(new, puts)
+        # Count the messages whose generated put_seq may be out of order.
+        # `late_time` is null unless a put is late, so this gives each day's first late put.
+        days = puts.groupBy(F.floor(F.col("late_time") / DAY)).agg(
+            F.count_if("is_guessed"), F.count("late_time"), F.min("late_time")
+        )
+        _, guessed, late, first_late_times = zip(*days.collect(), strict=True)
+        late_times = sorted(time for time in first_late_times if time is not None)
+        new = replace(
+            new, guessed=sum(guessed), late=sum(late), late_times=[*new.late_times, *late_times]
+        )
     return puts, new
-
-
-def _read_last_puts_of(
-    lake: Lake, senders: Sequence[SenderSurvey], *, has_all_numbers: bool
-) -> LastPuts:
-    """Read the lake's highest put_seq and latest put time for each of the senders."""
-    lowest_by_qmgr = {sender.qmgr: sender.lowest or 0 for sender in senders if sender.qmgr}
-    if not lowest_by_qmgr:
-        return {}
-    # If every put has its number, the stored puts with lower ones do not matter.
-    lowest = min(lowest_by_qmgr.values()) if has_all_numbers else None
-    return read_last_puts(lake, list(lowest_by_qmgr), lowest)
-
-
-def _reusing_senders(senders: Sequence[SenderSurvey], last_puts: LastPuts) -> LastPuts:
-    """Return the part of `last_puts` for the senders that may use a stored put_seq again.
-
-    That is so if a sender's lowest new put_seq is not above its highest one in the lake.
-    """
-    lowest_given = {sender.qmgr: sender.lowest or 0 for sender in senders if sender.numbered}
-    return {
-        qmgr: last
-        for qmgr, last in last_puts.items()
-        if qmgr in lowest_given and lowest_given[qmgr] <= last.put_seq
-    }
-
-
-def _with_order_counts(new: NewPuts, numbered: DataFrame) -> NewPuts:
-    """Add to `new` the counts of messages whose generated put_seq may be out of order.
-
-    A message is "guessed" if it has the same time as the one before, and "late" if it is older than
-    a stored message. `numbered` comes from `_assign_put_seq`, and must not be empty.
-    """
-    # `late_time` is null unless a put is late. Grouping by its day gives each day's first late put.
-    days = numbered.groupBy(F.floor(F.col("late_time") / DAY)).agg(
-        F.count_if("is_guessed"), F.count("late_time"), F.min("late_time")
-    )
-    _, guessed, late, first_late_times = zip(*days.collect(), strict=True)
-    late_times = sorted(time for time in first_late_times if time is not None)
-    return replace(
-        new, guessed=sum(guessed), late=sum(late), late_times=[*new.late_times, *late_times]
-    )
 
 
 def _join_last_puts(puts: DataFrame, last: LastPuts) -> DataFrame:
@@ -291,7 +275,7 @@ def _join_last_puts(puts: DataFrame, last: LastPuts) -> DataFrame:
 def _assign_put_seq(puts: DataFrame, last: LastPuts) -> DataFrame:
     """Fill a DataFrame's missing put_seq in time order, after each queue manager's highest.
 
-    Two columns are added for `_with_order_counts`. `is_guessed` marks a newly numbered put with the
+    Two columns are added for the summary. `is_guessed` is true for a newly numbered put with the
     same time as the one before. `late_time` has its time if it is older than a stored put.
     """
     sender = Window.partitionBy(c.QMGR)

@@ -5,9 +5,6 @@ is moved to `repeated_puts`, so that it can be restored if the trace is unloaded
 handles a table that is loaded before the trace; `compare.overlap` handles one that is loaded
 after it.
 
-The columns _IDENTITY identify a put: queue manager, time, message ID and object. LEAVING is a
-temporary load ID for rows that are about to be deleted. COPIES is how many rows of one load are the
-same put. `changing_messages` locks out routing, and marks its results as stale from a given time.
 
 Source: SEMANTICS P84.
 """
@@ -53,7 +50,13 @@ def remove_listed_puts(lake: Lake, backed_out: DataFrame) -> None:
 
     lake.check_writable([MESSAGES.name], deletes=True)
     lake.create([MESSAGES, REPEATED_PUTS])
-    _save_as_repeats(lake, listed)
+    # Copy them to `repeated_puts`, unless a killed attempt has done that.
+    same_load = [*_IDENTITY, LOAD_ID]
+    saved = lake.read(REPEATED_PUTS.name).select(*same_load)
+    # A row with the load ID LEAVING was saved by a killed attempt, which then overwrote its ID.
+    unsaved = listed.where(F.col(LOAD_ID) != LEAVING).join(saved, same_load, "left_anti")
+    unsaved = unsaved.withColumn(COPIES, F.count(LOAD_ID).over(Window.partitionBy(*_IDENTITY)))
+    lake.append(REPEATED_PUTS.name, unsaved.select(*REPEATED_PUTS.names))
 
     # Linking and deleting work by load, so the puts get a load ID of their own first.
     marked = with_columns(leaving, {LOAD_ID: pa.repeat(LEAVING, leaving.num_rows)})
@@ -62,16 +65,6 @@ def remove_listed_puts(lake: Lake, backed_out: DataFrame) -> None:
         update_rows(lake, MESSAGES, marked, leaving.column_names)
         link_loads(lake, [LEAVING], are_leaving=True)
         lake.delete(MESSAGES.name, LOAD_ID, LEAVING)
-
-
-def _save_as_repeats(lake: Lake, listed: DataFrame) -> None:
-    """Copy some messages to `repeated_puts`, unless a killed attempt has done that."""
-    same_load = [*_IDENTITY, LOAD_ID]
-    saved = lake.read(REPEATED_PUTS.name).select(*same_load)
-    # A row with the load ID LEAVING was saved by a killed attempt, which then overwrote its ID.
-    unsaved = listed.where(F.col(LOAD_ID) != LEAVING).join(saved, same_load, "left_anti")
-    unsaved = unsaved.withColumn(COPIES, F.count(LOAD_ID).over(Window.partitionBy(*_IDENTITY)))
-    lake.append(REPEATED_PUTS.name, unsaved.select(*REPEATED_PUTS.names))
 
 
 def restore_listed_puts(lake: Lake, unloading: Sequence[str]) -> None:

@@ -1,26 +1,23 @@
 """Derive a load's counts and synthetic puts, and write its rows to the lake exactly once.
 
-A "count" is a row of `observed_counts`: how many messages MQ reports for a queue or channel between
-the times FROM and TO. Two "readings" of a counter give a count. A stored count is "split" when a
-new reading falls within its interval, and is then replaced by its parts. "Synthetic" puts are
-generated to match the counts (--synthesize). `loads` records each count that has been used for that
-under its hash, like a file of size 0.
-
-The tables OF_UNITS hold the commits, backouts and uncommitted puts of activity trace.
+A "count" is a row of `observed_counts`, and two "readings" of a counter give one. A stored count
+is "split" when a new reading falls within its interval, and is then replaced by its parts.
+`loads` records each count that --synthesize has used under its hash, like a file of size 0.
 """
 
 import hashlib
 import uuid
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime, timedelta
 from functools import reduce
-from typing import Any, Final, NamedTuple
+from operator import itemgetter
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
+from pyspark.sql.types import StructType
 
 from clwl_spark.errors import UsageError, first_names
 from clwl_spark.lakehouse.load.linking.link import link_loads
@@ -33,6 +30,7 @@ from clwl_spark.lakehouse.load.loaded.contents import (
     load_transaction,
     read_loaded_contents,
 )
+from clwl_spark.lakehouse.load.loaded.numbering import mark_late
 from clwl_spark.lakehouse.load.model import OF_UNITS, CountedFrame, FileOptions, LoadFile
 from clwl_spark.lakehouse.load.records.counters import (
     FROM,
@@ -47,9 +45,13 @@ from clwl_spark.lakehouse.load.spool import SLICE, index_slices
 from clwl_spark.lakehouse.load.tabular.file_table import LoadReject
 from clwl_spark.lakehouse.load.write.backouts import apply_backouts
 from clwl_spark.lakehouse.load.write.earlier_closes import store_closes
+from clwl_spark.lakehouse.load.write.frames import NewPuts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.protocol import Transaction
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
+from clwl_spark.snapshots.reading import as_table
+from clwl_spark.snapshots.table_source import column_tuples
+from clwl_spark.spark.conf import tuned_for
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.machine import machine_memory_mib
 from clwl_spark.spark.materialize import MAX_INLINE_ROWS, checkpoint, releasing
@@ -102,13 +104,12 @@ def add_counts_from_readings(
 
     Return the tables with those counts added, and the counts themselves.
     """
-    by_table = dict(tables)
-    if COUNTER_READINGS.name not in by_table:
-        return by_table, ReadingCounts(OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names).empty_table())
-    counts = counts_from_readings(lake, by_table[COUNTER_READINGS.name])
-    rows = [by_table[OBSERVED_COUNTS.name]] if OBSERVED_COUNTS.name in by_table else []
-    by_table[OBSERVED_COUNTS.name] = pa.concat_tables([*rows, counts.rows])
-    return by_table, counts
+    no_counts = OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names).empty_table()
+    if COUNTER_READINGS.name not in tables:
+        return dict(tables), ReadingCounts(no_counts)
+    counts = counts_from_readings(lake, tables[COUNTER_READINGS.name])
+    rows = pa.concat_tables([tables.get(OBSERVED_COUNTS.name, no_counts), counts.rows])
+    return {**tables, OBSERVED_COUNTS.name: rows}, counts
 
 
 def synthesize_new_puts(
@@ -136,9 +137,20 @@ def synthesize_new_puts(
     stored_counts = lake.in_memory(OBSERVED_COUNTS.name)
     counts = [*options.bounds.within(OBSERVED_COUNTS.name, stored_counts).to_pylist(), *counts]
     left_out = {*counts_with_earlier_puts, *map(count_hash, split)}
-    new_counts = _counts_without_puts(counts, loaded, left_out)
+    new_counts = {}
+    for count in filter(counts_application_puts, counts):
+        digest = count_hash(count)
+        if digest not in left_out and not loaded.has(digest, size=0):
+            new_counts[digest] = count
     puts_by_count = {digest: count["messages"] for digest, count in new_counts.items()}
-    _check_puts_fit_in_memory(sum(puts_by_count.values()))
+    puts = sum(puts_by_count.values())
+    limit = machine_memory_mib() // 2 * _PUTS_PER_MIB
+    if puts > limit:
+        raise UsageError(
+            f"--synthesize would generate {puts:,} messages from the statistics, but only "
+            f"{limit:,} fit in this machine's memory. Nothing was loaded: use --since and --until "
+            "to load a shorter period at a time"
+        )
     why_none = "" if new_counts else _why_no_puts(counts, stored_counts.num_rows)
     puts = synthesize_puts(new_counts.values(), options.seed)
     return SyntheticPuts(puts, counts_with_earlier_puts | puts_by_count, why_none)
@@ -155,22 +167,6 @@ def _covered_counts(
     """
     split_with_puts = [count for count in split if loaded.has(count_hash(count), size=0)]
     return dict.fromkeys(map(count_hash, _counts_within(split_with_puts, counts)), 0)
-
-
-def _counts_without_puts(
-    counts: Sequence[Row], loaded: LoadedContents, left_out: set[str]
-) -> dict[str, Row]:
-    """Return the counts for which synthetic puts are still to be generated, by hash.
-
-    A count is skipped if it does not count applications' puts, if an earlier load has generated its
-    puts, or if its hash is in `left_out`.
-    """
-    usable = {count_hash(count): count for count in filter(counts_application_puts, counts)}
-    return {
-        digest: count
-        for digest, count in usable.items()
-        if digest not in left_out and not loaded.has(digest, size=0)
-    }
 
 
 def _why_no_puts(counts: Sequence[Row], stored: int) -> str:
@@ -206,32 +202,17 @@ def _why_no_puts(counts: Sequence[Row], stored: int) -> str:
 
 def _counts_within(outer_counts: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
     """Yield the counts whose interval lies within one of the `outer_counts` of the same queue."""
-    spans = defaultdict(list)
-    for outer in outer_counts:
-        spans[outer[c.QMGR], outer[c.OBJECT_NAME]].append((outer[FROM], outer[TO]))
+    queue_of = itemgetter(c.QMGR, c.OBJECT_NAME)
+    by_queue = group_by(outer_counts, queue_of)
     for row in rows:
-        intervals = spans.get((row[c.QMGR], row[c.OBJECT_NAME]), ())
-        if any(begin <= row[FROM] and row[TO] <= end for begin, end in intervals):
+        outers = by_queue.get(queue_of(row), ())
+        if any(outer[FROM] <= row[FROM] and row[TO] <= outer[TO] for outer in outers):
             yield row
-
-
-def _check_puts_fit_in_memory(puts: int) -> None:
-    """Raise `UsageError` if this many synthetic puts need over half of the machine's memory."""
-    limit = machine_memory_mib() // 2 * _PUTS_PER_MIB
-    if puts > limit:
-        raise UsageError(
-            f"--synthesize would generate {puts:,} messages from the statistics, but only "
-            f"{limit:,} fit in this machine's memory. Nothing was loaded: use --since and --until "
-            "to load a shorter period at a time"
-        )
 
 
 def keep_last_per_key(rows: pa.Table, name: str) -> pa.Table:
     """Keep only the last row for each primary key of the table `name`."""
-    last_index: dict[tuple[Any, ...], int] = {}
-    for index, row in enumerate(rows.to_pylist()):
-        key = tuple(row[column] for column in TABLES[name].keys)
-        last_index[key] = index
+    last_index = {key: index for index, key in enumerate(column_tuples(rows, *TABLES[name].keys))}
     return rows.take(pa.array(sorted(last_index.values()), pa.int64()))
 
 
@@ -306,7 +287,12 @@ def write_load(
     The stored counts in `split` are deleted. That is done before the new readings are written,
     because a retry works out from the stored readings which counts they split.
     """
-    table_names = _tables_to_write(tables)
+    # `messages` is created even if the load has no puts.
+    table_names = [
+        name
+        for name in LOADED_TABLES
+        if name in tables and (tables[name].num_rows or name == MESSAGES.name)
+    ]
     lake.create([*(TABLES[name] for name in table_names), LOADS])
     transaction_id = uuid.uuid4().hex
     transaction = load_transaction(transaction_id)
@@ -314,11 +300,21 @@ def write_load(
         {**row, loading.TRANSACTION_ID: transaction_id} for row in _load_rows(files, synthetic)
     ]
 
-    _store_closes_of(lake, files)
-    _write_loads(lake, load_rows, pending=table_names)
+    store_closes(
+        lake,
+        [
+            (file.load_id, file.closes)
+            for file in files
+            if file.has_valid_content and file.closes is not None
+        ],
+    )
+    write_loads(lake, load_rows, pending=table_names)
     write_rejects(lake, rejects.rows, rejects.file_times, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):
-        _delete_counts(lake, split)
+        rows = pa.Table.from_pylist([*split], lake.arrow_schema(OBSERVED_COUNTS.name))
+        # `change` deletes the stored rows whose key matches a row with _GONE set.
+        frame = frame_from_arrow(lake.spark, rows).withColumn(_GONE, F.lit(True))
+        lake.change(OBSERVED_COUNTS.name, frame, _GONE, c.QMGR, {count[c.QMGR] for count in split})
 
     for name in table_names:
         write_rows(lake, name, tables[name], transaction)
@@ -329,29 +325,9 @@ def write_load(
     _mark_written(lake, load_rows, _LINKED)
 
 
-def _tables_to_write(tables: Mapping[str, pa.Table | CountedFrame]) -> list[str]:
-    """Return the names of the tables that have rows, in the order in which they are written."""
-    # `messages` is created even if the load has no puts.
-    return [
-        name
-        for name in LOADED_TABLES
-        if name in tables and (tables[name].num_rows or name == MESSAGES.name)
-    ]
-
-
-def _store_closes_of(lake: Lake, files: Sequence[LoadFile]) -> None:
-    """Store the MQCLOSEs of the files that have any."""
-    closes = [
-        (file.load_id, file.closes)
-        for file in files
-        if file.has_valid_content and file.closes is not None
-    ]
-    store_closes(lake, closes)
-
-
 def _mark_written(lake: Lake, load_rows: Sequence[Row], tables: Sequence[str]) -> None:
     """Store the rows of `loads` for these tables again, now with their `loaded_at`."""
-    _write_loads(lake, [row for row in load_rows if row[c.TABLE] in tables])
+    write_loads(lake, [row for row in load_rows if row[c.TABLE] in tables])
 
 
 def _link_written(lake: Lake, files: Sequence[LoadFile]) -> None:
@@ -361,15 +337,17 @@ def _link_written(lake: Lake, files: Sequence[LoadFile]) -> None:
     wrote are linked with those of channels, and backouts are applied.
     """
     # A file without `fields` has MQ's records, and one with `frames` was written by Spark.
-    record_files = [file for file in files if REPEATED_PUTS.name in file.rows and not file.fields]
-    if record_files:
-        prefer_records(
-            lake, pa.concat_tables(file.rows[REPEATED_PUTS.name] for file in record_files)
-        )
+    records = [
+        file.rows[REPEATED_PUTS.name]
+        for file in files
+        if REPEATED_PUTS.name in file.rows and not file.fields
+    ]
+    if records:
+        prefer_records(lake, pa.concat_tables(records))
     large_loads = [file.load_id for file in files if file.frames]
     if large_loads:
         link_loads(lake, large_loads)
-    if any(name in OF_UNITS for file in files for name in file.rows):
+    if any(file.rows.keys() & OF_UNITS for file in files):
         apply_backouts(lake, [file.load_id for file in files])
 
 
@@ -380,9 +358,10 @@ def finish_killed_loads(lake: Lake) -> None:
     """
     loaded = read_loaded_contents(lake)
     # A load without a time has not finished. `loaded` has it only if all its rows are written.
-    unfinished = [load for load in current_loads(lake) if load[c.LOADED_AT] is None]
     written = [
-        load for load in unfinished if loaded.has(load[loading.CONTENT], load[loading.BYTES])
+        load
+        for load in current_loads(lake)
+        if load[c.LOADED_AT] is None and loaded.has(load[loading.CONTENT], load[loading.BYTES])
     ]
     if not written:
         return
@@ -394,7 +373,16 @@ def finish_killed_loads(lake: Lake) -> None:
         prefer_records(lake, records.cast(lake.declared_schema(REPEATED_PUTS.name)))
     link_loads(lake, load_ids)
     apply_backouts(lake, load_ids)
-    _write_loads(lake, [{**load, c.LOADED_AT: datetime.now(UTC)} for load in written])
+    write_loads(lake, [{**load, c.LOADED_AT: datetime.now(UTC)} for load in written])
+
+
+def write_new_puts(lake: Lake, new: NewPuts, transaction_id: str) -> None:
+    """Append the prepared puts of a DataFrame or a delivery, exactly once."""
+    if REPEATED_PUTS.name in new.tables:
+        lake.create([REPEATED_PUTS])
+    mark_late(lake, new.late_times)
+    for table, rows in new.tables.items():
+        write_rows(lake, table, rows, load_transaction(transaction_id))
 
 
 def write_rows(
@@ -406,7 +394,8 @@ def write_rows(
         # `Lake.append` collects a frame that it knows to be small, which is faster.
         max_rows = rows.num_rows if rows.num_rows <= MAX_INLINE_ROWS else None
         if rows.num_rows:
-            lake.append(table, rows.frame, transaction, max_rows)
+            with tuned_for(lake.spark, rows.num_rows):
+                lake.append(table, rows.frame, transaction, max_rows)
     elif table in _KEYED:
         lake.merge(table, keep_last_per_key(rows, table), transaction)
     # Only a lake that Spark writes (`needs_jobs`) has to get a large table in slices.
@@ -414,22 +403,22 @@ def write_rows(
         lake.append(table, rows, transaction)
     else:
         with releasing():
-            lake.append(table, _send_in_parts(lake, table, rows), transaction)
+            lake.append(table, send_in_parts(lake, rows, TABLES[table].schema), transaction)
 
 
-def _send_in_parts(lake: Lake, table: str, rows: pa.Table) -> DataFrame:
+def send_in_parts(lake: Lake, rows: pa.Table, types: StructType | None = None) -> DataFrame:
     """Turn a large Arrow table into a DataFrame, by checkpointing one slice at a time.
 
     A DataFrame that is created from Arrow is held entirely in the driver's heap.
     """
     parts = []
     for start in range(0, rows.num_rows, SENT_ROWS):
-        part = frame_from_arrow(lake.spark, rows.slice(start, SENT_ROWS), TABLES[table].schema)
+        part = frame_from_arrow(lake.spark, rows.slice(start, SENT_ROWS), types)
         parts.append(checkpoint(part, detached=True))
-    return reduce(lambda earlier, later: earlier.union(later), parts)
+    return reduce(DataFrame.union, parts)
 
 
-def _write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -> None:
+def write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -> None:
     """Upsert records of loaded files into the table `loads`.
 
     Those for the `pending` tables, which are not written yet, get no `loaded_at`.
@@ -454,8 +443,7 @@ def write_rejects(
         for reject in rejects
     ]
     if rows:
-        schema = lake.arrow_schema(LOAD_REJECTS.name)
-        lake.append(LOAD_REJECTS.name, pa.Table.from_pylist(rows, schema), transaction)
+        lake.append(LOAD_REJECTS.name, as_table(LOAD_REJECTS.name, rows), transaction)
 
 
 def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[Row]:
@@ -512,11 +500,3 @@ def _load_rows_of_counts(synthetic: SyntheticPuts, loaded_at: datetime) -> Itera
         # of the counts.
         table = MESSAGES.name if rows else OBSERVED_COUNTS.name
         yield {**load, loading.CONTENT: content, c.TABLE: table, loading.ROWS: rows}
-
-
-def _delete_counts(lake: Lake, counts: Sequence[Row]) -> None:
-    """Delete these message counts from the table `observed_counts`."""
-    rows = pa.Table.from_pylist([*counts], lake.arrow_schema(OBSERVED_COUNTS.name))
-    # `change` deletes the stored rows whose key matches a row with _GONE set.
-    frame = frame_from_arrow(lake.spark, rows).withColumn(_GONE, F.lit(True))
-    lake.change(OBSERVED_COUNTS.name, frame, _GONE, c.QMGR, {count[c.QMGR] for count in counts})
