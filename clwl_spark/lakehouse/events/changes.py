@@ -25,7 +25,7 @@ from clwl_spark.mq.vocabulary import (
     ChannelType,
     QmType,
 )
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, only_keys
 from clwl_spark.snapshots.comparison import stored_values
 from clwl_spark.snapshots.default_view import cached_columns, with_cached_columns
 from clwl_spark.snapshots.snapshot import Snapshot
@@ -134,7 +134,7 @@ class Definitions:
         for table, table_rows in rows.items():
             names = _stored_columns(TABLES[table])
             for row in table_rows:
-                self._store_row(table, {name: row[name] for name in names})
+                self._store_row(table, only_keys(row, names))
 
     def apply(self, event: Row) -> None:
         """Create, change or delete an object's definition according to a configuration event."""
@@ -171,7 +171,7 @@ class Definitions:
 
     def _update_row(self, table: str, row: Row, attributes: Row) -> None:
         """Store an MQ object's changed attributes. A CLUSRCVR that is in no cluster is dropped."""
-        updated = {name: attributes.get(name, value) for name, value in row.items()}
+        updated = row | only_keys(attributes, row)
         if table == CLUSTER_CHANNELS.name:
             if not updated[c.CLUSTER]:
                 return  # `apply` has already removed the old row.
@@ -304,7 +304,7 @@ class Statuses:
             self.track_receiver(qmgr, channel)
         for row in rows:
             names = _stored_columns(_table_of(row[c.CHLTYPE]))
-            self._store_row({name: row[name] for name in names})
+            self._store_row(only_keys(row, names))
 
     @property
     def senders(self) -> set[tuple[str, str, str]]:
@@ -371,7 +371,7 @@ class Statuses:
             cells |= {c.INDOUBT: None, c.CURMSGS: None}
         self._earlier.setdefault(key, self.rows.get(key))
         # The two status tables have different columns, so not every cell applies.
-        self._store_row({name: cells.get(name, value) for name, value in old.items()})
+        self._store_row(old | only_keys(cells, old))
 
         # Cluster channels start and end all day, which changes no route. Such a change needs a new
         # snapshot only if it clears a captured backlog.

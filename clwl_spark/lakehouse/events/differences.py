@@ -18,7 +18,7 @@ from clwl_spark.routing.paths.changes.scope import PutScope, affected_puts
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.paths.network import Network
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import Row, group_by, only_keys, without_keys
 from clwl_spark.snapshots.comparison import RowComparison, effective_values
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.snapshots.table_source import select_rows
@@ -92,7 +92,7 @@ class Difference:
         rows = []
         for row in self.new:
             old = earlier.get((row.get(c.OBSERVER), row.get(c.CLUSTER)), {})
-            rows.append(row | {name: old[name] for name in _NOT_ALTERED if name in old})
+            rows.append(row | only_keys(old, _NOT_ALTERED))
         return rows
 
     @property
@@ -227,9 +227,7 @@ def _changed_objects(table: str, before: pa.Table, after: pa.Table) -> set[tuple
     # In this comparison, a null equals MQ's default. The columns that change without an ALTER, such
     # as a suspension, are left out.
     effective = effective_values(table)
-    compared = {
-        name: value for name, value in effective.columns.items() if name not in _NOT_ALTERED
-    }
+    compared = without_keys(effective.columns, _NOT_ALTERED)
     comparison = RowComparison(effective.keys, compared)
     # This gives the rows of each side that have no equal on the other.
     unmatched = comparison.unmatched(

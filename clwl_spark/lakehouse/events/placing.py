@@ -29,7 +29,7 @@ from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.queues import length_limits
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, only_keys
 from clwl_spark.tables import columns as c
 
 
@@ -89,7 +89,7 @@ class Placing:
             reported = [change for change in self._pending(recorded) if recorded[change] <= now]
             self._apply(reported, now)
             self._apply_due(windows, now)
-        return {change: time for change, time in self._applied.items() if change in windows}
+        return only_keys(self._applied, windows)
 
     def _apply_due(self, windows: Mapping[Difference, Window], now: datetime) -> None:
         """Apply at `now` the changes whose likeliest time has come, unless they would invent harm.

@@ -45,7 +45,7 @@ from clwl_spark.lakehouse.stored_snapshots.write import (
     write_timeline,
 )
 from clwl_spark.routing.arrow_rows import as_tuples
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_keys, without_nulls
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import (
@@ -227,7 +227,7 @@ def _changes_of(patch: TimelinePatch) -> dict[tuple[str, str], Row]:
 
 def _compared_values(row: Mapping[str, Any]) -> Row:
     """Return a row without its null values, and without the file that reported it."""
-    return {name: value for name, value in row.items() if value is not None and name != c.SOURCE}
+    return without_nulls(without_keys(row, [c.SOURCE]))
 
 
 def remove_patches(lake: Lake, names: Sequence[str]) -> None:

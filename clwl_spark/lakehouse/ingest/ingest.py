@@ -39,7 +39,7 @@ from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_keys
 from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
@@ -505,8 +505,7 @@ def describes_cluster(content: SnapshotContent) -> bool:
 
     Commands such as REFRESH CLUSTER, and records of failed DISPLAYs, are not enough by themselves.
     """
-    other_tables = (ACTIONS.name, VIEWS.name)
-    return any(count for table, count in content.given.items() if table not in other_tables)
+    return any(without_keys(content.given, (ACTIONS.name, VIEWS.name)).values())
 
 
 def _new_snapshot_row(

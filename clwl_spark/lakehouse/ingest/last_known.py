@@ -16,7 +16,7 @@ import pyarrow.compute as pc
 from clwl_spark.lakehouse.ingest.gaps import Previous
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.mq.read.dumps import LAST_KNOWN
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_empty, without_keys, without_nulls
 from clwl_spark.snapshots.collect.run import Replies
 from clwl_spark.snapshots.default_view import full_repositories, is_from_repository
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
@@ -88,9 +88,8 @@ def last_known_rows(previous: Previous, qmgr: str, current: Tables) -> dict[str,
             rows = [row | {c.STATUS: None} for row in rows]
         elif rows and table in _ADVERTISED:
             rows = list(_still_advertised(table, rows, current))
-        if rows:
-            kept[table] = rows
-    return kept
+        kept[table] = rows
+    return without_empty(kept)
 
 
 def _still_advertised(table: str, rows: list[Row], current: Tables) -> Iterator[Row]:
@@ -121,16 +120,10 @@ def _still_advertised(table: str, rows: list[Row], current: Tables) -> Iterator[
         elif shown and not is_from_repository(row.get(c.SOURCE)):
             # Only a real definition is kept. If the earlier row came from a repository's display,
             # the new capture's display takes its place.
-            yield row | _advertised_attributes(shown)
-
-
-def _advertised_attributes(shown: Row) -> Row:
-    """Return the cells of a full repository's row that are attributes of the object itself."""
-    columns = shown.keys() - _NOT_ADVERTISED
-    return {column: shown[column] for column in columns if shown[column] is not None}
+            yield row | without_nulls(without_keys(shown, _NOT_ADVERTISED))
 
 
 def _rows_of(table: pa.Table, qmgr: str) -> list[Row]:
     """Return a queue manager's rows, without their snapshot ID and their null cells."""
     rows = table.filter(pc.field(c.QMGR) == qmgr).drop_columns(c.SNAPSHOT_ID).to_pylist()
-    return [{name: value for name, value in row.items() if value is not None} for row in rows]
+    return list(map(without_nulls, rows))

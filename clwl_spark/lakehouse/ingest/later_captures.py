@@ -22,6 +22,7 @@ from clwl_spark.lakehouse.ingest.whole_capture import write_revision
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import read_log
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
+from clwl_spark.rows import without_keys
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS
@@ -82,5 +83,5 @@ def _without_kept(tables: Tables, times: FactTimes) -> TimedTables:
     own = {
         table: as_table(table, tables[table].filter(is_own).to_pylist()) for table in STATUS_TABLES
     }
-    statuses = {qmgr: taken for qmgr, taken in times.statuses.items() if qmgr not in senders}
+    statuses = without_keys(times.statuses, senders)
     return TimedTables({**tables, **own}, replace(times, statuses=statuses))

@@ -328,7 +328,12 @@ def store_tables(
     for capture in captures:
         # `kept_from` names the earlier snapshot whose definitions fill this queue manager's gap.
         if capture.kept_from:
-            _add_last_known_rows(tables, search, capture.qmgr)
+            last_known = last_known_rows(search.previous, capture.qmgr, search.tables)
+            for table, earlier_rows in last_known.items():
+                present_rows = tables[table].filter(pc.field(c.QMGR) == capture.qmgr).to_pylist()
+                present_keys = {row_key(table, row) for row in present_rows}
+                kept_rows = [row for row in earlier_rows if row_key(table, row) not in present_keys]
+                tables[table] = pa.concat_tables([tables[table], as_table(table, kept_rows)])
     filled, times = with_last_outages(revisions, TimedTables(tables, times), start, policy)
     if revisions.latest is not None and revisions.latest.snapshot_id == name:
         incomplete = incomplete_captures([*captures, *read_log(lake, name).values()])
@@ -342,15 +347,6 @@ def _kept_senders(lake: Lake, snapshot_id: str) -> set[str]:
     return senders_with_kept_status(
         lambda table: lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])
     )
-
-
-def _add_last_known_rows(tables: dict[str, pa.Table], search: GapSearch, qmgr: str) -> None:
-    """Add those of a queue manager's earlier definitions that `tables` lack."""
-    for table, earlier_rows in last_known_rows(search.previous, qmgr, search.tables).items():
-        present_rows = tables[table].filter(pc.field(c.QMGR) == qmgr).to_pylist()
-        present_keys = {row_key(table, row) for row in present_rows}
-        kept_rows = [row for row in earlier_rows if row_key(table, row) not in present_keys]
-        tables[table] = pa.concat_tables([tables[table], as_table(table, kept_rows)])
 
 
 def has_puts_of_retired(lake: Lake, summary: ingest.IngestSummary) -> bool:

@@ -187,7 +187,7 @@ def _read_and_check(
     """
     loaded = read_loaded_contents(lake)
     problems = Problems.read(lake)
-    fetched = FetchedFiles(lake, has_objects=bool(sources.objects))
+    fetched = FetchedFiles(lake)
     reader = InputReader(lake, loaded, fetched, folder, options)
     reader.read(sources, on_progress)
     inputs = reader.inputs
@@ -543,7 +543,6 @@ def _prepare_rows(
         tables[OBSERVED_COUNTS.name] = resolve_duplicate_counts(
             lake, tables[OBSERVED_COUNTS.name], grown_files
         )
-    # `split` has the stored counts whose interval a new reading of a counter divides.
     synthetic = synthesize_new_puts(lake, tables, loaded, options, from_counters.split)
     generated = with_load_id(synthetic.puts, synthetic.load_id)
     no_messages = MESSAGES.arrow(MESSAGES.names).empty_table()
@@ -556,11 +555,8 @@ def _prepare_rows(
         if MESSAGES.name in file.rows:
             link_routes(file, messages.put_seq, first_message)
             first_message += file.rows[MESSAGES.name].num_rows
-    routes = [
-        file.rows[OBSERVED_ROUTES.name] for file in files if OBSERVED_ROUTES.name in file.rows
-    ]
-    if routes:
-        tables[OBSERVED_ROUTES.name] = pa.concat_tables(routes)
+    if OBSERVED_ROUTES.name in tables:
+        tables[OBSERVED_ROUTES.name] = _concat_rows_by_table(files)[OBSERVED_ROUTES.name]
     return _NewRows(files, tables, synthetic, from_counters, messages)
 
 
@@ -654,7 +650,6 @@ def _files_without_rows(files: Sequence[LoadFile]) -> Iterator[PassedOver]:
             name not in OF_UNITS or pa.compute.any(rows[loading.IS_BACKED_OUT]).as_py()
             for name, rows in file.rows.items()
         )
-        # `needless` counts the valid records that give no row, by kind.
         if file.needless and not any(has_rows_that_matter):
             kinds = ", ".join(f"{count} x {kind}" for kind, count in file.needless.items())
             yield PassedOver(file.name, f"nothing to load; the file contains only {kinds}")
@@ -670,7 +665,6 @@ def _count_earlier_rejects(lake: Lake, files: Sequence[str]) -> int:
     if not files:
         return 0
     reasons = lake.in_memory(LOAD_REJECTS.name, loading.FILE, files, names=[c.REASON])[c.REASON]
-    # The reason for rejecting an incomplete last record always ends with WHEN_WHOLE.
     return sum(not str(reason).endswith(WHEN_WHOLE) for reason in reasons.to_pylist())
 
 
@@ -714,7 +708,6 @@ def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
     lowest = None if rows[c.PUT_SEQ].null_count else pa.compute.min(rows[c.PUT_SEQ]).as_py()
     last_puts = read_last_puts(lake, qmgrs, lowest)
     # If a queue manager's own numbers restart, they get the put's minute as a prefix.
-    # `restarts.plain` has an entry for each such queue manager.
     rows, restarts = prefix_restarted_rows(lake, rows, last_puts)
     numbered = assign_put_seq(rows, last_puts)
     late_times = [*numbered.late_times, *restarts.late_times]

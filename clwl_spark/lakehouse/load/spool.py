@@ -140,6 +140,17 @@ def with_columns(rows: pa.Table, columns: pa.Table | Mapping[str, Any]) -> pa.Ta
     return pa.table(old_columns | new_columns)
 
 
+def in_schema(rows: pa.Table, schema: pa.Schema) -> pa.Table:
+    """Select and cast the columns of a schema. Those that the rows lack are null."""
+    columns = [
+        rows[field.name].cast(field.type)
+        if field.name in rows.column_names
+        else pa.nulls(len(rows), field.type)
+        for field in schema
+    ]
+    return pa.table(columns, schema=schema)
+
+
 def scratch_array(size: int, kind: DTypeLike = np.int64) -> NDArray[Any]:
     """Return a writable array of zeros that is backed by a temporary file."""
     if not size:
@@ -232,6 +243,19 @@ def indices_of_duplicates(values: Longs) -> Longs:
         for part in index_slices(len(values))
     ]
     return np.concatenate(rows)
+
+
+def suspects_in_parts(rows: pa.Table, hashes: Longs) -> Iterator[tuple[Longs, pa.Table]]:
+    """Yield the rows whose hash is not unique, in parts, as (row indices, rows).
+
+    Rows with the same hash are in the same part, so each part can be compared by itself.
+    """
+    suspects = indices_of_duplicates(hashes)
+    gatherer = Gatherer(rows)
+    buckets = hashes[suspects] % max(count_slices(len(suspects)), 1)
+    for bucket in np.unique(buckets):
+        indices = suspects[buckets == bucket]
+        yield indices, gatherer.take(indices)
 
 
 def duplicate_values(ordered: Longs) -> Longs:

@@ -27,6 +27,7 @@ from clwl_spark.mq.read.dumps import COLLECTED, find_dumps
 from clwl_spark.mq.read.rest import LineNumbers
 from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
+from clwl_spark.rows import without_empty
 from clwl_spark.snapshots.archive.path_times import path_time
 from clwl_spark.snapshots.capture_files import parse_stamp
 from clwl_spark.snapshots.input_files import Sources
@@ -198,7 +199,7 @@ def _status_times(
         by_channel = times.setdefault(status.qmgr, {})
         if time != by_channel.get(OTHER_CHANNELS, to_epoch_micros(start)):
             by_channel[status.channel] = time
-    return {qmgr: by_channel for qmgr, by_channel in times.items() if by_channel}
+    return without_empty(times)
 
 
 def _time_in_path(

@@ -24,7 +24,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.protocol import SMALL_ROWS
 from clwl_spark.lakehouse.stored_snapshots.listing import automatic_patches
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_nulls
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import stored_values
 from clwl_spark.snapshots.inspection import (
@@ -394,7 +394,7 @@ def write_timeline(lake: Lake, base: str, patches: Sequence[TimelinePatch]) -> N
 def change_rows(patch: TimelinePatch) -> Iterable[tuple[Any, ...]]:
     """Yield a `snapshot_changes` row for each row that a snapshot adds, changes or removes."""
     for change in patch.changes:
-        non_null = {column: value for column, value in change.row.items() if value is not None}
+        non_null = without_nulls(change.row)
         values = None if change.change == REMOVED else json.dumps(non_null, ensure_ascii=False)
         yield patch.snapshot_id, change.table, change.key, change.change, values, change.source
 
@@ -405,11 +405,15 @@ def _heads_of_patches(patches: Sequence[TimelinePatch], base: Row) -> list[Row]:
     heads: list[Row] = []
     for patch in patches:
         changed_tables = sorted({change.table for change in patch.changes})
+        files = []
+        for change in patch.changes:
+            file, _, _line = change.source.rpartition(":")
+            files.append(file or change.source)
         head = {
             c.SNAPSHOT_ID: patch.snapshot_id,
             c.VALID_FROM: patch.valid_from,
             c.STATUS: SnapshotStatus.VALID.value,
-            c.SOURCE: _source_files(patch),
+            c.SOURCE: "; ".join(dict.fromkeys(files)),
             c.LOADED_AT: now,
             c.BASE: base[c.SNAPSHOT_ID],
             c.BASE_LOADED_AT: base[c.LOADED_AT],
@@ -418,15 +422,6 @@ def _heads_of_patches(patches: Sequence[TimelinePatch], base: Row) -> list[Row]:
         heads.append(head)
         base = head
     return heads
-
-
-def _source_files(patch: TimelinePatch) -> str:
-    """Return the names of the files that reported a snapshot's changes, joined by `; `."""
-    files = []
-    for change in patch.changes:
-        file, _, _line = change.source.rpartition(":")
-        files.append(file or change.source)
-    return "; ".join(dict.fromkeys(files))
 
 
 def _read_head(lake: Lake, snapshot_id: str) -> Row:

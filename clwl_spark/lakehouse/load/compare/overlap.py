@@ -32,13 +32,12 @@ from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.load.model import LoadFile
 from clwl_spark.lakehouse.load.spool import (
-    Gatherer,
     Longs,
     Mask,
-    count_slices,
     indices_of_duplicates,
     scratch_array,
     spool_tables,
+    suspects_in_parts,
     table_slices,
     with_columns,
 )
@@ -115,7 +114,6 @@ def _as_whole_files(
     If a file has grown, its stored rows are part of it. A new row that equals one of them is a
     further put, unless it is a copy.
     """
-    # A file's `earlier_loads` supplied its start. It has none unless it has grown.
     load_ids = [load_id for file in files for load_id in file.part.earlier_loads]
     # One pass over all stored rows leaves few to filter for each file.
     of_grown_files = _rows_of_loads(stored, load_ids)
@@ -135,7 +133,7 @@ def _as_whole_files(
 def _find_copies(keys: pa.Table) -> Mask:
     """Return a mask of the rows of one input that are copies of an earlier row."""
     is_copy = np.zeros(keys.num_rows, np.bool_)
-    for rows, part in _suspects_in_parts(keys, _hash_all(keys, _hash_ids)):
+    for rows, part in suspects_in_parts(keys, _hash_all(keys, _hash_ids)):
         targets = with_columns(part, {c.OBJECT_QMGR: part[c.OBJECT_QMGR].fill_null("")})
         puts = pd.DataFrame(_as_codes(targets, _WITH_TARGET))
         times = puts.groupby([*MESSAGE, c.OBJECT_QMGR])[c.PUT_TIME].transform("nunique")
@@ -204,7 +202,7 @@ def _find_counterparts(sources: Sequence[pa.Table]) -> Iterator[pd.DataFrame]:
     """
     keys = pa.concat_tables(sources)
     ends = np.cumsum([source.num_rows for source in sources])
-    for rows, part in _suspects_in_parts(keys, _hash_all(keys, _hash_ids)):
+    for rows, part in suspects_in_parts(keys, _hash_all(keys, _hash_ids)):
         puts = pd.DataFrame(_as_codes(part, MESSAGE), index=rows)
         puts["time"] = part[c.PUT_TIME].cast(pa.int64()).fill_null(0).to_numpy()
         puts["source"] = np.searchsorted(ends, rows, "right")
@@ -215,19 +213,6 @@ def _find_counterparts(sources: Sequence[pa.Table]) -> Iterator[pd.DataFrame]:
         is_later_copy = same_message.cumcount() > 0
         has_reused_id = same_message["is_reused"].transform("any")
         yield puts[is_near & is_later_copy & ~has_reused_id]
-
-
-def _suspects_in_parts(keys: pa.Table, hashes: Longs) -> Iterator[tuple[Longs, pa.Table]]:
-    """Yield the puts whose hash is not unique, in parts, as (row indices, rows).
-
-    Puts with the same hash are in the same part, so each part can be compared by itself.
-    """
-    suspects = indices_of_duplicates(hashes)
-    gatherer = Gatherer(keys)
-    buckets = hashes[suspects] % max(count_slices(len(suspects)), 1)
-    for bucket in np.unique(buckets):
-        rows = suspects[buckets == bucket]
-        yield rows, gatherer.take(rows)
 
 
 def _as_codes(rows: pa.Table, names: Sequence[str]) -> dict[str, Longs]:
@@ -508,7 +493,7 @@ def _copies_of_repeats(sources: Sequence[pa.Table], is_copy: Mask) -> list[Longs
     ends = np.cumsum([source.num_rows for source in sources])
     hashes = _hash_all(keys, _hash_puts)
     copies = scratch_array(keys.num_rows)
-    for rows, part in _suspects_in_parts(keys, hashes):
+    for rows, part in suspects_in_parts(keys, hashes):
         puts = pd.DataFrame(_as_codes(part, IDENTITY))
         puts["source"] = np.searchsorted(ends, rows, "right")
         puts["counts"] = ~is_copy[rows]

@@ -134,7 +134,9 @@ class Problems:
         versions = []
         for file in files:
             content = file.part.content
-            if content in times_by_content and _is_among(file.name, problem_files):
+            if content in times_by_content and any(
+                is_same_file(file.name, other) for other in problem_files
+            ):
                 times = times_by_content[content]
                 versions.append(FileVersion(file.name, file.part, times, content in with_repeats))
         return versions
@@ -229,7 +231,8 @@ class Problems:
         ]
 
     def delete(self, rows: Sequence[Row]) -> None:
-        self.lake.delete(LOAD_PROBLEMS.name, PROBLEM_ID, *(row[PROBLEM_ID] for row in rows))
+        if rows:
+            self.lake.delete(LOAD_PROBLEMS.name, PROBLEM_ID, *(row[PROBLEM_ID] for row in rows))
 
     def _newest_put(self) -> datetime | None:
         """Return the latest put time that any routing run has seen; None if there is none."""
@@ -312,11 +315,6 @@ def _passed_on(overlap: Row, successors: Mapping[str, Sequence[str]]) -> Iterato
         # A load cannot overlap itself, and an unchanged row is stored already.
         if load_id != repeats and moved != overlap:
             yield moved | {PROBLEM_ID: _problem_id(overlap[PROBLEM_ID], pair)}
-
-
-def _is_among(name: str, others: Iterable[str]) -> bool:
-    """Return whether one of the other names refers to the same file."""
-    return any(is_same_file(name, other) for other in others)
 
 
 def _kind_of_reject(reject: LoadReject) -> LoadProblem:

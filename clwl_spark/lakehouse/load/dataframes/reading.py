@@ -106,8 +106,8 @@ def read_frame(lake: Lake, messages: Frame, options: FileOptions) -> Batch:
     file.times = period_of(senders)
     log = structlog.get_logger()
     if file.rejects:
-        first = [f"row {row.line}: {row.reason}" for row in file.rejects[:_LOGGED_REJECTS]]
-        log.warning("rejected rows", rows=len(file.rejects), why="; ".join(first))
+        examples = [f"row {row.line}: {row.reason}" for row in file.rejects[:_LOGGED_REJECTS]]
+        log.warning("rejected rows", rows=len(file.rejects), why="; ".join(examples))
     if file.unused:
         why = (
             "some columns of the DataFrame are not stored. Name those that you want in the view "

@@ -64,6 +64,7 @@ from clwl_spark.lakehouse.stored_snapshots.write import (
     snapshot_frame,
 )
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.rows import only_keys, without_keys
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.from_frames import checked_frames
 from clwl_spark.snapshots.in_memory import check_snapshot_name
@@ -139,7 +140,7 @@ class FrameLoadResult:
 
     def to_json(self) -> dict[str, Any]:
         """Return the result of loading a DataFrame of messages as a JSON object."""
-        counts = {name: value for name, value in asdict(self).items() if name != "feed"}
+        counts = without_keys(asdict(self), ["feed"])
         return counts | ({"feed": self.feed.to_json()} if self.feed else {})
 
 
@@ -187,7 +188,7 @@ def ingest_frames(  # noqa: PLR0913
     if policy and start:
         record_stated_start(lake, snapshot)
 
-    counts = {table: count for table, count in inspection.rows.items() if table in CONTENT}
+    counts = only_keys(inspection.rows, CONTENT)
     reported = [capture.to_json() for capture in captures]
     return FrameIngestResult(snapshot, counts, bool(inspection.changed_content), reported)
 

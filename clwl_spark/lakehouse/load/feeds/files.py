@@ -88,7 +88,7 @@ def load_feed_files(
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
         # The reader is told of no earlier load, so that it reads every file whole. Two equal files
         # both count, too.
-        fetched = FetchedFiles(lake, has_objects=False)
+        fetched = FetchedFiles(lake)
         inputs = Inputs(keeps_copies=True)
         reader = InputReader(lake, LoadedContents(), fetched, Path(folder), options, inputs)
         reader.read(table_sources, on_progress)

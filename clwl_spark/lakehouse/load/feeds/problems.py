@@ -31,7 +31,7 @@ from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.load.write.writing import write_rejects
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import Row, group_by, without_keys
 from clwl_spark.snapshots.reading import as_table
 from clwl_spark.tables import LOAD_PROBLEMS, LOAD_REJECTS, loading
 from clwl_spark.tables import columns as c
@@ -57,9 +57,10 @@ def store_problems(
     remaining = [part for row in earlier.values() for part in _parts_outside(row, period)]
     wanted = {row[loading.PROBLEM_ID]: row for row in (*remaining, *current)}
     # The new ones are appended before the old ones are deleted, so a kill cannot hide a problem.
-    new = [row for problem_id, row in wanted.items() if problem_id not in earlier]
-    lake.append(LOAD_PROBLEMS.name, as_table(LOAD_PROBLEMS.name, new))
-    lake.delete(LOAD_PROBLEMS.name, loading.PROBLEM_ID, *(earlier.keys() - wanted))
+    new = without_keys(wanted, earlier).values()
+    if new:
+        lake.append(LOAD_PROBLEMS.name, as_table(LOAD_PROBLEMS.name, new))
+    problems.delete(list(without_keys(earlier, wanted).values()))
 
 
 def _parts_outside(problem: Row, period: FeedPeriod) -> Iterator[Row]:

@@ -388,7 +388,6 @@ def remove_puts(stored: StoredPeriod, difference: Difference, delivered: DataFra
     lake.check_writable(tables, deletes=True)
     store_problems(lake, stored.period, [interruption(stored.period)], [LoadProblem.REPLACING])
     since = from_epoch_micros(difference.times.start)
-    # The block locks out routing, and marks its results from `since` on as stale.
     with changing_messages(lake, since, f"{stored.period.label} changed for {stored.period.text}"):
         # A put that the delivery lacks stays if another source has supplied it too.
         if _has_repeats_of_others(stored, difference.times):

@@ -51,7 +51,16 @@ def describe_second_export(delivery: Delivery) -> str:
     exports = frame_from_rows(delivery.puts.sparkSession, list(export_of.items()), schema)
     numbered = delivery.puts.withColumn(_FILE, F.shiftright(LINE, FILE_SHIFT))
     puts = numbered.join(broadcast(exports), _FILE)
-    for one, other, equal, with_id in sorted(_count_equal_rows(puts).collect()):
+    # Count the rows that two exports have equally often, and those of them that have an ID.
+    copies = puts.groupBy(*_VALUES, _EXPORT).agg(F.count(F.lit(1)).alias("copies"))
+    rows = copies.groupBy(*_VALUES, "copies").agg(
+        F.min(_EXPORT).alias("one"), F.max(_EXPORT).alias("other")
+    )
+    pairs = rows.where(F.col("one") != F.col("other")).groupBy("one", "other")
+    identified = F.when(has_message_id(), F.col("copies")).otherwise(0)
+    totals = pairs.agg(F.sum("copies"), F.sum(identified)).collect()
+
+    for one, other, equal, with_id in sorted(totals):
         smaller, larger = sorted((sizes[one], sizes[other]))
         if equal <= max(smaller / 2, 1) or equal < min(_ENOUGH_ROWS, larger / 2):
             continue
@@ -71,16 +80,6 @@ def _number_exports(files: Mapping[int, LoadFile]) -> dict[int, int]:
         number: first_files.setdefault(_PART_NUMBER.sub("", f"/{file.name}"), number)
         for number, file in files.items()
     }
-
-
-def _count_equal_rows(puts: DataFrame) -> DataFrame:
-    """Count the rows that two exports have equally often, and those of them that have an ID."""
-    copies = puts.groupBy(*_VALUES, _EXPORT).agg(F.count(F.lit(1)).alias("copies"))
-    rows = copies.groupBy(*_VALUES, "copies").agg(
-        F.min(_EXPORT).alias("one"), F.max(_EXPORT).alias("other")
-    )
-    pairs = rows.where(F.col("one") != F.col("other")).groupBy("one", "other")
-    return pairs.agg(F.sum("copies"), F.sum(F.when(has_message_id(), F.col("copies")).otherwise(0)))
 
 
 def _has_corrections(puts: DataFrame) -> bool:

@@ -8,6 +8,7 @@ are the files in it.
 """
 
 from collections.abc import Sequence
+from functools import cached_property
 from operator import itemgetter
 
 from clwl_spark.lakehouse.load.loaded.contents import LoadedContents
@@ -23,12 +24,14 @@ from clwl_spark.tables.loading import BYTES, CONTENT, FILE, OBJECT_VERSION, URI
 class FetchedFiles:
     """The hashes of the objects that earlier loads and this one have read."""
 
-    def __init__(self, lake: Lake, *, has_objects: bool) -> None:
-        """Read the stored hashes, but only if the load has objects among its input."""
+    def __init__(self, lake: Lake) -> None:
         self._lake = lake
         self._new: list[Row] = []
-        stored = lake.in_memory(FETCHED_FILES.name).to_pylist() if has_objects else []
-        self._members = group_by(stored, itemgetter(URI, OBJECT_VERSION))
+
+    @cached_property
+    def _members(self) -> dict[tuple[str, str], list[Row]]:
+        stored = self._lake.in_memory(FETCHED_FILES.name).to_pylist()
+        return group_by(stored, itemgetter(URI, OBJECT_VERSION))
 
     def loaded_members(
         self, source: StoreFile, loaded: LoadedContents, bounds: str
@@ -62,4 +65,5 @@ class FetchedFiles:
 
     def write(self) -> None:
         """Store the new hashes. Call it last, so that a killed load's retry reads the files."""
-        self._lake.append(FETCHED_FILES.name, as_table(FETCHED_FILES.name, self._new))
+        if self._new:
+            self._lake.append(FETCHED_FILES.name, as_table(FETCHED_FILES.name, self._new))

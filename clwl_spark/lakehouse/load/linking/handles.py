@@ -109,7 +109,6 @@ def _apply_opens(lake: Lake, table: Table, new: pa.Table, stored: pa.Table) -> N
     matching_columns = {column: column for column in _PUT} | {c.OPEN_ID: _OLD}
     # Another program may have created `messages` without its optional columns.
     lake.create([table])
-    # The block locks out routing, and marks its results from `first_put` on as stale.
     with changing_messages(lake, first_put, "an MQOPEN was loaded after its puts"):
         lake.update(table.name, frame_from_arrow(lake.spark, puts), matching_columns)
 

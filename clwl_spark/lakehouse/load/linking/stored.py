@@ -2,9 +2,6 @@
 
 If no origin is known, a sighting is also stored as a message, called a "stand-in".
 
-The columns IDENTITY are a put's queue manager, time, message ID and object, and _KEY adds its
-put_seq. The columns LINK name a sighting's origin and its previous put, and POSITION is its place
-among the sightings of its load.
 """
 
 from collections.abc import Sequence
@@ -179,7 +176,6 @@ class Corrections:
             lake.check_writable([table.name for table in tables], deletes=True)
             lake.create(tables)
             since = min(pc.min(rows[c.PUT_TIME]).as_py() for rows in changed)
-            # The block locks out routing, and marks its results from `since` on as stale.
             with changing_messages(lake, since, "records of other queue managers were linked"):
                 update_rows(lake, MESSAGES, self.rerouted, _KEY)
                 add_messages(lake, self.added, pending)

@@ -356,7 +356,13 @@ def _missing_writes(lake: Lake, loads: Sequence[Mapping[str, Any]]) -> set[_Writ
     if lake.backend.shows_transactions:
         finished = [load for load in loads if load[c.LOADED_AT]]
         finished.sort(key=itemgetter(c.LOADED_AT))
-        recreated = _recreated_tables(lake, finished)
+        # A table that was created again lacks the transaction of its oldest load, which wins here.
+        oldest_writes = dict(map(_write_of, reversed(finished)))
+        recreated = {
+            table
+            for table, transaction_id in oldest_writes.items()
+            if table and not _is_written(lake, table, transaction_id)
+        }
         # A load without a transaction ID set loaded_at before it wrote.
         doubted += [
             load
@@ -365,20 +371,6 @@ def _missing_writes(lake: Lake, loads: Sequence[Mapping[str, Any]]) -> set[_Writ
         ]
     writes = set(map(_write_of, doubted))
     return {write for write in writes if write.table and not _is_written(lake, *write)}
-
-
-def _recreated_tables(lake: Lake, oldest_first: Sequence[Mapping[str, Any]]) -> set[str]:
-    """Return the tables that were deleted after a load wrote to them.
-
-    Such a table no longer has the transaction of its oldest load.
-    """
-    # The last pair for a table wins, and that is its oldest load.
-    oldest_writes = dict(map(_write_of, reversed(oldest_first)))
-    return {
-        table
-        for table, transaction_id in oldest_writes.items()
-        if table and not _is_written(lake, table, transaction_id)
-    }
 
 
 def _is_written(lake: Lake, table: str, transaction_id: str) -> bool:

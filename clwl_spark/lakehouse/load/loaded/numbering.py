@@ -198,7 +198,10 @@ class _Numberer:
         code_of: dict[str, int] = {}
         highest_given: dict[int, int] = {}
         for start, part in table_slices(rows.select((c.QMGR, c.PUT_TIME, c.PUT_SEQ))):
-            codes = _encode_qmgrs(part, code_of)
+            qmgrs = part[c.QMGR].combine_chunks().dictionary_encode()
+            names = qmgrs.dictionary.to_pylist()
+            distinct = [code_of.setdefault(qmgr, len(code_of)) for qmgr in names]
+            codes: NDArray[np.int32] = np.array(distinct, dtype=np.int32)[qmgrs.indices.to_numpy()]
             self._codes[start : start + len(codes)] = codes
             micros: Longs = part[c.PUT_TIME].combine_chunks().view(pa.int64()).to_numpy()
             self._times[start : start + len(codes)] = micros
@@ -296,14 +299,6 @@ class _Numberer:
         # If an index is repeated, NumPy assigns its last value.
         self._last_number[codes[needs_number]] = numbers[needs_number]
         return numbers
-
-
-def _encode_qmgrs(rows: pa.Table, code_of: dict[str, int]) -> NDArray[np.int32]:
-    """Return the code of each row's queue manager, and add the new ones to `code_of`."""
-    qmgrs = rows[c.QMGR].combine_chunks().dictionary_encode()
-    distinct = [code_of.setdefault(qmgr, len(code_of)) for qmgr in qmgrs.dictionary.to_pylist()]
-    codes: NDArray[np.int32] = np.array(distinct, dtype=np.int32)[qmgrs.indices.to_numpy()]
-    return codes
 
 
 def _shift_right(last: int, numbers: NDArray[Any]) -> NDArray[Any]:

@@ -137,20 +137,6 @@ def duplicate_warning(file: str, line: int, qmgr: str, put_seq: int, rows: int) 
     return LoadWarning(file, line, why, rows)
 
 
-def _reject_sizes_with_ids(series_columns: dict[str, pa.Array], cells: ConvertedRows) -> None:
-    """Reject the rows that have both per_open and open_id, or both per_group and group_id.
-
-    per_open and per_group ask clwl to generate those IDs for a series, which contradicts a given
-    ID.
-    """
-    for size_column, id_column in ((PER_OPEN, c.OPEN_ID), (PER_GROUP, c.GROUP_ID)):
-        if size_column in series_columns:
-            has_size = series_columns[size_column].is_valid()
-            has_id = cells.rows[id_column].combine_chunks().is_valid()
-            why = f"the row has both {size_column} and {id_column}: specify only one of them"
-            cells.reject(pc.and_(has_size, has_id), why)
-
-
 def warn_of_duplicate_put_seq(
     files: Sequence[LoadFile], restarted: Sequence[str] = ()
 ) -> Iterator[LoadWarning]:
@@ -436,7 +422,14 @@ class _PutTable:
             for name in SERIES
             if name in self._fields
         }
-        _reject_sizes_with_ids(columns, cells)
+        # per_open and per_group ask clwl to generate those IDs for a series, which contradicts a
+        # given ID.
+        for size_column, id_column in ((PER_OPEN, c.OPEN_ID), (PER_GROUP, c.GROUP_ID)):
+            if size_column in columns:
+                has_size = columns[size_column].is_valid()
+                has_id = cells.rows[id_column].combine_chunks().is_valid()
+                why = f"the row has both {size_column} and {id_column}: specify only one of them"
+                cells.reject(pc.and_(has_size, has_id), why)
         first_put_times = cells.rows[c.PUT_TIME].cast(pa.int64()).to_pylist()
         series = []
         for index, row in enumerate(pa.table(columns).to_pylist()):

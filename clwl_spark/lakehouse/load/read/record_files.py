@@ -3,12 +3,8 @@
 An MQOPEN may be in another file than the puts on its handle, so the operations of activity trace
 are combined after all files are read.
 
-A file's array `message_of` links each of its routes to its message.
-
-In `message_of`, -1 (_NO_MESSAGE) means that the route has no message. The columns IDENTITY identify
-a put: queue manager, time, message ID and object. Several functions ignore the stored rows of the
-loads in `without`, which are killed attempts at the same files. A `trace` holds the rows of all
-files together, one file after the other.
+Several functions ignore the stored rows of the loads in `without`, which are killed attempts at the
+same files. A `trace` holds the rows of all files together, one file after the other.
 """
 
 from collections import Counter
@@ -300,7 +296,6 @@ def _add_part_rows(
     operations = result.operations
     if part.is_known:
         return _opens_and_closes(operations)
-    # `needless` counts the valid records that give no row, by kind.
     file.needless += Counter(
         {replace_surrogates(kind): count for kind, count in result.needless.items()}
     )
@@ -457,8 +452,7 @@ def _add_new_traced_rows(
     # This counts the file's earlier rows, so it must run before the new ones are appended.
     _link_new_routes(file, route_messages, is_new_route)
 
-    if is_stored.any():
-        file.note_repeats(trace.messages[messages], is_stored.astype(np.int64))
+    file.note_repeats(trace.messages[messages], is_stored.astype(np.int64))
     _note_repeated_failures(file, trace.routes[routes], is_stored_failure)
     append_rows(file, MESSAGES.name, rows_where(trace.messages[messages], ~is_stored))
     append_rows(file, OBSERVED_ROUTES.name, rows_where(trace.routes[routes], is_new_route))

@@ -23,11 +23,12 @@ import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 
+from clwl_spark.lakehouse.load.records.trace_puts import as_messages
 from clwl_spark.lakehouse.load.tabular.series import MESSAGE_ID_BYTES
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.traffic.records import ACCOUNTING, MAX_COUNT
 from clwl_spark.rows import Row
-from clwl_spark.tables import COUNTER_READINGS, MESSAGES, OBSERVED_COUNTS, loading
+from clwl_spark.tables import COUNTER_READINGS, OBSERVED_COUNTS, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import to_epoch_micros
 
@@ -331,17 +332,7 @@ def synthesize_puts(counts: Iterable[Mapping[str, Any]], seed: int) -> pa.Table:
         c.OBJECT_NAME: repeated(c.OBJECT_NAME),
         c.SYNTHETIC: pa.repeat(pa.scalar(value=True), put_count),
     }
-    return _as_messages(columns, put_count)
-
-
-def _as_messages(columns: Mapping[str, pa.Array], put_count: int) -> pa.Table:
-    """Build rows of `messages` from some of its columns. The others are null."""
-    schema = MESSAGES.arrow(MESSAGES.names)
-    arrays = []
-    for field in schema:
-        array = columns.get(field.name, pa.nulls(put_count, field.type))
-        arrays.append(array.cast(field.type))
-    return pa.Table.from_arrays(arrays, schema=schema)
+    return as_messages(pa.table(columns))
 
 
 def _draw_put_times(count: Mapping[str, Any], digest: bytes, seed: int) -> NDArray[np.int64]:

@@ -27,12 +27,10 @@ from numpy.typing import NDArray
 
 from clwl_spark.lakehouse.load.records.clocks import TraceClock
 from clwl_spark.lakehouse.load.spool import (
-    Gatherer,
     Longs,
     Mask,
-    count_slices,
-    indices_of_duplicates,
     scratch_array,
+    suspects_in_parts,
     table_slices,
 )
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
@@ -248,7 +246,10 @@ def _date_other_calls(
     # A time of 0 stands for a call that is not dated yet.
     times = columns[TIME].cast(pa.int64()).fill_null(0).to_numpy().copy()
     event = columns[EVENT].to_numpy()
-    clock = TraceClock(operations, fields, _first_time_of_each_event(times, event), zone)
+    # The first call of each event that has a time shows the event's offset from UTC.
+    dated = np.flatnonzero(times)
+    first_rows = dated[run_starts(event[dated])].tolist()
+    clock = TraceClock(operations, fields, {row: int(times[row]) for row in first_rows}, zone)
     is_other = columns[KIND].to_numpy() < OperationKind.PUT
     for row in np.flatnonzero(is_other & (times == 0)).tolist():
         time = clock.time_of(row) or 0
@@ -260,17 +261,6 @@ def _date_other_calls(
         times[row] = time
     is_invalid = (times <= 0) | (times >= _MAX_MICROS)
     return pa.array(times, mask=is_invalid).cast(_TIMESTAMP)
-
-
-def _first_time_of_each_event(times: np.ndarray, event: np.ndarray) -> dict[int, int]:
-    """Return row -> UTC time for the first call in each event that has a time.
-
-    `TraceClock` compares it with that call's local time, to find the event's offset from UTC.
-    `times` has 0 for a call without a time, and `event` has each call's event index.
-    """
-    dated = np.flatnonzero(times)
-    first_rows = dated[run_starts(event[dated])].tolist()
-    return {row: int(times[row]) for row in first_rows}
 
 
 def _reject_undated_failures(columns: Mapping[str, pa.Array], errors: RowErrors) -> None:
@@ -472,20 +462,13 @@ def _operation_times(
                 times[row] = _parse_highres_time(highres_time)
                 is_exact[row] = True
             elif is_put:
-                times[row] = _put_time_at(row, fields, put_options, zone)
+                time_fields = [fields[name][row] for name in _TIME_FIELDS]
+                by_putter = bool((put_options or 0) & _SET_BY_PUTTER)
+                times[row] = _parse_put_time(time_fields, zone, by_putter=by_putter)
         except (ValueError, TypeError, OverflowError) as error:
             if is_put:
                 errors.setdefault(row, str(error) or "the traced MQI call has an invalid timestamp")
     return pa.array(times, pa.int64()).cast(_TIMESTAMP), pa.array(is_exact)
-
-
-def _put_time_at(
-    row: int, fields: Mapping[str, Sequence[Any]], put_options: int | None, zone: ZoneInfo | None
-) -> int:
-    """Return the time of a put without a highresTime, from its MQMD or its operation's time."""
-    time_fields = [fields[name][row] for name in _TIME_FIELDS]
-    by_putter = bool((put_options or 0) & _SET_BY_PUTTER)
-    return _parse_put_time(time_fields, zone, by_putter=by_putter)
 
 
 def _exact_times_of_all_puts(fields: Mapping[str, Sequence[Any]]) -> pa.Array | None:
@@ -692,18 +675,8 @@ def _mark_duplicates(operations: pa.Table, hashes: Longs, connections: Connectio
     `hashes` has a hash of each call. Different calls can share one, so those are compared in full.
     """
     is_duplicate = np.zeros(len(hashes), dtype=np.bool_)
-    suspects = indices_of_duplicates(hashes)
-    if not len(suspects):
-        return is_duplicate
-
-    # Buckets bound the memory. Equal calls have equal hashes, so they share a bucket.
-    source = Gatherer(operations)
-    bucket_count = count_slices(len(suspects))
-    for bucket in range(bucket_count):
-        rows = suspects[hashes[suspects] % bucket_count == bucket]
-        if not len(rows):
-            continue
-        keys = _full_keys(source.take(rows), rows, connections)
+    for rows, calls in suspects_in_parts(operations, hashes):
+        keys = _full_keys(calls, rows, connections)
         key_columns = keys.drop_columns("row").column_names
         originals = keys.group_by(key_columns, use_threads=False).aggregate([("row", "min")])
         # Mark every compared call, and then clear the first of each set of equal ones.

@@ -104,9 +104,14 @@ class _IncompleteRecordError(Exception):
 
 def _row_of(record: Record, file: str, line: int, options: ReadOptions) -> dict[str, Any]:
     """Return a record's values with UTC times, its queue manager, and its place in the file."""
-    values = _values_in_utc(record, options.zone)
-    if values is None:
-        raise _IncompleteRecordError("the timestamps have no time zone: use --time-zone")
+    values: dict[str, Any] = dict(record.values)
+    for name, value in record.values.items():
+        if isinstance(value, LocalTime):
+            if options.zone is None:
+                raise _IncompleteRecordError("the timestamps have no time zone: use --time-zone")
+            values[name] = _to_utc(value.when, options.zone)
+    _resolve_repeated_hour(record, values, options.zone)
+
     values[c.QMGR] = values.get(c.QMGR) or options.observer
     if values[c.QMGR] is None:
         raise _IncompleteRecordError(
@@ -132,20 +137,6 @@ def _without_redundant_starts(events: list[_LineRow]) -> list[_LineRow]:
         for line, row in events
         if row[ORIGIN] == Origin.INSTANCE or key_of(row) not in instance_keys
     ]
-
-
-def _values_in_utc(record: Record, zone: ZoneInfo | None) -> dict[str, Any] | None:
-    """Return a record's values with local times in UTC; None if that needs a missing zone."""
-    values: dict[str, Any] = {}
-    for name, value in record.values.items():
-        if not isinstance(value, LocalTime):
-            values[name] = value
-        elif zone is None:
-            return None
-        else:
-            values[name] = _to_utc(value.when, zone)
-    _resolve_repeated_hour(record, values, zone)
-    return values
 
 
 def _resolve_repeated_hour(record: Record, values: dict[str, Any], zone: ZoneInfo | None) -> None:
@@ -206,8 +197,7 @@ def _build_valid_rows(name: str, rows: list[_LineRow], rejects: list[RejectedRec
 def _rows_to_arrow(name: str, rows: list[dict[str, Any]]) -> pa.Table:
     """Convert dict rows to Arrow with the schema of the Delta table `name`."""
     table = TABLES[name]
-    cells = [{column: row.get(column) for column in table.names} for row in rows]
-    return pa.Table.from_pylist(cells, table.arrow(table.names))
+    return pa.Table.from_pylist(rows, table.arrow(table.names))
 
 
 HEAD_BYTES: Final = 64 << 10

@@ -59,6 +59,7 @@ from clwl_spark.lakehouse.load.spool import (
     Mask,
     TableSpool,
     duplicate_values,
+    in_schema,
     index_slices,
     scratch_array,
     table_slices,
@@ -67,6 +68,7 @@ from clwl_spark.lakehouse.load.spool import (
 from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.mq.traffic.records import REPLY_TYPES, hash_to_open_id
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import (
     MESSAGES,
     OBSERVED_ROUTES,
@@ -194,19 +196,13 @@ def _slices_in_call_order(
         for start, part in table_slices(calls):
             yield part, np.arange(start, start + part.num_rows)
         return
-    order = _order_by_sequence(operations)
+    sequence = event_order(operations)
+    order: Longs = scratch_array(len(sequence))
+    order[:] = np.argsort(sequence, kind="stable")
     source = Gatherer(calls)
     for positions in index_slices(len(order)):
         rows = order[positions]
         yield source.take(rows), rows
-
-
-def _order_by_sequence(operations: pa.Table) -> Longs:
-    """Return the indices of traced MQI calls, sorted so that each connection's are in order."""
-    sequence = event_order(operations)
-    order: Longs = scratch_array(len(sequence))
-    order[:] = np.argsort(sequence, kind="stable")
-    return order
 
 
 class _HandleWalk:
@@ -276,22 +272,16 @@ class _HandleWalk:
         # Otherwise the handle is as the earlier slices have left it.
         earlier_opens = np.array([self._open_at.get(key, _NONE) for key in handles], dtype=np.int64)
         open_rows = np.where(is_in_run, from_this_slice, np.repeat(earlier_opens, sizes))
-        self._remember_opens(handles, open_rows[ends].tolist())
+        # Remember each open handle's MQOPEN for later slices, and forget the closed handles.
+        for key, row in zip(handles, open_rows[ends].tolist(), strict=True):
+            if row == _NONE:
+                self._open_at.pop(key, None)
+            else:
+                self._open_at[key] = row
 
         in_original_order = np.empty_like(open_rows)
         in_original_order[order] = open_rows
         return in_original_order
-
-    def _remember_opens(self, handles: list[int], rows: list[int]) -> None:
-        """Remember each open handle's MQOPEN for later trace rows, and forget closed handles.
-
-        `rows` has the row of each handle's MQOPEN, or -1 if the handle is closed or unknown.
-        """
-        for handle, row in zip(handles, rows, strict=True):
-            if row == _NONE:
-                self._open_at.pop(handle, None)
-            else:
-                self._open_at[handle] = row
 
     def _count_clock_setbacks(self, connection: Longs, time: Longs) -> None:
         """Count the puts that are earlier than the previous put in their connection."""
@@ -336,7 +326,13 @@ def _assign_open_ids(operations: pa.Table, opened: Longs, left_open: Longs) -> L
     `opened` has the row of each put's MQOPEN, and `left_open` the rows of the MQOPENs that no
     MQCLOSE follows.
     """
-    is_used = _used_opens(opened, left_open)
+    # An MQOPEN needs an ID if a put uses it, or if it is still open, because a later trace may have
+    # its puts.
+    is_used = np.zeros(len(opened), dtype=np.bool_)
+    is_used[left_open] = True
+    for positions in index_slices(len(opened)):
+        open_rows = opened[positions]
+        is_used[open_rows[open_rows >= 0]] = True
 
     # Hash the MQOPENs slice by slice. `used_ids` collects the same IDs, to find any that repeat.
     ids: Longs = scratch_array(len(opened))
@@ -358,20 +354,6 @@ def _assign_open_ids(operations: pa.Table, opened: Longs, left_open: Longs) -> L
     return ids
 
 
-def _used_opens(opened: Longs, left_open: Longs) -> Mask:
-    """Return a mask of the MQOPENs that need an open_id, among all operations.
-
-    An MQOPEN needs one if a put uses it, or if it is still open, because a later trace may have its
-    puts. `opened` has the row of each put's MQOPEN, and `left_open` the rows of the open ones.
-    """
-    is_used = np.zeros(len(opened), dtype=np.bool_)
-    is_used[left_open] = True
-    for positions in index_slices(len(opened)):
-        open_rows = opened[positions]
-        is_used[open_rows[open_rows >= 0]] = True
-    return is_used
-
-
 def _separate_equal_opens(keys: pa.Table, ids: Longs, is_used: Mask, shared_ids: Longs) -> None:
     """Give distinct IDs to MQOPENs that have the same connection, handle and time.
 
@@ -389,9 +371,7 @@ def _separate_equal_opens(keys: pa.Table, ids: Longs, is_used: Mask, shared_ids:
 
 def row_tuples(operations: pa.Table, rows: NDArray[np.int64]) -> list[tuple[Any, ...]]:
     """Return the values of the given rows as tuples."""
-    selected = operations.take(pa.array(rows))
-    columns = [column.to_pylist() for column in selected.columns]
-    return list(zip(*columns, strict=True))
+    return column_tuples(operations.take(pa.array(rows)), *operations.column_names)
 
 
 def ids_without_open(operations: pa.Table, rows: Longs) -> list[int]:
@@ -527,7 +507,8 @@ class _TraceCollector:
         # What a sender channel puts is a record of an existing message, and not a new message.
         by_sender = puts[BY_SENDER].to_numpy()
         is_message = has_name & has_succeeded & ~by_sender
-        is_route = has_name & (~has_succeeded | _has_destination(rows) | by_sender)
+        has_destination = _is_not_null(rows[RESOLVED]) | _is_not_null(rows[c.DEST_QMGR])
+        is_route = has_name & (~has_succeeded | has_destination | by_sender)
         # A failed MQOPEN never has microseconds, so its time counts as the best that there is.
         is_exact = puts[IS_EXACT].to_numpy() | failed_opens(puts)
         self._write(rows, is_message, is_route, is_exact)
@@ -808,25 +789,13 @@ def _bind_option(puts: pa.Table, options: pa.ChunkedArray) -> pa.ChunkedArray:
     return pc.if_else(is_put, bind_of_open, pc.if_else(is_put1, OF_PUT1[c.BIND], None))
 
 
-def _has_destination(rows: pa.Table) -> Mask:
-    """Return a mask of the puts whose resolved queue or queue manager the trace shows."""
-    return _is_not_null(rows[RESOLVED]) | _is_not_null(rows[c.DEST_QMGR])
-
-
 def as_messages(rows: pa.Table) -> pa.Table:
     return as_rows_of(MESSAGES, rows)
 
 
 def as_rows_of(table: Table, rows: pa.Table) -> pa.Table:
     """Shape Arrow rows to a table's schema; missing columns are null."""
-    schema = table.arrow(table.names)
-    columns = []
-    for field in schema:
-        if field.name in rows.column_names:
-            columns.append(rows[field.name].cast(field.type))
-        else:
-            columns.append(pa.nulls(len(rows), field.type))
-    return pa.table(columns, schema=schema)
+    return in_schema(rows, table.arrow(table.names))
 
 
 def _reject_nameless_puts(puts: pa.Table) -> list[tuple[int, int, str, str]]:

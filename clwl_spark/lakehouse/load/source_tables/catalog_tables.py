@@ -37,6 +37,7 @@ from clwl_spark.lakehouse.load.read.put_tables import add_table_puts, map_table_
 from clwl_spark.lakehouse.load.source_tables.appended_rows import CatalogTable
 from clwl_spark.lakehouse.load.source_tables.new_puts import TableReader
 from clwl_spark.lakehouse.load.source_tables.tidy_rows import tidy_puts
+from clwl_spark.lakehouse.load.spool import in_schema
 from clwl_spark.lakehouse.load.tabular.file_table import (
     LINES,
     FileTable,
@@ -256,13 +257,7 @@ def _as_output_batches(rows: pa.Table) -> list[pa.RecordBatch]:
 
     `mapInArrow` has one output schema, so the columns that `rows` lacks are filled with nulls.
     """
-    columns = [
-        rows[column.name]
-        if column.name in rows.column_names
-        else pa.nulls(rows.num_rows, column.type)
-        for column in _SCHEMA
-    ]
-    return pa.table(columns, schema=_SCHEMA).to_batches() if rows.num_rows else []
+    return in_schema(rows, _SCHEMA).to_batches() if rows.num_rows else []
 
 
 def _merge_warnings(warnings: Sequence[LoadWarning]) -> list[LoadWarning]:

@@ -481,7 +481,13 @@ class TableReader(Generic[Rows]):
             file.changed_rows = Overlap(LoadProblem.MOVED, [last_load], file.name, *moved)
         doubts = {LoadProblem.CHANGED: comparison.changed}
         if may_have_gap:
-            doubts[LoadProblem.GAP] = self._gap(comparison.new)
+            # The puts can have been lost from the last load's last put to the first new one, or to
+            # now. Their number is unknown, so it counts as 1.
+            last_record = self._table_loads[-1][loading.LAST_RECORD]
+            ends = [to_epoch_micros(last_record)] if last_record else []
+            now = to_epoch_micros(datetime.now(UTC))
+            ends.append(comparison.new.first if comparison.new else now)
+            doubts[LoadProblem.GAP] = Tally(1, min(ends), max(ends))
         for kind, tally in doubts.items():
             if tally:
                 file.doubts.append(Overlap(kind, [last_load], file.name, *tally))
@@ -500,17 +506,6 @@ class TableReader(Generic[Rows]):
         # A row that was rejected before and has been repaired is a new put too, without an insert.
         excess = new.puts - inserted - len(self._rejected_hashes())
         return new._replace(puts=excess) if excess > 0 else None
-
-    def _gap(self, new: Tally | None) -> Tally:
-        """Return the period in which puts may have been lost, for a doubt of the kind GAP.
-
-        It runs from the last load's last put to the first `new` one, or to now if there is none.
-        The number of lost puts is unknown, so the tally's count is 1.
-        """
-        last_record = self._table_loads[-1][loading.LAST_RECORD]
-        ends = [to_epoch_micros(last_record)] if last_record else []
-        ends.append(new.first if new else to_epoch_micros(datetime.now(UTC)))
-        return Tally(1, min(ends), max(ends))
 
     def _check_spans(self, file: LoadFile) -> None:
         """Raise if a table of spans was rewritten, and its loaded spans cannot be recognized.

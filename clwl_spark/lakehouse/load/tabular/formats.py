@@ -142,7 +142,12 @@ def read_appended_rows(
     loaded_end = data[max(start - 4, 0) : start]
     if not _ends_with_whole_line(loaded_end, appended, codec or "utf-8"):
         rest_of_line, appended = _LINE_END.split(appended, maxsplit=1)
-        rejects = _reject_rest_of_line(rest_of_line.strip(), line)
+        if rest := rest_of_line.strip():
+            why = (
+                "the start of this line was loaded earlier, while the line was still incomplete, "
+                "so the rest is rejected"
+            )
+            rejects = [RejectedRecord(line, rest[:MAX_REJECT_TEXT].decode(errors="replace"), why)]
         line += 1
     if not appended.strip():
         return FileTable(pa.table({}), line, rejects)
@@ -162,17 +167,6 @@ def _ends_with_whole_line(loaded: bytes, appended: bytes, codec: str) -> bool:
     if loaded.endswith("\n".encode(codec)):
         return True
     return loaded.endswith("\r".encode(codec)) and not appended.startswith(b"\n")
-
-
-def _reject_rest_of_line(rest: bytes, line: int) -> list[RejectedRecord]:
-    """Return a reject for the end of a line whose start is loaded; none if it is empty."""
-    if not rest:
-        return []
-    why = (
-        "the start of this line was loaded earlier, while the line was still incomplete, "
-        "so the rest is rejected"
-    )
-    return [RejectedRecord(line, rest[:MAX_REJECT_TEXT].decode(errors="replace"), why)]
 
 
 def file_as_utf8(data: Bytes, encoding: str | None = None) -> Bytes:

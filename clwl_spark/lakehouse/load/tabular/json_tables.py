@@ -38,7 +38,7 @@ from clwl_spark.mq.text import limits
 from clwl_spark.mq.text.limits import TOO_DEEP
 from clwl_spark.mq.text.parsers import DECODER, is_too_deep, load_json
 from clwl_spark.mq.traffic.read import Bytes, is_truncated_document
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_nulls
 from clwl_spark.tables.puts.mapping import NEEDED, OUTER, count_needed_columns, suggested_column
 
 _DOCUMENT: Final = "resourcespans"
@@ -141,7 +141,7 @@ def _drop_nulls(value: object) -> object:
     if isinstance(value, list):
         return [_drop_nulls(element) for element in value]
     if isinstance(value, dict):
-        return {key: _drop_nulls(member) for key, member in value.items() if member is not None}
+        return {key: _drop_nulls(member) for key, member in without_nulls(value).items()}
     return value
 
 

@@ -15,6 +15,7 @@ import pyarrow.compute as pc
 from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.load.spool import Longs, index_slices
 from clwl_spark.mq.text import limits
+from clwl_spark.rows import without_keys
 from clwl_spark.settings import parse_duration
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.puts.mapping import COUNT, INTERVAL, PER_GROUP, PER_OPEN
@@ -94,7 +95,7 @@ def expand_series(
     # The puts of all series are numbered consecutively, and these delimit those of each series.
     ends = np.cumsum(counts)
     starts = ends - counts
-    defaults = {column: value for column, value in _DEFAULTS.items() if column not in file_columns}
+    defaults = without_keys(_DEFAULTS, file_columns)
 
     for some_puts in index_slices(int(counts.sum())):
         positions = np.arange(some_puts.start, some_puts.stop)

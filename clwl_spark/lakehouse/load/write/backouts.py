@@ -33,7 +33,7 @@ from clwl_spark.lakehouse.load.spool import with_columns
 from clwl_spark.lakehouse.load.write.listed_backouts import LEAVING, remove_listed_puts
 from clwl_spark.lakehouse.runs.staleness import changing_messages
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import group_by
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.tables import (
     MESSAGES,
@@ -72,7 +72,6 @@ def apply_backouts(lake: Lake, new_loads: Sequence[str] = ()) -> None:
         lake.check_writable([table.name for table in tables], deletes=True)
         lake.create(tables)
         first_time = pc.min(changed[c.PUT_TIME]).as_py()
-        # The block locks out routing, and marks its results from `first_time` on as stale.
         with changing_messages(lake, first_time, "another trace shows how a unit of work ended"):
             _remove(lake, changed.filter(pc.field(IS_BACKED_OUT)), tables)
             _restore(lake, changed.filter(~pc.field(IS_BACKED_OUT)))
@@ -103,20 +102,13 @@ def _changed_puts(lake: Lake) -> pa.Table:
     # Equal puts are returned once, because the stored rows are updated by their identity.
     changed = {}
     for put in puts:
-        is_backed_out = _is_backed_out(put, ends_by_connection.get(put[CONNECTION_ID], ()))
+        # The first commit or backout after the put ends its unit of work.
+        own_ends = ends_by_connection.get(put[CONNECTION_ID], [])
+        position = bisect_right(own_ends, _call_order(put), key=_call_order)
+        is_backed_out = position < len(own_ends) and own_ends[position][IS_BACKED_OUT]
         if is_backed_out != put[IS_BACKED_OUT]:
             changed[_identity(put)] = put | {IS_BACKED_OUT: is_backed_out}
     return pa.Table.from_pylist(list(changed.values()), schema)
-
-
-def _is_backed_out(put: Row, ends: Sequence[Row]) -> bool:
-    """Return whether a put's unit of work ended with a backout.
-
-    `ends` has the commits and backouts of the put's connection, in call order. The first one after
-    the put ends its unit of work.
-    """
-    next_end_index = bisect_right(ends, _call_order(put), key=_call_order)
-    return next_end_index < len(ends) and ends[next_end_index][IS_BACKED_OUT]
 
 
 def _remove(lake: Lake, puts: pa.Table, tables: Sequence[Table]) -> None:

@@ -85,8 +85,11 @@ def restore_listed_puts(lake: Lake, unloading: Sequence[str]) -> None:
     # Leave out the puts that a remaining trace backs out too, and those that are messages.
     for accounted_for in (backed_out.where(~is_unloading), messages):
         listed = listed.join(accounted_for.select(*_IDENTITY), _IDENTITY, "left_anti")
+    # Several loads may list the same put, and their copies must not add up.
+    order = Window.partitionBy(*_IDENTITY).orderBy(F.desc(COPIES), LOAD_ID, c.PUT_SEQ)
+    numbered = listed.withColumn("copy", F.row_number().over(order))
     # A put gets its former put_seq back if that is still free. `add_messages` numbers the others.
-    listed = _without_taken_numbers(_copies_to_restore(listed), messages)
+    listed = _without_taken_numbers(numbered.where(F.col("copy") <= F.col(COPIES)), messages)
     puts = to_arrow(listed.select(*MESSAGES.names)).cast(lake.declared_schema(MESSAGES.name))
     if not puts.num_rows:
         return
@@ -99,17 +102,6 @@ def restore_listed_puts(lake: Lake, unloading: Sequence[str]) -> None:
         add_messages(lake, puts.filter(~has_number))
         # Stored puts of receiving channels may be later hops of the restored messages.
         link_loads(lake, puts[LOAD_ID].unique().to_pylist())
-
-
-def _copies_to_restore(repeats: DataFrame) -> DataFrame:
-    """Choose the rows of `repeated_puts` that become messages again.
-
-    Several loads may list the same put, and their copies must not add up. If one load has a put
-    twice and another has it once, two rows are chosen.
-    """
-    order = Window.partitionBy(*_IDENTITY).orderBy(F.desc(COPIES), LOAD_ID, c.PUT_SEQ)
-    numbered = repeats.withColumn("copy", F.row_number().over(order))
-    return numbered.where(F.col("copy") <= F.col(COPIES))
 
 
 def _without_taken_numbers(puts: DataFrame, messages: DataFrame) -> DataFrame:
