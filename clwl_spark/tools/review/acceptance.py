@@ -7,12 +7,14 @@ what happens to each object or put whose name it matches.
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from operator import itemgetter
 from typing import Any, Final, Generic, TypeVar
 
 from clwl_spark.routing.paths.acceptance import is_key, names_put
 from clwl_spark.routing.paths.findings import Finding, finding_sort_key
 from clwl_spark.routing.paths.model import Put
+from clwl_spark.rows import group_by
 from clwl_spark.tools.review.result import Review
 from clwl_spark.tools.shared.mqsc.findings import Kind
 
@@ -87,12 +89,12 @@ class Acceptance:
             if isinstance(concern, Finding):
                 yield concern
                 continue
-            parts: dict[bool, list[Any]] = {}
-            for part in concern.parts:
-                is_named = bool(self.patterns or self.inherited) and concern.is_named(self, part)
-                parts.setdefault(is_named, []).append(part)
+            parts = group_by(concern.parts, partial(self._names_part, concern))
             for is_accepted, own_parts in parts.items():
                 yield replace(concern.build(own_parts), accepted=is_accepted)
+
+    def _names_part(self, group: Group[_Part], part: _Part) -> bool:
+        return bool(self.patterns or self.inherited) and group.is_named(self, part)
 
     def by_key(self, review: Review) -> Review:
         """Return a finished review in which each finding whose key the user listed is accepted."""

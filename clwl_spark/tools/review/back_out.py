@@ -1,7 +1,7 @@
 """Build the scripts that undo a change, and verify them by running them.
 
 A back-out's `limits` are the effects of the change that it cannot undo. In this module, `changed`
-holds the commands of the change.
+holds the commands of the change, and `added` the objects that it creates.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -28,7 +28,11 @@ from clwl_spark.tools.review.order import MidwayCheck
 from clwl_spark.tools.review.result import BackOut
 from clwl_spark.tools.shared.mqsc.edits import Edit, ObjectState, edits_between, object_state
 from clwl_spark.tools.shared.mqsc.scripts import ScriptRun, run_statements
-from clwl_spark.tools.shared.mqsc.statements import QmgrObjectKey, ScriptStatement, statements_in
+from clwl_spark.tools.shared.mqsc.statements import (
+    QmgrObject,
+    ScriptStatement,
+    statements_in,
+)
 
 
 class _Attempt(NamedTuple):
@@ -59,14 +63,31 @@ def build_back_out(
     scripts = _restoring_scripts(effect.changed.snapshot, before)
     # These calls add START, STOP and REFRESH commands to `scripts`. They yield the channels and
     # listeners for which the change's own START and STOP commands are thereby undone.
-    undone = {*_restore_channels(scripts, edits), *_restore_listeners(scripts, edits, changed)}
-    undone |= {*_repeat_restarts(scripts, edits, changed)}
+    added = {edit.key for edit in edits if edit.old is None}
+    undone = {
+        *_restore_channels(scripts, edits, added),
+        *_restore_listeners(scripts, changed, added),
+    }
+    # If no object differs, nothing is restored that a restart would have to pick up.
+    if edits:
+        undone.update(_repeat_restarts(scripts, changed, added))
     limits = _add_limits(scripts, Network(before), changed, undone)
     failures, notes = _failures_and_notes(scripts, limits, before)
 
     attempt = _run_in_safe_order(effect, scripts, flows)
-    problems, harmless = _problems_and_remarks(attempt)
-    problems += _remaining_differences(before, attempt.run.snapshot)
+    midway = [
+        replace(each, summary=f"{each.summary}: {each.fix}") for each in attempt.midway_failures
+    ]
+    problems: list[str] = []
+    harmless: list[str] = []
+    for finding in (*attempt.run.concerns, *midway):
+        (harmless if finding.verdict == Verdict.OK else problems).append(finding.summary)
+    # A queue manager that the change adds has no earlier state to differ from.
+    problems += [
+        f"{edit.qmgr} still differs: {edit.cause.command}"
+        for edit in edits_between(before, attempt.run.snapshot)
+        if not edit.is_status and edit.qmgr in before.qmgrs()
+    ]
     is_verified = not (problems or failures)
     return BackOut(attempt.texts, [*problems, *failures, *harmless, *notes], is_verified)
 
@@ -75,7 +96,7 @@ def _add_limits(
     scripts: Mapping[str, ChangeScript],
     before: Network,
     changed: Sequence[ScriptStatement],
-    undone: set[QmgrObjectKey],
+    undone: set[QmgrObject],
 ) -> list[str]:
     """Return a sentence for each effect that the back-out cannot undo, and add it to its script.
 
@@ -83,8 +104,7 @@ def _add_limits(
     """
     limits = []
     for statement in changed:
-        verb, _ = statement.words
-        if verb in ("START", "STOP") and statement.key in undone:
+        if statement.verb in ("START", "STOP") and statement.key in undone:
             continue
         own_limits = list(_back_out_limits(statement, before, changed))
         limits += own_limits
@@ -110,29 +130,6 @@ def _failures_and_notes(
             # A queue manager that the change adds has no earlier state to restore.
             notes += [f"{qmgr}: {limit}" for limit in script.limits]
     return failures, notes
-
-
-def _problems_and_remarks(attempt: _Attempt) -> tuple[list[str], list[str]]:
-    """Return the summaries of what running the back-out found: the problems, and the rest."""
-    midway = [
-        replace(each, summary=f"{each.summary}: {each.fix}") for each in attempt.midway_failures
-    ]
-    findings = [*attempt.run.concerns, *midway]
-    problems = [finding.summary for finding in findings if finding.verdict != Verdict.OK]
-    harmless = [finding.summary for finding in findings if finding.verdict == Verdict.OK]
-    return problems, harmless
-
-
-def _remaining_differences(before: Snapshot, restored: Snapshot) -> list[str]:
-    """Describe each definition that the back-out has not restored.
-
-    A queue manager that the change added is skipped, because it has no earlier state.
-    """
-    return [
-        f"{edit.qmgr} still differs: {edit.cause.command}"
-        for edit in edits_between(before, restored)
-        if not edit.is_status and edit.qmgr in before.qmgrs()
-    ]
 
 
 def _run_in_safe_order(
@@ -163,8 +160,7 @@ def _run(
     }
     undoing = []
     for qmgr, text in texts.items():
-        statements, _ = statements_in(text, f"{qmgr}.mqsc")
-        undoing += statements
+        undoing += statements_in(text, f"{qmgr}.mqsc")[0]
     run = run_statements(start.network, undoing)
 
     edits = edits_between(start.network.snapshot, run.snapshot, run.statements, is_scripted=True)
@@ -189,48 +185,33 @@ def _reordered(
     return [script[source_of.get(at, at)] for at in range(len(lines))]
 
 
-def _added_objects(edits: Sequence[Edit]) -> set[tuple[str, str, str]]:
-    """Return the queue manager, kind and name of each object that the change creates."""
-    return {(edit.qmgr, edit.kind, edit.name) for edit in edits if edit.old is None}
-
-
 def _repeat_restarts(
-    scripts: dict[str, ChangeScript], edits: Sequence[Edit], changed: Sequence[ScriptStatement]
-) -> Iterator[QmgrObjectKey]:
+    scripts: dict[str, ChangeScript], changed: Sequence[ScriptStatement], added: set[QmgrObject]
+) -> Iterator[QmgrObject]:
     """Add the change's restarts and REFRESH SECURITY commands to the back-out `scripts`.
 
     A channel or listener that the change restarted keeps the changed definitions until it is
     restarted again. Yields the key of each channel and listener that is handled in this way.
     """
-    # If no object differs, nothing is restored that a restart would have to pick up.
-    if not edits:
-        return
     for statement in changed:
         is_refresh = statement.words == ("REFRESH", "SECURITY") and not statement.is_removed
         if is_refresh and statement.qmgr in scripts:
             scripts[statement.qmgr].commands.append(statement.quotable)
 
-    added = _added_objects(edits)
-    for key, verbs in _starts_and_stops(changed).items():
+    verbs_by_object: dict[QmgrObject, list[str]] = {}
+    for statement in changed:
+        key = statement.key
+        operates = statement.verb in ("START", "STOP") and key.kind in ("channel", "listener")
+        if operates and key.name and not statement.is_removed:
+            verbs_by_object.setdefault(key, []).append(statement.verb)
+    for key, verbs in verbs_by_object.items():
         is_restarted = "STOP" in verbs or key in added
         if verbs[-1] == "START" and is_restarted:
             _add_restart(scripts, key, is_added=key in added)
             yield key
 
 
-def _starts_and_stops(changed: Sequence[ScriptStatement]) -> dict[QmgrObjectKey, list[str]]:
-    """Return the verbs START and STOP that a change applies to each channel and listener."""
-    verbs: dict[QmgrObjectKey, list[str]] = {}
-    for statement in changed:
-        verb, _ = statement.words
-        _, kind, name = statement.key
-        operates = verb in ("START", "STOP") and kind in ("channel", "listener")
-        if operates and name and not statement.is_removed:
-            verbs.setdefault(statement.key, []).append(verb)
-    return verbs
-
-
-def _add_restart(scripts: dict[str, ChangeScript], key: QmgrObjectKey, *, is_added: bool) -> None:
+def _add_restart(scripts: dict[str, ChangeScript], key: QmgrObject, *, is_added: bool) -> None:
     """Stop an object at the start of its script, and start it again at the end."""
     qmgr, kind, name = key
     script = scripts.setdefault(qmgr, ChangeScript()).commands
@@ -245,17 +226,19 @@ def _add_restart(scripts: dict[str, ChangeScript], key: QmgrObjectKey, *, is_add
 
 
 def _restore_channels(
-    scripts: dict[str, ChangeScript], edits: Sequence[Edit]
-) -> Iterator[QmgrObjectKey]:
+    scripts: dict[str, ChangeScript], edits: Sequence[Edit], added: set[QmgrObject]
+) -> Iterator[QmgrObject]:
     """Add to `scripts` the MQSC that undoes STOP and START CHANNEL, and yield those channels."""
-    added = _added_objects(edits)
     for edit in edits:
         # Only a status that a command changed is restored.
         if edit.kind != "chstatus" or not edit.statements:
             continue
         last = edit.statements[-1]
         is_switched = _is_stopped(edit.old) != _is_stopped(edit.new)
-        undo = _status_restoring_command(edit, last)
+        restore = commands.stop_channel if _is_stopped(edit.old) else commands.start_channel
+        undo = restore(edit.name)
+        if "CHLDISP" in last.parameters:
+            undo += f" CHLDISP({last.parameters['CHLDISP']})"
         script = scripts.setdefault(last.qmgr, ChangeScript()).commands
         # A channel that the change adds is deleted again, so its status needs no restoring.
         if is_switched and undo not in script and last.key not in added:
@@ -267,38 +250,21 @@ def _is_stopped(status: ObjectState | None) -> bool:
     return status is not None and status.get("STATUS") == "STOPPED"
 
 
-def _status_restoring_command(edit: Edit, last: ScriptStatement) -> str:
-    """Return the STOP or START CHANNEL that undoes an edit, with the CHLDISP of `last`."""
-    restore = commands.stop_channel if _is_stopped(edit.old) else commands.start_channel
-    command = restore(edit.name)
-    if "CHLDISP" in last.parameters:
-        command += f" CHLDISP({last.parameters['CHLDISP']})"
-    return command
-
-
-def _last_listener_verbs(changed: Sequence[ScriptStatement]) -> dict[QmgrObjectKey, str]:
-    """Return the last START or STOP that a change applies to each named listener."""
-    last_verbs: dict[QmgrObjectKey, str] = {}
-    for statement in changed:
-        verb, _ = statement.words
-        _, kind, _ = statement.key
-        is_named_listener = kind == "listener" and statement.parsed and statement.parsed.name
-        if is_named_listener and verb in ("START", "STOP") and not statement.is_removed:
-            last_verbs[statement.key] = verb
-    return last_verbs
-
-
 def _restore_listeners(
-    scripts: dict[str, ChangeScript], edits: Sequence[Edit], changed: Sequence[ScriptStatement]
-) -> Iterator[QmgrObjectKey]:
+    scripts: dict[str, ChangeScript], changed: Sequence[ScriptStatement], added: set[QmgrObject]
+) -> Iterator[QmgrObject]:
     """Add to `scripts` the MQSC that undoes STOP and START LISTENER, and yield those listeners."""
-    added = _added_objects(edits)
-    for key, verb in _last_listener_verbs(changed).items():
-        qmgr, _, name = key
-        script = scripts.setdefault(qmgr, ChangeScript()).commands
+    last_verbs = {}
+    for statement in changed:
+        is_named_listener = statement.key.kind == "listener" and statement.written_name
+        if is_named_listener and statement.verb in ("START", "STOP") and not statement.is_removed:
+            last_verbs[statement.key] = statement.verb
+
+    for key, verb in last_verbs.items():
+        script = scripts.setdefault(key.qmgr, ChangeScript()).commands
         # Only a stop needs a command here. A listener that the change adds is deleted again.
         if verb == "STOP" and key not in added:
-            script.append(commands.command("START", "LISTENER", name))
+            script.append(commands.command("START", "LISTENER", key.name))
         yield key
 
 
@@ -361,23 +327,16 @@ def _overwrites_secret(
     statement: ScriptStatement, before: Network, changed: Sequence[ScriptStatement]
 ) -> bool:
     """Return whether a command may replace one secret with another, which snapshots cannot show."""
-    # `kept` has the command's uninterpreted attributes, each with the prefix =.
-    kept = statement.command.kept if statement.command and not statement.is_removed else {}
-    # A snapshot stores only MASK for a secret, so the old and the new value look the same.
-    secrets = {key[1:] for key, value in kept.items() if value == MASK}
-    old = object_state(before, statement.key) if secrets else None
-    if old is None:
+    if statement.is_removed or not statement.secrets:
         return False
-    return any(
-        old.get(secret) == MASK and not _repeats_value(statement, secret, changed)
-        for secret in secrets
-    )
-
-
-def _repeats_value(
-    statement: ScriptStatement, keyword: str, changed: Sequence[ScriptStatement]
-) -> bool:
-    """Return whether the earlier version of the files gave an attribute the same value."""
+    old = object_state(before, statement.key) or ObjectState()
+    # A snapshot stores only MASK for a secret, so the old and the new value look the same. Only the
+    # earlier version of the files can show that it is kept.
     earlier = [other for other in changed if other.is_removed and other.key == statement.key]
-    value = statement.parameters.get(keyword)
-    return any(other.parameters.get(keyword) == value for other in earlier)
+    return any(
+        old.get(secret) == MASK
+        and all(
+            other.parameters.get(secret) != statement.parameters.get(secret) for other in earlier
+        )
+        for secret in statement.secrets
+    )

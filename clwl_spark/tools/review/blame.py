@@ -9,9 +9,9 @@ edit of a queue manager's own settings has a blank name. An ending's `owner` and
 definition at fault.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
+from itertools import product
 from typing import NamedTuple
 
 from clwl_spark.mq.attributes import POINTERS, steering_keywords
@@ -25,6 +25,7 @@ from clwl_spark.routing.paths.model import Ending, Obstacle, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import topic_string
 from clwl_spark.routing.paths.subscriptions import Subscription
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.mqsc.edits import AUTHREC, Edit
@@ -63,11 +64,8 @@ class Blame:
             if edit.kind != AUTHREC and (edit.interpreted or not edit.is_altered)
         ]
         # `_named` finds those edits by queue manager and name, and `_by_name` by the name only.
-        self._named: dict[tuple[str, str], list[Edit]] = defaultdict(list)
-        self._by_name: dict[str, list[Edit]] = defaultdict(list)
-        for edit in self._edits:
-            self._by_name[edit.name].append(edit)
-            self._named[edit.qmgr, edit.name].append(edit)
+        self._named = group_by(self._edits, lambda edit: (edit.qmgr, edit.name))
+        self._by_name = group_by(self._edits, lambda edit: edit.name)
         self._at_hop: dict[Put, list[Edit]] = {}
 
     def causes(self, change: FlowChange, ending: Ending | None = None) -> tuple[Cause, ...]:
@@ -111,9 +109,9 @@ class Blame:
 
     def is_redirected(self, flow: Flow, ending: Ending) -> bool:
         """Return whether a change gives a definition on a put's path a new target or cluster."""
-        if any(map(_sets_target, self._edits_leading_to(flow, ending))):
-            return True
-        return any(map(self._moves_queue_away, self._by_name.get(ending.object, ())))
+        on_path = self._edits_leading_to(flow, ending)
+        at_end = self._by_name.get(ending.object, ())
+        return any(map(_sets_target, on_path)) or any(map(self._moves_queue_away, at_end))
 
     def _edits_leading_to(self, flow: Flow, ending: Ending) -> Iterator[Edit]:
         """Yield the edits of the queues, subscriptions and DEFXMITQ on the way to an ending."""
@@ -122,8 +120,10 @@ class Blame:
             names = _with_targets([put.object_qmgr, put.object_name], put.qmgr, self._networks[-1:])
             yield from self._edits_of([put.qmgr], names, "queue")
 
-        for subscription in _subscriptions_leading_to(puts, flow):
-            yield from self._edits_of([subscription.qmgr], [subscription.sub_name], "sub")
+        for flow_hop in flow.flow_hops:
+            for transfer in flow_hop.transfers:
+                if (subscription := transfer.subscription) and transfer.to in puts:
+                    yield from self._edits_of([subscription.qmgr], [subscription.sub_name], "sub")
         for edit in self._edits_of([ending.owner], [""], "qmgr"):
             if edit.new and edit.new.get("DEFXMITQ") == ending.object:
                 yield edit
@@ -146,11 +146,11 @@ class Blame:
         `pairs` has each hop that the flow has both before and after the change, by its put.
         """
         backwards = reversed(change.after.path_to(ending))
-        path = (pairs[hop.place] for hop in backwards if hop.place in pairs)
         differing = (
             pair
-            for pair in path
-            if _flow_hop_outcomes(pair.before) != _flow_hop_outcomes(pair.after)
+            for hop in backwards
+            if (pair := pairs.get(hop.place))
+            and _flow_hop_outcomes(pair.before) != _flow_hop_outcomes(pair.after)
         )
         blamed = list(self._edits_at_fault(ending))
         edits_by_hop = map(self._edits_read_at_hop, differing)
@@ -208,8 +208,20 @@ class Blame:
 
     def _edits_of(self, qmgrs: Iterable[str], names: Iterable[str], *kinds: str) -> list[Edit]:
         """Return the changed MQ objects of these kinds and names on these queue managers."""
-        keys = ((qmgr, name) for name in names for qmgr in qmgrs)
-        return [edit for key in keys for edit in self._named.get(key, ()) if edit.kind in kinds]
+        return [
+            edit
+            for name, qmgr in product(names, qmgrs)
+            for edit in self._named.get((qmgr, name), ())
+            if edit.kind in kinds
+        ]
+
+    def _steering_edits(self, qmgrs: Iterable[str], names: Iterable[str], kind: str) -> list[Edit]:
+        """Return the edits that add or remove such an object, or alter a routing attribute."""
+        return [
+            edit
+            for edit in self._edits_of(qmgrs, names, kind)
+            if not edit.is_altered or not steering_keywords(kind).isdisjoint(edit.keywords)
+        ]
 
     def _edits_at_fault(self, ending: Ending) -> Iterator[Edit]:
         """Yield the changes to the object at which messages fail, and to its dead-letter setup."""
@@ -250,7 +262,7 @@ class Blame:
             yield from self._edits_of([put.qmgr], names, "qstatus")
         # An edit of an instance on another host counts only if it can affect the choice.
         hosts = {host for host, _ in flow_hops.routes}
-        yield from _steering_edits(self._edits_of(hosts, names, "queue"))
+        yield from self._steering_edits(hosts, names, "queue")
 
     def _route_edits(self, flow_hops: _HopPair) -> Iterator[Edit]:
         """Yield the changed channels, statuses and queue managers that steer one hop of a put."""
@@ -258,14 +270,14 @@ class Blame:
         routes = flow_hops.routes
         crossed = {(link.dest, link.channel) for link in flow_hops.links}
         for dest, channel in routes | crossed:
-            yield from _steering_edits(self._edits_of([qmgr, dest], [channel], "channel"))
+            yield from self._steering_edits([qmgr, dest], [channel], "channel")
             yield from filter(
                 _steers_by_status, self._edits_of([qmgr, dest], [channel], "chstatus")
             )
             # A suspended queue manager is avoided only if there is another route.
             if len(routes) > 1:
                 yield from self._edits_of([dest], [""], "suspension")
-        yield from _steering_edits(self._edits_of([qmgr], [""], "qmgr"))
+        yield from self._steering_edits([qmgr], [""], "qmgr")
 
     def _topic_edits(self, flow_hops: _HopPair) -> Iterator[Edit]:
         """Yield the changed subscriptions and topics that affect one hop of a publication."""
@@ -364,28 +376,12 @@ def _subscriptions(flow_hop: FlowHop) -> set[Subscription]:
     return {transfer.subscription for transfer in flow_hop.transfers if transfer.subscription}
 
 
-def _subscriptions_leading_to(puts: set[Put], flow: Flow) -> Iterator[Subscription]:
-    for flow_hop in flow.flow_hops:
-        for transfer in flow_hop.transfers:
-            if transfer.subscription and transfer.to in puts:
-                yield transfer.subscription
-
-
 def _is_topic_above(edit: Edit, string: str) -> bool:
     """Return whether an edit is of a topic object at or above a topic string, on either side."""
     if edit.kind != "topic":
         return False
     roots = (side.get("TOPICSTR") for side in edit.sides)
     return any(not root or f"{string}/".startswith(f"{root}/") for root in roots)
-
-
-def _steering_edits(edits: Iterable[Edit]) -> list[Edit]:
-    """Keep the changes that add or remove an MQ object, or alter a routing attribute."""
-    return [
-        edit
-        for edit in edits
-        if not edit.is_altered or not steering_keywords(edit.kind).isdisjoint(edit.keywords)
-    ]
 
 
 def _flow_hop_outcomes(flow_hop: FlowHop) -> set[object]:

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from itertools import islice
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from clwl_spark.checks.bound_channels import bound_channel_finding, bound_hops
@@ -160,23 +160,21 @@ class NewFaults:
         obstacles = new_obstacles(self.effect.after.network, qmgrs)
         if not obstacles:
             return
-        shown = self._faults_of_changed_flows()
+        shown = {
+            _without_value(ending.fault)
+            for change in self.flows
+            if change.is_changed
+            for ending in change.after.problems
+        }
         for obstacle in obstacles:
             if _without_value(obstacle.fault) not in shown:
                 yield _obstacle_concern(obstacle, self._edits_to_blame(obstacle))
-
-    def _faults_of_changed_flows(self) -> set[tuple[str, str, str]]:
-        """Return the (kind, qmgr, object) of each fault that a changed flow now runs into."""
-        problems = {
-            ending for change in self.flows if change.is_changed for ending in change.after.problems
-        }
-        return {_without_value(ending.fault) for ending in problems}
 
     def _edits_to_blame(self, obstacle: Obstacle) -> list[Edit]:
         """Return the edits behind an obstacle, or else ever wider guesses."""
         return (
             self.blame.edits_behind_obstacle(obstacle)
-            or _edits_named(_obstacle_finding(obstacle, obstacle.text), self.edits)
+            or _edits_named(_as_finding(obstacle), self.edits)
             or [edit for edit in self.edits if edit.qmgr == obstacle.owner]
         )
 
@@ -185,8 +183,7 @@ class NewFaults:
         for edit in self.edits:
             if edit.is_altered and "DEADQ" in edit.keywords:
                 for obstacle in self._new_dead_letter_denials(edit):
-                    fault = _obstacle_finding(obstacle, obstacle.text)
-                    yield _concern(Kind.CHANNEL, Verdict.UNKNOWN, fault, [edit])
+                    yield _concern(Kind.CHANNEL, Verdict.UNKNOWN, _as_finding(obstacle), [edit])
 
     def _new_dead_letter_denials(self, edit: Edit) -> Iterator[Obstacle]:
         """Yield the authority that each receiving channel lacks on a queue manager's new DEADQ.
@@ -215,11 +212,11 @@ class NewFaults:
         A running channel keeps the definitions with which it started, so an earlier fault can take
         effect only now.
         """
-        stops = {}
-        for statement in statements:
-            if statement.words == ("STOP", "CHANNEL"):
-                qmgr, _, channel = statement.key
-                stops[qmgr, channel] = statement
+        stops = {
+            (statement.qmgr, statement.key.name): statement
+            for statement in statements
+            if statement.words == ("STOP", "CHANNEL")
+        }
         if not stops:
             return
 
@@ -228,14 +225,18 @@ class NewFaults:
                 f"{obstacle.object} may run only because it started under earlier definitions: "
                 f"{obstacle.text}"
             )
-            fault = _obstacle_finding(obstacle, text)
+            fault = replace(_as_finding(obstacle), summary=text)
             causes = (stop.cause for (_, name), stop in stops.items() if name == obstacle.object)
             finding = _as_change(Kind.CHANNEL, Verdict.UNKNOWN, fault, causes)
             yield named(finding, Put(obstacle.owner, obstacle.object))
 
     def of_design(self) -> Iterator[Concern]:
         """Yield the new failures of the lint rules about cluster membership and shared queues."""
-        suspects = _suspects_by_rule(self.edits)
+        suspects = {
+            rule: edits
+            for rule, (kinds, keywords) in _LINT_RULES.items()
+            if (edits := [edit for edit in self.edits if _sets(edit, kinds, keywords)])
+        }
         for finding in self._subtracted(lambda paths: _lint_failures(paths, suspects)):
             edits = _edits_named(finding, suspects[finding.kind])
             if edits and not self._may_be_outside(finding, edits[0]):
@@ -333,7 +334,11 @@ class NewFaults:
 
         For each flow that now allows a longer message, a message of the new length is followed.
         """
-        if not self._may_allow_longer_messages():
+        # Longer messages need a changed MAXMSGL, or a route to other objects while some queue
+        # manager allows more than MQ's default length.
+        if not (
+            self._maxmsgl_edits or (self._reroutes and allows_long_messages(self.effect.changed))
+        ):
             return
         # Puts that differ only in their message length count once, and the first of them is kept.
         changes = {replace(change.put, length=0): change for change in reversed(self.flows)}
@@ -356,20 +361,7 @@ class NewFaults:
 
     @cached_property
     def _maxmsgl_edits(self) -> dict[Stage, Edit]:
-        return {
-            Stage(edit.qmgr, edit.kind, edit.name): edit
-            for edit in self.edits
-            if "MAXMSGL" in edit.keywords
-        }
-
-    def _may_allow_longer_messages(self) -> bool:
-        """Return whether the change may let some put send longer messages than before.
-
-        It may if it changes a MAXMSGL, or if it can lead messages to other objects while some
-        queue manager allows more than MQ's default length.
-        """
-        has_edits = bool(self._maxmsgl_edits)
-        return has_edits or (self._reroutes and allows_long_messages(self.effect.changed))
+        return {Stage(*edit.key): edit for edit in self.edits if "MAXMSGL" in edit.keywords}
 
     def _new_lengths(self, changes: Mapping[Put, FlowChange]) -> _NewLengths:
         """Compare the message lengths that each put allows before and after the change.
@@ -511,8 +503,8 @@ def _obstacle_concern(obstacle: Obstacle, edits: Sequence[Edit]) -> Concern:
 
     The user can accept it by the name of the obstacle's object, or of a queue that the edits alter.
     """
-    fault = _obstacle_finding(obstacle, obstacle.text)
-    finding = _as_change(Kind.CHANNEL, Verdict.UNKNOWN, fault, (edit.cause for edit in edits))
+    causes = (edit.cause for edit in edits)
+    finding = _as_change(Kind.CHANNEL, Verdict.UNKNOWN, _as_finding(obstacle), causes)
     queues = [
         Put(edit.qmgr, edit.name) for edit in edits if edit.kind == "queue" and edit.is_altered
     ]
@@ -520,22 +512,12 @@ def _obstacle_concern(obstacle: Obstacle, edits: Sequence[Edit]) -> Concern:
     return named(finding, Put(obstacle.owner, obstacle.object), *queues, is_removed=is_removed)
 
 
-def _suspects_by_rule(edits: Sequence[Edit]) -> dict[str, list[Edit]]:
-    """Return the lint rules that some edits can have broken, each with those edits."""
-    suspects = {}
-    for rule, (kinds, keywords) in _LINT_RULES.items():
-        rule_edits = [edit for edit in edits if _sets(edit, kinds, keywords)]
-        if rule_edits:
-            suspects[rule] = rule_edits
-    return suspects
-
-
 def _lint_failures(paths: Paths, suspects: Mapping[str, list[Edit]]) -> list[Finding]:
     """Run the lint rules in `suspects` on one side of the change."""
     if not suspects:
         return []
     snapshot = paths.network.snapshot
-    qmgrs = {edit.qmgr for rule_edits in suspects.values() for edit in rule_edits}
+    qmgrs = {edit.qmgr for edit in chain.from_iterable(suspects.values())}
     # Of these two tables, the rules get only the rows of the edited queue managers.
     own_rows = {
         table: snapshot.select(table, lambda col: is_in(col(c.QMGR), qmgrs))
@@ -558,17 +540,10 @@ def _without_value(fault: Fault) -> tuple[str, str, str]:
     return fault.kind, fault.qmgr, fault.object
 
 
-def _obstacle_finding(obstacle: Obstacle, text: str) -> Finding:
+def _as_finding(obstacle: Obstacle) -> Finding:
     fault = obstacle.fault
-    return Finding(
-        fault.kind,
-        fault.qmgr,
-        fault.object,
-        text,
-        obstacle.fix,
-        confirm=obstacle.confirm,
-        fault=fault,
-    )
+    names = _without_value(fault)
+    return Finding(*names, obstacle.text, obstacle.fix, confirm=obstacle.confirm, fault=fault)
 
 
 def _transmission_queues(flow: Flow) -> set[tuple[str, str]]:

@@ -10,7 +10,7 @@ as before.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -549,23 +549,35 @@ def _merge_by_causes(
 def _group_finding(effect: Effect, group: Sequence[_Difference]) -> Finding:
     """Build one review finding for puts that a change affects alike, with the best example."""
     ordered = sorted(group, key=partial(_example_rank, effect))
-    example = _with_whole_share(ordered[0], ordered)
-    location = _locate(example)
-    flows = affected_flows(
-        (difference.change.put, difference.share, difference.change.messages)
-        for difference in ordered
+    example = ordered[0]
+    # If half of its messages are dead-lettered on each of two hosts, the finding reports all.
+    share = sum(
+        other.share
+        for other in ordered
+        if other.change is example.change and _has_same_disposition(other, example)
     )
-    return change_finding(
+    finding = change_finding(
         example.kind,
         example.verdict,
-        _describe_difference(example),
+        _describe_difference(example._replace(share=share)),
         sorted({cause for difference in group for cause in difference.causes}),
-        flows,
-        about=location.about,
-        path=location.path,
-        fix=location.fix,
-        confirm=location.confirm,
+        affected_flows((each.change.put, each.share, each.change.messages) for each in ordered),
         fault=_group_fault(group),
+    )
+
+    ending = example.ending
+    # The ending of a repair is the old failure, so it has no path or fix to show.
+    if not ending or example.kind == Kind.REPAIRED:
+        return finding
+    # The usual advice for an unknown name does not suit one that was just removed.
+    has_fix = example.kind != Kind.DIVERTED and not is_name_gone(example.change.put, ending)
+    return replace(
+        finding,
+        qmgr=ending.owner,
+        object=ending.object,
+        path=tuple(describe_path(example.change.after, ending)),
+        fix=ending.fix if has_fix else "",
+        confirm=ending.fix if ending.is_unknown else "",
     )
 
 
@@ -574,43 +586,6 @@ def _example_rank(effect: Effect, difference: _Difference) -> tuple[object, ...]
     change = difference.change
     hops = max(len(change.before.flow_hops), len(change.after.flow_hops))
     return -change.messages * difference.share, sender_rank(effect, change.put), -hops, change.put
-
-
-def _with_whole_share(example: _Difference, group: Sequence[_Difference]) -> _Difference:
-    """Return an example with the total share of its put's messages that end in the same way.
-
-    If half are dead-lettered on each of two hosts, the finding then reports all of them.
-    """
-    share = sum(
-        difference.share
-        for difference in group
-        if difference.change is example.change and _has_same_disposition(difference, example)
-    )
-    return example._replace(share=share)
-
-
-class _Location(NamedTuple):
-    """Where a finding's messages end, and what to do there. The fields are those of `Finding`."""
-
-    about: tuple[str, str] = ("", "")
-    path: Sequence[str] = ()
-    fix: str = ""
-    confirm: str = ""
-
-
-def _locate(example: _Difference) -> _Location:
-    ending = example.ending
-    # The ending of a repair is the old failure, so it has no path or fix to show.
-    if not ending or example.kind == Kind.REPAIRED:
-        return _Location()
-    # The usual advice for an unknown name does not suit one that was just removed.
-    has_fix = example.kind != Kind.DIVERTED and not is_name_gone(example.change.put, ending)
-    return _Location(
-        about=(ending.owner, ending.object),
-        path=describe_path(example.change.after, ending),
-        fix=ending.fix if has_fix else "",
-        confirm=ending.fix if ending.is_unknown else "",
-    )
 
 
 def _group_fault(group: Sequence[_Difference]) -> Fault:
@@ -658,10 +633,10 @@ def _describe_shifts(change: FlowChange) -> str:
     """List the hosts whose shares of a put change most."""
     shifts = share_shifts(change)
     places = sorted(shifts, key=lambda place: -abs(shifts[place].gain))
-    parts = []
-    for qmgr, queue in places[:_MAX_SHARES_LISTED]:
-        shift = shifts[qmgr, queue]
-        parts.append(f"{qmgr} from {percent(shift.old)} to {percent(shift.new)}")
+    parts = [
+        f"{qmgr} from {percent(shifts[qmgr, queue].old)} to {percent(shifts[qmgr, queue].new)}"
+        for qmgr, queue in places[:_MAX_SHARES_LISTED]
+    ]
     if len(places) > _MAX_SHARES_LISTED:
         parts.append("...")
     return ", ".join(parts)

@@ -29,7 +29,7 @@ from clwl_spark.routing.paths.changes.cluster_caches import with_current_views
 from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network, open_network
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.environments import infer_environments
 from clwl_spark.snapshots.input_files import (
     Sources,
@@ -44,7 +44,7 @@ from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.diagnose.traffic import count_puts_in_files, recorded_puts
 from clwl_spark.tools.explain.explain import PlanCache
-from clwl_spark.tools.review.acceptance import ACCEPT_FILE, Acceptance, Concern, added_lines
+from clwl_spark.tools.review.acceptance import ACCEPT_FILE, Acceptance, added_lines
 from clwl_spark.tools.review.repository import (
     EnvironmentFiles,
     FileTree,
@@ -68,7 +68,6 @@ from clwl_spark.tools.shared.mqsc.scripts import (
     run_scripts,
     with_rejections,
 )
-from clwl_spark.tools.shared.mqsc.statements import QmgrObjectKey, ScriptStatement
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +122,11 @@ def review_inputs(
     reviews = {name: review_change(change, criteria) for name, change in changes.items()}
     result = combine_reviews(reviews)
     if not inputs.scripts and before.files and after.files:
-        result = _with_unread_changes(result, before.files, after.files)
+        # Add the changed files that are not read as MQ definitions.
+        concerns, notes = unread_changes(before.files.part.tree, after.files.part.tree)
+        result = replace(
+            result, concerns=[*result.concerns, *concerns], notes=[*notes, *result.notes]
+        )
     return criteria.acceptance.by_key(result)
 
 
@@ -138,12 +141,6 @@ def _acceptance(
     # are inherited, and accept only removed names and gates that already failed.
     added = added_lines(before.accepted, after.accepted, is_same_file=is_same_file)
     return Acceptance([*accept, *of_scripts, *added], after.accepted)
-
-
-def _with_unread_changes(review: Review, before: Version, after: Version) -> Review:
-    """Add to a review the changed files that are not read as MQ definitions."""
-    concerns, notes = unread_changes(before.part.tree, after.part.tree)
-    return replace(review, concerns=[*review.concerns, *concerns], notes=[*notes, *review.notes])
 
 
 def review_text(
@@ -233,7 +230,9 @@ def _open_sources(context: Context, inputs: ReviewInputs) -> _Sources:
         raise UsageError("--script needs the current definitions: specify their folder, or --lake")
 
     sources = _Sources({}, [], [])
-    for at, name in enumerate(_side_names(inputs)):
+    # A script has only the side before it.
+    names = [inputs.before] if inputs.scripts else [inputs.before, inputs.after or inputs.before]
+    for at, name in enumerate(names):
         if name is None:
             sources.stored[at] = _side_from_snapshot(context, None)
         elif _names_a_snapshot(name, snapshots, inputs):
@@ -244,13 +243,6 @@ def _open_sources(context: Context, inputs: ReviewInputs) -> _Sources:
             sources.trees.append(tree)
             sources.accepted.append(patterns)
     return sources
-
-
-def _side_names(inputs: ReviewInputs) -> list[str | Path | None]:
-    """Return the path or snapshot of each side. A script has only the side before it."""
-    if inputs.scripts:
-        return [inputs.before]
-    return [inputs.before, inputs.after or inputs.before]
 
 
 def _names_a_snapshot(name: str | Path, snapshots: Sequence[object], inputs: ReviewInputs) -> bool:
@@ -267,24 +259,21 @@ def _environment_sides(
     context: Context, sources: _Sources, parts: Sequence[EnvironmentFiles]
 ) -> list[_Side]:
     """Return one environment's sides in order: those from its files, and the stored ones."""
-    sides = [
-        _side_from_files(context, version, patterns)
-        for version, patterns in zip(_build_versions(parts), sources.accepted, strict=True)
-    ]
+    lake = context.source
+    sides = []
+    earlier = None
+    for part, accepted, name in zip(parts, sources.accepted, ("before", "after"), strict=False):
+        version = Version(part, name)
+        version.build(earlier)
+        earlier = version
+        # XMITQ_LINKS is not part of a snapshot, so it is taken from the lake.
+        tables = {**version.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
+        network = open_network(MemoryTables(lake.spark, tables=tables), name)
+        sides.append(_Side(network, version.rejects, version, accepted))
+
     for at, side in sources.stored.items():
         sides.insert(at, side)
     return sides
-
-
-def _build_versions(parts: Sequence[EnvironmentFiles]) -> list[Version]:
-    """Build one environment's snapshots. The later one reuses the rows of the earlier one."""
-    versions: list[Version] = []
-    for part in parts:
-        earlier = versions[0] if versions else None
-        version = Version(part, "after" if earlier else "before")
-        version.build(earlier)
-        versions.append(version)
-    return versions
 
 
 def _check_has_definitions(tree: FileTree, parts: Sequence[EnvironmentFiles]) -> None:
@@ -299,23 +288,15 @@ def _check_has_definitions(tree: FileTree, parts: Sequence[EnvironmentFiles]) ->
     # A git revision is read from a temporary folder, so its `actual` path differs from its root.
     if is_used or tree.actual != tree.root:
         return
-    why = _first_reject_in_brackets(tree)
+    rejects = [reject for reading in tree.readings for reject in reading.rejects]
+    first = next(iter([*rejects, *tree.unreadable]), None)
+    why = f" ({first.file}:{first.line}: {first.reason})" if first else ""
     folder = tree.root if tree.root.name else absolute_path(tree.root)
     raise InputError(
         f"no queue manager's definitions were found in {folder}{why}. Provide MQSC "
         "scripts, dmpmqcfg dumps or DISPLAY output, with --observer if they name no queue "
         "manager"
     )
-
-
-def _first_reject_in_brackets(tree: FileTree) -> str:
-    """Describe a tree's first unreadable line, to follow a sentence; blank if it has none."""
-    rejects = [reject for reading in tree.readings for reject in reading.rejects]
-    rejects += tree.unreadable
-    if not rejects:
-        return ""
-    first = rejects[0]
-    return f" ({first.file}:{first.line}: {first.reason})"
 
 
 def _read_tree(
@@ -339,7 +320,10 @@ def _read_tree(
         project = _project_of_version(latest_project, own_project, latest, actual)
         # The path may not exist yet in the git revision, and the tree then stays empty.
         if actual.exists() or not revision:
-            sources = _definition_sources(inputs, actual, project)
+            sources = find_definition_sources(
+                [actual], inputs.observer, inputs.encoding, project, hidden_mqsc(actual)
+            )
+            sources = replace(sources, members=parse_members(inputs.member))
             tree.read(sources, earlier, is_current=bool(inputs.scripts))
         return tree, _read_accept_file(actual)
 
@@ -361,22 +345,6 @@ def _project_of_version(
     depth = len(absolute_path(latest).parts) - len(latest_project.root.parts)
     root = actual.joinpath(*[".."] * depth)
     return latest_project.for_earlier_version(absolute_path(root))
-
-
-def _definition_sources(inputs: ReviewInputs, path: Path, project: Project) -> Sources:
-    """List the files to read at a path, including the MQSC in hidden folders such as .github."""
-    hidden = hidden_mqsc(path)
-    sources = find_definition_sources([path], inputs.observer, inputs.encoding, project, hidden)
-    return replace(sources, members=parse_members(inputs.member))
-
-
-def _side_from_files(context: Context, version: Version, accepted: Sequence[str]) -> _Side:
-    """Open the definitions parsed from files as the before or after state of a review."""
-    lake = context.source
-    # XMITQ_LINKS is not part of a snapshot, so it is taken from the lake.
-    tables = {**version.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
-    network = open_network(MemoryTables(lake.spark, tables=tables), version.snapshot_id)
-    return _Side(network, version.rejects, version, accepted)
 
 
 def _side_from_snapshot(context: Context, name: str | None) -> _Side:
@@ -410,22 +378,36 @@ def simulated_change(context: Context, effect: Effect, run: ScriptRun | None) ->
     `run` has the MQSC that was simulated, or is None if two stored snapshots are compared.
     """
     before = _side_from_network(context, effect.before.network)
-    after = before if run else _side_from_network(context, effect.changed)
+    if run:
+        return _change_by_run(before, effect.changed, run)
+
+    after = _side_from_network(context, effect.changed)
     return ReviewedChange(
         before.network,
         effect.changed,
-        run.statements if run else (),
-        run.concerns if run else unreadable_changes(before.rejects, after.rejects, ()),
-        is_scripted=run is not None,
+        concerns=unreadable_changes(before.rejects, after.rejects, ()),
         rejects=(before.rejects, after.rejects),
-        is_quarantined=not run and after.is_quarantined,
-        new_qmgrs=_created_qmgrs(before.network, effect.changed) if run else frozenset(),
+        is_quarantined=after.is_quarantined,
+    )
+
+
+def _change_by_run(before: _Side, after: Network, run: ScriptRun) -> ReviewedChange:
+    return ReviewedChange(
+        before.network,
+        after,
+        run.statements,
+        run.concerns,
+        is_scripted=True,
+        rejects=(before.rejects, before.rejects),
+        new_qmgrs=_created_qmgrs(before.network, after),
     )
 
 
 def _change_between(before: _Side, after: _Side) -> ReviewedChange:
     """Build a review's input from two full sets of definitions, with the commands that differ."""
     statements = []
+    hidden = []
+    added_qmgrs: set[str] = set()
     after_snapshot = after.network.snapshot
 
     # Captured cluster caches do not change when a definition is edited, and would hide the edit. So
@@ -435,6 +417,8 @@ def _change_between(before: _Side, after: _Side) -> ReviewedChange:
         after_snapshot = with_views_of_files(
             before.network.snapshot, after_snapshot, (before.files, after.files)
         )
+        hidden = hidden_changes(before.files.part, after.files.part)
+        added_qmgrs = new_qmgrs(before.files, after.files)
     else:
         after_snapshot = with_current_views(before.network.snapshot, after_snapshot)
 
@@ -442,17 +426,17 @@ def _change_between(before: _Side, after: _Side) -> ReviewedChange:
     concerns = unreadable_changes(before.rejects, after.rejects, statements)
     concerns = with_rejections(concerns, before.network, after.network, statements)
     notes = _input_notes(before.rejects, after.files)
-    added_qmgrs: set[str] = set()
-    if before.files and after.files:
-        added_qmgrs = new_qmgrs(before.files, after.files)
-        concerns += hidden_changes(before.files.part, after.files.part)
     if before.files and not before.files.states():
         notes.append("The earlier version has none of these definitions, so all are new.")
     return ReviewedChange(
         before.network,
         Network(after_snapshot, after.network.stated),
         statements,
-        [*concerns, *(unstored_references(after.files, statements) if after.files else ())],
+        [
+            *concerns,
+            *hidden,
+            *(unstored_references(after.files, statements) if after.files else ()),
+        ],
         notes=notes,
         rejects=(before.rejects, after.rejects),
         is_quarantined=after.is_quarantined,
@@ -534,36 +518,24 @@ def _scripted_change(
     notes += _skipped_file_notes(texts.skipped) if isinstance(texts, Scripts) else ()
     if len(texts) > 1:
         notes.append(f"The scripts were checked in this order: {first_names([*texts])}.")
-    after = Network(run.snapshot, before.network.stated)
+    change = _change_by_run(before, Network(run.snapshot, before.network.stated), run)
+    if not before.files:
+        return replace(change, notes=notes)
 
-    concerns: list[Concern] = list(run.concerns)
-    existing = {}
-    if before.files:
-        concerns += unstored_references(before.files, run.statements)
-        existing = before.files.definitions(_partly_stored_objects(run.statements))
-    return ReviewedChange(
-        before.network,
-        after,
-        run.statements,
-        concerns,
-        is_scripted=True,
+    # Snapshots do not show these objects in full. A process is stored, but its USERDATA can be
+    # masked as a secret.
+    partly_stored = {
+        statement.key
+        for statement in run.statements
+        if statement.verb in ("DEFINE", "ALTER")
+        and (not statement.is_stored or statement.key.kind == "process")
+    }
+    return replace(
+        change,
+        concerns=[*run.concerns, *unstored_references(before.files, run.statements)],
         notes=notes,
-        rejects=(before.rejects, before.rejects),
-        existing=existing,
-        new_qmgrs=_created_qmgrs(before.network, after),
+        existing=before.files.definitions(partly_stored),
     )
-
-
-def _partly_stored_objects(statements: Sequence[ScriptStatement]) -> set[QmgrObjectKey]:
-    """Return the objects that commands define or alter, and that snapshots do not show in full."""
-    keys: set[QmgrObjectKey] = set()
-    for statement in statements:
-        verb, _ = statement.words
-        _, kind, _ = statement.key
-        # A process is stored, but its USERDATA can be masked as a secret.
-        if verb in ("DEFINE", "ALTER") and (not statement.is_stored or kind == "process"):
-            keys.add(statement.key)
-    return keys
 
 
 def _created_qmgrs(before: Network, after: Network) -> frozenset[str]:
@@ -598,7 +570,7 @@ def _input_notes(old_rejects: Sequence[Reject], files: Version | None) -> list[s
 
 def _skipped_file_notes(reasons: Mapping[str, str]) -> list[str]:
     """Return a note for each reason why files were skipped. `reasons` is keyed by file."""
-    files = {why: [file for file in reasons if reasons[file] == why] for why in reasons.values()}
+    files = group_by(reasons, lambda file: reasons[file])
     return [f"Skipped ({why}): {first_names(names)}." for why, names in files.items()]
 
 

@@ -19,7 +19,7 @@ the script.
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from functools import cached_property
@@ -35,7 +35,7 @@ from clwl_spark.mq.attributes import (
     WORKLOAD_KEYWORDS,
     effective_value,
 )
-from clwl_spark.mq.read.records import AuthorityKey
+from clwl_spark.mq.read.records import AuthorityKey, Reject
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition, ObjectType, QmType, TargetType
 from clwl_spark.routing.paths.changes.effect import Effect, plan_together
 from clwl_spark.routing.paths.changes.scope import (
@@ -54,8 +54,7 @@ from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Ending, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import Row
-from clwl_spark.snapshots.snapshot import Condition, every_row
+from clwl_spark.snapshots.snapshot import Condition, Snapshot, every_row
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.tables import (
     AUTHORITIES,
@@ -71,7 +70,7 @@ from clwl_spark.tools.review.flows import describe_path, sender_rank
 from clwl_spark.tools.shared.mqsc.edits import AUTHREC, Edit, edits_between
 from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding
 from clwl_spark.tools.shared.mqsc.scripts import apply_statements
-from clwl_spark.tools.shared.mqsc.statements import QmgrObjectKey, ScriptStatement
+from clwl_spark.tools.shared.mqsc.statements import QmgrObject, ScriptStatement
 
 _MAX_ORDERS: Final = 20
 """Other orders to try before reporting that no safe one was found."""
@@ -105,30 +104,24 @@ class _Reached(NamedTuple):
 
 def _indexes_by_object(
     statements: Sequence[ScriptStatement], edits: Sequence[Edit]
-) -> dict[QmgrObjectKey, list[int]]:
+) -> dict[QmgrObject, list[int]]:
     """Group by object the indexes of the commands that can affect a put midway in a script."""
-    by_key: dict[QmgrObjectKey, list[int]] = defaultdict(list)
+    by_key: dict[QmgrObject, list[int]] = defaultdict(list)
     for at, statement in enumerate(statements):
         if _can_affect_paths(statement):
             by_key[statement.key].append(at)
 
-    lasting = _lasting_commands(edits)
+    lasting = {
+        statement for edit in edits if _edit_affects_paths(edit) for statement in edit.statements
+    }
     for key, indexes in list(by_key.items()):
-        _, kind, _ = key
         statement = statements[indexes[0]]
         # A single command that leaves no difference in the end cannot affect a put in between. A
         # namelist's is kept, because it can change other objects whose edits do not list it.
-        is_single_definition = len(indexes) == 1 and statement.command and kind != "namelist"
+        is_single_definition = len(indexes) == 1 and statement.command and key.kind != "namelist"
         if is_single_definition and statement not in lasting:
             del by_key[key]
     return by_key
-
-
-def _lasting_commands(edits: Sequence[Edit]) -> set[ScriptStatement]:
-    """Return the commands whose effect on paths remains at the end of the script."""
-    return {
-        statement for edit in edits if _edit_affects_paths(edit) for statement in edit.statements
-    }
 
 
 class ScriptCommands:
@@ -214,15 +207,14 @@ class ScriptCommands:
         graph.onward[PUBLICATION] = {(kind, name) for kind, name in graph.onward if kind == _TOPIC}
         return graph
 
-    def _risky_commands(self, key: QmgrObjectKey) -> Iterator[int]:
+    def _risky_commands(self, key: QmgrObject) -> Iterator[int]:
         """Yield the indexes of a script's commands on one MQ object that could make a put fail.
 
         Commands that only grant authority, add a full repository or raise a queue's limits are
         skipped. So are those on a manual CLUSSDR, which a member needs only to join its cluster.
         """
-        _, kind, _ = key
         indexes = self._by_key[key]
-        if kind == "channel" and self._is_manual_sender(key):
+        if key.kind == "channel" and self._is_manual_sender(key):
             # Stopping or starting the channel still counts.
             yield from (at for at in indexes if self._statements[at].operates_channel)
             return
@@ -235,24 +227,34 @@ class ScriptCommands:
             ):
                 yield at
 
-    def _commands_raising_limits(self, key: QmgrObjectKey) -> Iterator[int]:
+    def _commands_raising_limits(self, key: QmgrObject) -> Iterator[int]:
         """Yield the indexes of the commands on an object that only raise a queue's limits."""
-        qmgr, kind, name = key
-        limits = _queue_limits(self._sides[0].queue(qmgr, name)) if kind == "queue" else {}
+        queue = self._sides[0].queue(key.qmgr, key.name) if key.kind == "queue" else None
+        if not queue:
+            return
+        limits = {
+            keyword: int(str(effective_value(QUEUES.name, keyword.lower(), queue[keyword.lower()])))
+            for keyword in QUEUE_LIMITS
+        }
         for at in self._by_key[key]:
             statement = self._statements[at]
-            altered = _altered_attributes(statement)
-            if not altered:
+            command = statement.command
+            if not (command and command.verb == "ALTER" and command.attributes):
                 return  # After a command other than an ALTER, the limits are not known.
-            new_limits = _limits_among(altered, limits)
-            if _only_raises(statement, limits, new_limits):
-                yield at
-            limits |= new_limits
 
-    def _is_manual_sender(self, key: QmgrObjectKey) -> bool:
+            new = {
+                keyword: int(value)
+                for keyword, value in command.attributes.items()
+                if keyword in limits and value.isdecimal()
+            }
+            is_raised = all(value >= limits[keyword] for keyword, value in new.items())
+            if new and is_raised and _path_keywords(statement) <= new.keys():
+                yield at
+            limits |= new
+
+    def _is_manual_sender(self, key: QmgrObject) -> bool:
         """Return whether a channel is a CLUSSDR before, during and after the script."""
-        qmgr, _, name = key
-        stored = {side.channel(qmgr, name).get(c.CHLTYPE) for side in self._sides} - {None}
+        stored = {side.channel(key.qmgr, key.name).get(c.CHLTYPE) for side in self._sides} - {None}
         stated = _stated_values((self._statements[at] for at in self._by_key[key]), "CHLTYPE")
         return stored | stated == {"CLUSSDR"}
 
@@ -307,7 +309,7 @@ class _Graph:
         self.everywhere: Bits = 0
         self._sides = sides
         self._qmgrs = {(AT, qmgr) for side in sides for qmgr in side.defined}
-        self._topics: dict[QmgrObjectKey, set[Node]] = defaultdict(set)
+        self._topics: dict[tuple[str, str, str], set[Node]] = defaultdict(set)
         self._link_definitions()
 
         # These are the objects that a command copies with LIKE.
@@ -398,7 +400,7 @@ class _Graph:
             hosts = self._qmgrs if proxy == "FORCE" else [(AT, qmgr)]
             self._link([topic], hosts if cluster else [])
 
-    def add(self, key: QmgrObjectKey, statements: Sequence[ScriptStatement], bits: Bits) -> None:
+    def add(self, key: QmgrObject, statements: Sequence[ScriptStatement], bits: Bits) -> None:
         """Record in the graph of MQ names which puts a script's commands on one object can affect.
 
         Edges are added for the targets that the commands set, such as an alias's base queue.
@@ -424,7 +426,7 @@ class _Graph:
         if here in nodes and qmgr in self._repositories and not is_routing:
             self.everywhere |= bits
 
-    def _is_used_unnamed(self, key: QmgrObjectKey, statements: Sequence[ScriptStatement]) -> bool:
+    def _is_used_unnamed(self, key: QmgrObject, statements: Sequence[ScriptStatement]) -> bool:
         """Return whether a put can depend on an object without naming it.
 
         Examples are a SYSTEM object, an object that LIKE copies, and a transmission queue with
@@ -439,7 +441,7 @@ class _Graph:
         )
 
     def _link_commands(
-        self, key: QmgrObjectKey, statements: Sequence[ScriptStatement], nodes: Sequence[Node]
+        self, key: QmgrObject, statements: Sequence[ScriptStatement], nodes: Sequence[Node]
     ) -> None:
         """Add the edges that the commands on one object can create.
 
@@ -470,9 +472,7 @@ class _Graph:
         # A put that names the queue manager can have a hop there, even if neither side defines it.
         self._link([(NAME, qmgr)], [here])
 
-    def _nodes_of_topic(
-        self, key: QmgrObjectKey, statements: Sequence[ScriptStatement]
-    ) -> list[Node]:
+    def _nodes_of_topic(self, key: QmgrObject, statements: Sequence[ScriptStatement]) -> list[Node]:
         """Return the nodes of every topic string that a topic or subscription has at some point."""
         strings = _stated_values(statements, "TOPICSTR")
         if _stated_values(statements, "TOPICOBJ", "LIKE"):
@@ -502,9 +502,7 @@ class _Graph:
         )
         return (NAME, record.profile) if is_one_queue else (AT, qmgr)
 
-    def _nodes_reading(
-        self, key: QmgrObjectKey, statements: Sequence[ScriptStatement]
-    ) -> list[Node]:
+    def _nodes_reading(self, key: QmgrObject, statements: Sequence[ScriptStatement]) -> list[Node]:
         """Return the MQ names that a put must pass through for a given object to affect it.
 
         They are graph nodes for queues, topics, channels or queue managers.
@@ -520,41 +518,6 @@ class _Graph:
             records = (change.key for statement in statements for change in statement.authorities)
             return [self._node_of_authority(qmgr, record) for record in records]
         return [(AT, qmgr)]
-
-
-def _queue_limits(queue: Row) -> dict[str, int]:
-    """Return a queue's limits by keyword; none if it does not exist."""
-    if not queue:
-        return {}
-    limits = {}
-    for keyword in QUEUE_LIMITS:
-        column = keyword.lower()
-        limits[keyword] = int(str(effective_value(QUEUES.name, column, queue[column])))
-    return limits
-
-
-def _altered_attributes(statement: ScriptStatement) -> Mapping[str, str]:
-    """Return the attributes that an ALTER states; none for any other command."""
-    command = statement.command
-    return command.attributes if command and command.verb == "ALTER" else {}
-
-
-def _limits_among(attributes: Mapping[str, str], keywords: Collection[str]) -> dict[str, int]:
-    """Return the numeric values that a command gives to these keywords, such as MAXDEPTH."""
-    return {
-        keyword: int(value)
-        for keyword, value in attributes.items()
-        if keyword in keywords and value.isdecimal()
-    }
-
-
-def _only_raises(statement: ScriptStatement, old: dict[str, int], new: dict[str, int]) -> bool:
-    """Return whether a command affects paths only by setting limits, none of them lower.
-
-    `old` has the queue's limits before the command, and `new` has those that it sets, by keyword.
-    """
-    is_raised = all(value >= old[keyword] for keyword, value in new.items())
-    return bool(new) and is_raised and _path_keywords(statement) <= new.keys()
 
 
 def _names_matching_profile(names: set[str], profile: str) -> set[str]:
@@ -804,28 +767,29 @@ class MidwayCheck:
         for state in dict.fromkeys(states):
             if state not in self._failures:
                 self._failures[state] = {}
-                if state.done:  # Nothing fails before the first command.
-                    _add_to_batch(state, batches)
+                # Nothing fails before the first command. A later state joins the first batch that
+                # it fits, or else starts one.
+                if state.done and not any(batch.add(state) for batch in batches):
+                    batches.append(_Batch(state.met, state.done, [state]))
 
-        size = self._batches_at_once(batches)
+        # Planning batches together shares a fixed cost, but needs memory.
+        put_counts = (
+            sum(len(self._puts_at_risk[state.met]) for state in batch.states) for batch in batches
+        )
+        size = min(max(_PUTS_AT_ONCE // max(put_counts, default=1), 1), _STATES_AT_ONCE)
         for at in range(0, len(batches), size):
             with queries_released(self.effect.changed.snapshot.spark):
                 self._follow_puts([*map(self._simulate, batches[at : at + size])])
 
-    def _batches_at_once(self, batches: Sequence["_Batch"]) -> int:
-        """Return how many batches to plan together. That shares a fixed cost, but needs memory."""
-        put_counts = (
-            sum(len(self._puts_at_risk[state.met]) for state in batch.states) for batch in batches
-        )
-        most_puts = max(put_counts, default=1)
-        return min(max(_PUTS_AT_ONCE // most_puts, 1), _STATES_AT_ONCE)
+    def _apply(self, indexes: Iterable[int]) -> tuple[Snapshot, list[Reject]]:
+        """Run some of the commands from the start of the script."""
+        start = self.effect.before.network.snapshot
+        return apply_statements(start, (self.statements[at] for at in indexes))
 
     def _simulate(self, batch: "_Batch") -> tuple[Effect, dict[Put, _State]]:
         """Run a batch's commands; return their effect, and the state of each affected put."""
         start = self.effect.before
-        snapshot, _ = apply_statements(
-            start.network.snapshot, (self.statements[at] for at in bit_indexes(batch.done))
-        )
+        snapshot, _ = self._apply(bit_indexes(batch.done))
         effect = Effect(start, Network(snapshot, start.network.stated))
         puts = {
             put: state
@@ -934,22 +898,17 @@ class MidwayCheck:
         That part has the commands that were `moved` to the end, and those that a failing put meets
         (`involved`).
         """
-        if not self._has_same_result(order, moved):
-            return None
-        relevant = [at for at in order if at in moved or involved & (1 << at)]
-        return _SafeOrder(relevant, [at for at in order if at in moved])
-
-    def _has_same_result(self, order: Sequence[int], moved: Collection[int]) -> bool:
-        """Return whether a script gives the same objects after its commands are reordered.
-
-        It may not if a DEFINE copies attributes from another object, by LIKE or from the defaults.
-        """
+        # The result can differ if a DEFINE copies attributes from another object, by LIKE or
+        # from the defaults.
         qmgrs = {self.statements[at].qmgr for at in moved}
         affected = [at for at in order if self.statements[at].qmgr in qmgrs]
-        start = self.effect.before.network.snapshot
-        new, rejects = apply_statements(start, (self.statements[at] for at in affected))
-        old, _ = apply_statements(start, (self.statements[at] for at in sorted(affected)))
-        return not (rejects or edits_between(new, old))
+        new, rejects = self._apply(affected)
+        old, _ = self._apply(sorted(affected))
+        if rejects or edits_between(new, old):
+            return None
+
+        relevant = [at for at in order if at in moved or involved & (1 << at)]
+        return _SafeOrder(relevant, [at for at in order if at in moved])
 
 
 @dataclass
@@ -972,9 +931,3 @@ class _Batch:
         self.done |= state.done
         self.states.append(state)
         return True
-
-
-def _add_to_batch(state: _State, batches: list[_Batch]) -> None:
-    """Add a state to the first batch that it fits, or else to a new one."""
-    if not any(batch.add(state) for batch in batches):
-        batches.append(_Batch(state.met, state.done, [state]))

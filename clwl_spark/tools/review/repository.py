@@ -14,15 +14,15 @@ import hashlib
 import os
 import re
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from functools import partial
-from itertools import chain, combinations
-from operator import call
+from itertools import combinations, product
+from operator import attrgetter, call
 from pathlib import Path, PurePath
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -40,6 +40,7 @@ from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.references import is_built_in
 from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.environments import infer_environments
 from clwl_spark.snapshots.group_changes import without_superseded_listings
@@ -202,16 +203,14 @@ class EnvironmentFiles(NamedTuple):
     @property
     def contents(self) -> list[tuple[str, str, tuple[str, ...]]]:
         """The name, text and queue managers of each file that has to do with MQ."""
-        readings = (
-            reading for reading in self.owners.readings if reading.source in self.tree.texts
-        )
         return [
             (
                 self.tree.relative(reading.source),
                 reading.script or self.tree.texts[reading.source],
                 reading.qmgrs,
             )
-            for reading in readings
+            for reading in self.owners.readings
+            if reading.source in self.tree.texts
         ]
 
 
@@ -319,8 +318,7 @@ def _commands_in(texts: Iterable[tuple[str, str]]) -> dict[tuple[str, str], Scri
 
 def _object_names(statements: Iterable[ScriptStatement]) -> set[str]:
     """Return the names of the objects that some commands are about, in upper case."""
-    keys = (statement.key for statement in statements)
-    return {name.upper() for _, _, name in keys}
+    return {statement.key.name.upper() for statement in statements}
 
 
 def _needed_by_change(
@@ -336,7 +334,10 @@ def _needed_by_change(
     old = _relative_texts(trees[0])
     new = _relative_texts(trees[-1])
     # All commands in `scripts` count as added.
-    changed = _commands_in_only_one(old - new, {*(new - old), *scripts.items()})
+    was = _commands_in(old - new)
+    now = _commands_in({*(new - old), *scripts.items()})
+    either = was | now
+    changed = [either[key] for key in was.keys() ^ now.keys()]
     changed_names = _object_names(changed)
     changed_words = _words(" ".join(statement.text for statement in changed))
 
@@ -350,16 +351,6 @@ def _needed_by_change(
         return bool(changed_names & _words(text) or _object_names(statements) & changed_words)
 
     return list(filter(is_needed, problems))
-
-
-def _commands_in_only_one(
-    old: Iterable[tuple[str, str]], new: Iterable[tuple[str, str]]
-) -> list[ScriptStatement]:
-    """Return the commands that only one of two sets of (file, text) pairs has."""
-    was = _commands_in(old)
-    now = _commands_in(new)
-    either = was | now
-    return [either[key] for key in was.keys() ^ now.keys()]
 
 
 def _words(text: str) -> set[str]:
@@ -588,13 +579,13 @@ def _proposal_groups(
     an entry. All files are named as if they were in the `latest` version.
     """
     groups = []
-    parts = {id(problem.part): problem.part for problem in problems}
-    for part in parts.values():
+    for of_part in group_by(problems, lambda problem: id(problem.part)).values():
+        part = of_part[0].part
 
         def renamed(name: str, tree: FileTree = part.tree) -> str:
             return str(latest.root / tree.relative(name))
 
-        files = {problem.file for problem in problems if problem.part is part}
+        files = {problem.file for problem in of_part}
         files.update(part.owners.nameless)
         readings = [
             replace(
@@ -724,6 +715,7 @@ def _with_file_name(reading: FileReading, name: str) -> FileReading:
 
 
 _SIMILAR: Final = 0.8
+_Item = TypeVar("_Item")
 
 
 @dataclass
@@ -749,10 +741,10 @@ class Version:
         # to them.
         kept = self._unchanged_qmgrs(earlier) if earlier else set()
         base = _rows_owned_by(earlier.tables, kept) if earlier and kept else None
-        rest = []
-        for reading in self.readings:
-            changed = tuple(state for state in reading.states if state.qmgr not in kept)
-            rest.append(replace(reading, states=changed))
+        rest = [
+            replace(reading, states=tuple(each for each in reading.states if each.qmgr not in kept))
+            for reading in self.readings
+        ]
         content = read_snapshot(rest, self.snapshot_id, base, merging=True)
         # If one member's files change an object of its queue-sharing group, drop the other members'
         # outdated rows of it.
@@ -818,9 +810,11 @@ class Version:
             if not targets:
                 continue
             statements, _ = statements_in(text, file)
-            for define in _defines_on(targets, statements):
-                if define.key in keys:
-                    definitions[define.key] = define
+            for statement, qmgr in product(statements, targets):
+                if statement.verb == "DEFINE" and statement.qmgr in (qmgr, UNNAMED):
+                    define = statement.placed_on(qmgr)
+                    if define.key in keys:
+                        definitions[define.key] = define
         return definitions
 
     def scripts(self) -> dict[tuple[str, str], tuple[str, ...]]:
@@ -844,17 +838,6 @@ def _run_on(statement: ScriptStatement, qmgrs: Sequence[str]) -> Sequence[str]:
         return [statement.qmgr if statement.qmgr in qmgrs else ""]
     # A command that names no queue manager runs on all of them.
     return qmgrs or ["" if statement.is_stored else UNNAMED]
-
-
-def _defines_on(
-    qmgrs: set[str], statements: Sequence[ScriptStatement]
-) -> Iterator[ScriptStatement]:
-    """Yield a script's DEFINE commands, once for each of these queue managers that runs them."""
-    for statement in statements:
-        verb, _ = statement.words
-        for qmgr in qmgrs:
-            if verb == "DEFINE" and statement.qmgr in (qmgr, UNNAMED):
-                yield replace(statement, qmgr=qmgr)
 
 
 def _same_qmgrs(old: Mapping[str, list[FileState]], new: Mapping[str, list[FileState]]) -> set[str]:
@@ -923,24 +906,16 @@ def new_qmgrs(before: Version, after: Version) -> set[str]:
     # A queue manager is not new if an earlier deployment created it, if its name is only a guess,
     # or if one of its files existed before.
     names = now - was - before.part.owners.declared_names()
-    names -= _guessed_qmgrs(after.part)
-    names -= _qmgrs_of_files(after, set(map(old.relative, old_texts)))
+    tree, owners = after.part
+    # PLACEHOLDER is the stand-in name of the only queue manager, if no file has the real one.
+    names -= {*owners.guessed_names(), PLACEHOLDER}
+    names.difference_update(*(owner.qmgrs for owner in tree.guessed.values()))
+    old_files = set(map(old.relative, old_texts))
+    names.difference_update(
+        *(reading.qmgrs for reading in after.readings if tree.relative(reading.source) in old_files)
+    )
     earlier = [old_texts.get(reading.source, "") for reading in before.readings]
     return {name for name in names if not _is_mentioned(name, earlier)}
-
-
-def _guessed_qmgrs(part: EnvironmentFiles) -> set[str]:
-    """Return the names of queue managers that no file states."""
-    proposed = {qmgr for owner in part.tree.guessed.values() for qmgr in owner.qmgrs}
-    # PLACEHOLDER is the stand-in name of the only queue manager, if no file has the real one.
-    return {*part.owners.guessed_names(), *proposed, PLACEHOLDER}
-
-
-def _qmgrs_of_files(version: Version, files: set[str]) -> set[str]:
-    """Return the queue managers that a version's files with these relative names describe."""
-    tree = version.part.tree
-    readings = (reading for reading in version.readings if tree.relative(reading.source) in files)
-    return set(chain.from_iterable(reading.qmgrs for reading in readings))
 
 
 def _is_mentioned(name: str, texts: Sequence[str]) -> bool:
@@ -952,23 +927,24 @@ def changed_statements(before: Version, after: Version) -> list[ScriptStatement]
     """Return the MQSC commands that are in only one of two revisions, the removed ones first."""
     old = before.statements(after)
     new = after.statements(before)
-    return [
-        *(replace(statement, is_removed=True) for statement in _unmatched(old, new)),
-        *_unmatched(new, old),
-    ]
+
+    def ignoring_spaces(statement: ScriptStatement) -> Hashable:
+        return statement.qmgr, *statement.text.split()
+
+    removed = (replace(each, is_removed=True) for each in unmatched(old, new, ignoring_spaces))
+    return [*removed, *unmatched(new, old, ignoring_spaces)]
 
 
-def _unmatched(
-    statements: Sequence[ScriptStatement], others: Sequence[ScriptStatement]
-) -> Iterator[ScriptStatement]:
-    """Yield the MQSC commands that `others` lacks, counting repeats and ignoring spacing."""
-    # Each command in `others` can match only one in `statements`.
-    spare = Counter((other.qmgr, *other.text.split()) for other in others)
-    for statement in statements:
-        key = (statement.qmgr, *statement.text.split())
-        spare[key] -= 1
-        if spare[key] < 0:
-            yield statement
+def unmatched(
+    items: Iterable[_Item], others: Iterable[_Item], key: Callable[[_Item], Hashable]
+) -> Iterator[_Item]:
+    """Yield the items that `others` lacks. Each of `others` matches only one with the same key."""
+    spare = Counter(map(key, others))
+    for item in items:
+        own = key(item)
+        spare[own] -= 1
+        if spare[own] < 0:
+            yield item
 
 
 class _Line(NamedTuple):
@@ -994,7 +970,10 @@ def unreadable_changes(
     }
     findings = _unreadable_commands(changed, reasons)
     # Also report the new rejects that are not among those commands.
-    for reject in _added_rejects(old, new, set(findings)):
+    # Lines are matched by their text, because their numbers can shift. An unchanged line can have
+    # the same text as a new one, so those that are already reported come last.
+    reported_last = sorted(new, key=lambda reject: _Line(reject.file, reject.line) in findings)
+    for reject in unmatched(reported_last, old, attrgetter("text")):
         finding = unreadable_finding(rejected_line(reject), reject.reason)
         findings.setdefault(_Line(reject.file, reject.line), finding)
     return [*findings.values()]
@@ -1021,23 +1000,6 @@ def _unreadable_commands(
     return findings
 
 
-def _added_rejects(
-    old: Sequence[Reject], new: Sequence[Reject], reported: set[_Line]
-) -> Iterator[Reject]:
-    """Yield the unreadable lines that the change adds.
-
-    Lines are matched by their text, because their numbers can shift. `reported` has the lines that
-    already have a finding.
-    """
-    spare = Counter(reject.text for reject in old)
-    # An unchanged line can have the same text as a new one. The lines that are already reported
-    # come last, so that the unchanged ones are matched with the earlier rejects.
-    for reject in sorted(new, key=lambda reject: _Line(reject.file, reject.line) in reported):
-        spare[reject.text] -= 1
-        if spare[reject.text] < 0:
-            yield reject
-
-
 def unstored_references(files: Version, changed: Sequence[ScriptStatement]) -> Iterator[Concern]:
     """Yield a finding for each added command that names a service or AUTHINFO that no file has."""
     references = {
@@ -1053,7 +1015,7 @@ def unstored_references(files: Version, changed: Sequence[ScriptStatement]) -> I
     }
 
     # The object exists if the change or any of the files defines it.
-    missing -= {statement.key for statement in changed if statement.words[0] == "DEFINE"}
+    missing -= {statement.key for statement in changed if statement.verb == "DEFINE"}
     missing -= files.definitions(missing).keys()
 
     for statement, reference in references.items():
@@ -1072,5 +1034,4 @@ def _missing_object_concern(statement: ScriptStatement, missing: QmgrObjectKey) 
         fix="correct the name, or add its definition",
         confirm=f"{commands.display(kind, name)} on {qmgr}",
     )
-    _, _, own_name = statement.key
-    return named(finding, Put(qmgr, own_name or qmgr))
+    return named(finding, Put(qmgr, statement.key.name or qmgr))

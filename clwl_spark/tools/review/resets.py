@@ -87,13 +87,11 @@ def _from_last_define(edit: Edit) -> list[ScriptStatement]:
     """
     statements: list[ScriptStatement] = []
     for statement in edit.statements:
-        verb, _ = statement.words
-        _, kind, _ = statement.key
-        if kind != edit.kind:
+        if statement.key.kind != edit.kind:
             continue
         if statement.is_removed:
             return []  # An attribute that is deleted from a DEFINE is in plain view in the diff.
-        if verb == "DEFINE":
+        if statement.verb == "DEFINE":
             statements = [statement]
         elif statements:
             statements.append(statement)
@@ -107,8 +105,17 @@ def _moved_puts(
 
     `omitted` has the attributes that are reset. A put that only regains a route is left out.
     """
-    lifted = _lifted_inhibits(edit)
-    routing = _modelled(edit.kind, set(omitted) - lifted)
+    lifted = {
+        keyword
+        for keyword in _INHIBITS.intersection(edit.keywords)
+        if edit.sides[0].text(keyword) == f"{keyword}(DISABLED)"
+    }
+    # The compared flows show the effect of these attributes.
+    routing = {
+        keyword
+        for keyword in set(omitted) - lifted
+        if attribute_declaration(edit.kind, keyword).risk == Risk.MODELLED
+    }
     if not routing:
         return {}
 
@@ -120,24 +127,6 @@ def _moved_puts(
             if is_rebound or (is_moved and edit.cause in blame.causes(change)):
                 moved[change.put] = change.messages
     return moved
-
-
-def _modelled(kind: str, keywords: set[str]) -> set[str]:
-    """Return those of an object's attributes whose effect the compared flows show."""
-    return {
-        keyword
-        for keyword in keywords
-        if attribute_declaration(kind, keyword).risk == Risk.MODELLED
-    }
-
-
-def _lifted_inhibits(edit: Edit) -> set[str]:
-    """Return those of PUT and PUB that an edit changes from DISABLED."""
-    return {
-        keyword
-        for keyword in _INHIBITS.intersection(edit.keywords)
-        if edit.old and edit.old.text(keyword) == f"{keyword}(DISABLED)"
-    }
 
 
 def _only_regains_route(change: FlowChange, lifted: set[str], routing: set[str]) -> bool:

@@ -6,7 +6,7 @@ from typing import Final
 
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.compare import FlowChange
-from clwl_spark.routing.paths.findings import Cause, Finding, finding_sort_key, worst_verdict
+from clwl_spark.routing.paths.findings import Cause, Finding, finding_sort_key
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row
 from clwl_spark.tools.shared.mqsc.findings import Kind
@@ -71,20 +71,22 @@ class Review:
     allow_unknown: bool = False
 
     @property
+    def problems(self) -> list[Finding]:
+        """The findings whose verdict is `harm` or `unknown`."""
+        return [finding for finding in self.concerns if finding.verdict != Verdict.OK]
+
+    @property
     def worst(self) -> Finding | None:
         """The review's most severe finding; None if the verdict is `ok`."""
-        verdict = worst_verdict(self.concerns)
-        return next(
-            (finding for finding in self.concerns if finding.verdict == verdict != Verdict.OK), None
-        )
+        return min(self.problems, key=lambda finding: finding.verdict != Verdict.HARM, default=None)
 
     @property
     def assessment(self) -> Assessment:
         """The review's overall verdict (ok, harm or unknown), with a one-sentence summary."""
         worst = self.worst
         if worst:
-            problems = [finding for finding in self.concerns if finding.verdict != Verdict.OK]
-            more = f" (1 of {len(problems):,} problems)" if len(problems) > 1 else ""
+            count = len(self.problems)
+            more = f" (1 of {count:,} problems)" if count > 1 else ""
             return Assessment(worst.verdict, f"{worst.summary}{more}.")
         return Assessment(Verdict.OK, self._all_clear())
 

@@ -4,7 +4,7 @@ A *concern* is a finding that has not yet been compared with the user's --accept
 finding's `accept` is empty if it is only information.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -222,15 +222,19 @@ class _Reviewer:
     def _result(self, findings: Sequence[Finding], affected: Sequence[FlowChange]) -> Review:
         flows = self._comparison.changes
         assumption = describe_assumptions(flow.after for flow in flows if flow.is_changed)
-        old_problems = _count_old_faults(self._comparison)
+        old_faults = {
+            (old.ending.owner, old.ending.object) for old in self._comparison.old_problems
+        }
+        # A status is listed only if a command changed it.
+        causes = (edit.cause for edit in self._edits if not edit.is_status or edit.statements)
         back_out = None
         if self._criteria.wants_back_out:
             back_out = build_back_out(self._effect, self._edits, self._change.statements, affected)
         return Review(
             concerns=_without_repeats(findings, self._edits),
-            changes=_listed_changes(self._edits),
+            changes=list(dict.fromkeys(causes)),
             flows=flows,
-            old_problems=old_problems,
+            old_problems=len(old_faults),
             is_exhaustive=self._is_exhaustive,
             notes=_notes(self._change, assumption, is_drained=bool(self._drained)),
             back_out=back_out,
@@ -241,17 +245,6 @@ class _Reviewer:
 def _is_small(network: Network) -> bool:
     """Return whether it is affordable to follow a put from every queue manager to every queue."""
     return len(network.defined) * len(network.snapshot.select(QUEUES.name)) <= _SMALL_ESTATE
-
-
-def _count_old_faults(comparison: FlowComparison) -> int:
-    """Count the objects at which messages fail both before and after the change."""
-    return len({(old.ending.owner, old.ending.object) for old in comparison.old_problems})
-
-
-def _listed_changes(edits: Sequence[Edit]) -> list[Cause]:
-    """Return the distinct causes of the edits. A status counts only if a command changed it."""
-    causes = (edit.cause for edit in edits if not edit.is_status or edit.statements)
-    return list(dict.fromkeys(causes))
 
 
 def _notes(change: ReviewedChange, assumption: str, *, is_drained: bool) -> list[str]:
@@ -320,41 +313,23 @@ def _with_later_effects(
     later = _after_restart(now)
     if later:
         compared.append((later.blame, later.flows))
-        findings += _new_after_restart(known, accept_by_name(_flow_concerns(later, review)))
+        review = replace(review, effect=later.effect, blame=later.blame, adds_information=False)
+        limits = (*later.of_longer_messages(), *later.of_lower_limits())
+        keys = {(finding.key, finding.verdict) for finding in known}
+        findings += [
+            replace(finding, summary=f"after channels restart, {finding.summary}")
+            for finding in accept_by_name([*review.concerns(later.flows), *limits])
+            if finding.accept and (finding.key, finding.verdict) not in keys
+        ]
 
     # The resets of a command that is already blamed are not harm a second time.
-    resets = reset_concerns(now.edits, compared, _blamed_for_flows(findings))
-    return [*findings, *accept_by_name(resets)]
-
-
-def _flow_concerns(faults: NewFaults, review: FlowReview) -> list[Concern]:
-    """Review the flows of `faults` for changed paths and limits, with the settings of `review`."""
-    review = replace(review, effect=faults.effect, blame=faults.blame, adds_information=False)
-    limits = (*faults.of_longer_messages(), *faults.of_lower_limits())
-    return [*review.concerns(faults.flows), *limits]
-
-
-def _new_after_restart(known: Sequence[Finding], later: Iterable[Finding]) -> list[Finding]:
-    """Return the problems that appear only after channels restart, with that in their summary.
-
-    `known` has the findings from before the restart, and `later` has those from after it.
-    """
-    keys = {(finding.key, finding.verdict) for finding in known}
-    return [
-        replace(finding, summary=f"after channels restart, {finding.summary}")
-        for finding in later
-        if finding.accept and (finding.key, finding.verdict) not in keys
-    ]
-
-
-def _blamed_for_flows(findings: Sequence[Finding]) -> set[Cause]:
-    """Return the commands that are blamed for stopped or diverted messages."""
-    return {
+    blamed = {
         cause
         for finding in findings
         if finding.accept and finding.kind in (Kind.STOPPED, Kind.DIVERTED)
         for cause in finding.causes
     }
+    return [*findings, *accept_by_name(reset_concerns(now.edits, compared, blamed))]
 
 
 def _without_repeats(findings: Sequence[Finding], edits: Sequence[Edit]) -> list[Finding]:
@@ -363,7 +338,11 @@ def _without_repeats(findings: Sequence[Finding], edits: Sequence[Edit]) -> list
     A command that changes several things keeps all its findings, or accepting one would hide them.
     """
     several = {edit.cause for edit in edits if _changes_several_things(edit)}
-    problems = _problems_by_cause(findings)
+    problems: dict[Cause, list[Finding]] = {}
+    for finding in findings:
+        if finding.accept:
+            for cause in finding.causes:
+                problems.setdefault(cause, []).append(finding)
 
     def is_repeated(finding: Finding, cause: Cause) -> bool:
         is_single = cause not in several
@@ -380,16 +359,6 @@ def _without_repeats(findings: Sequence[Finding], edits: Sequence[Edit]) -> list
         return not all(repeats)
 
     return sorted(filter(is_needed, findings), key=finding_sort_key)
-
-
-def _problems_by_cause(findings: Sequence[Finding]) -> dict[Cause, list[Finding]]:
-    """Return, for each command, the findings that blame it and are more than information."""
-    problems: dict[Cause, list[Finding]] = {}
-    for finding in findings:
-        if finding.accept:
-            for cause in finding.causes:
-                problems.setdefault(cause, []).append(finding)
-    return problems
 
 
 def _says_all_of(other: Finding, finding: Finding, *, is_single: bool) -> bool:
@@ -440,12 +409,10 @@ def _bound_handles(drained: Sequence[Edit], traffic: Mapping[Put, float]) -> Ite
         binds = {Bind.ON_OPEN}
         if edit.sides[0].get("DEFBIND") == DefBind.OPEN:
             binds.add(Bind.AS_Q_DEF)
-        own_puts = (
-            put
-            for put in traffic
-            if (put.qmgr, put.object_name, put.via) == (edit.qmgr, edit.name, Via.LOCAL)
-        )
-        if any(put.bind in binds for put in own_puts):
+        own = (edit.qmgr, edit.name, Via.LOCAL)
+        if any(
+            (put.qmgr, put.object_name, put.via) == own and put.bind in binds for put in traffic
+        ):
             check = f"{commands.display('QSTATUS', edit.name, 'ALL', TYPE='HANDLE')} on {edit.qmgr}"
             finding = change_finding(
                 Kind.NOT_CHECKED,

@@ -19,8 +19,8 @@ from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import printable
 from clwl_spark.cli.screen.verdicts import verdict_lines
-from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted
+from clwl_spark.mq.text.lists import and_more, join_names
 from clwl_spark.routing.paths.acceptance import opened_name
 from clwl_spark.routing.paths.findings import Cause, Finding
 from clwl_spark.routing.paths.verdicts import Verdict
@@ -61,27 +61,19 @@ def review_lines(review: Review, limit: int = LIMIT) -> Iterator[Text]:
     """Yield the review of an MQSC change for a terminal: its verdict, findings and totals."""
     yield from verdict_lines(review.assessment)
     sections = [*_terminal_sections(review, limit)]
-    is_crowded = _is_crowded(review, sections, limit)
+    height = sum(len(lines) + 2 for _, lines in sections)  # with a blank line and a heading
+    # A user who has raised `limit` above the default asks for more detail, so nothing is shortened.
+    is_crowded = limit <= LIMIT < len(review.concerns) and height > _SCREEN
     if is_crowded:
         sections = [*_terminal_sections(review, limit, is_crowded=True)]
     for position, (heading, lines) in enumerate(sections):
         # A crowded report has a blank line only before its first heading.
-        gap = "" if is_crowded and position > 1 else "\n"
+        spacing = "" if is_crowded and position > 1 else "\n"
         if heading:
-            yield Text(gap + heading, style="bold")
+            yield Text(spacing + heading, style="bold")
         yield from (Text(f"  {printable(line)}") for line in lines)
     hint = f" For details, add --limit {len(review.concerns)}." if is_crowded else ""
     yield Text(f"\n{review_totals(review)}{hint}", style="dim")
-
-
-def _is_crowded(review: Review, sections: Sequence[tuple[str, list[str]]], limit: int) -> bool:
-    """Return whether a review has too many findings for one screen, and must be shortened.
-
-    It never is if the user has raised `limit` above the default, to ask for more detail.
-    """
-    has_many = limit <= LIMIT < len(review.concerns)
-    height = sum(len(lines) + 2 for _, lines in sections)  # with a blank line and a heading
-    return has_many and height > _SCREEN
 
 
 def review_junit(review: Review) -> str:
@@ -208,11 +200,16 @@ def _finding_sections(
             full_count = 0
             brief_count = BRIEF_PER_FULL * limit
         else:
-            full_count = _section_limit(review, concerns, limit)
+            # A harmless section of a failed review gets only one finding by default, to leave the
+            # screen to those that fail it. Problems are sorted first.
+            is_secondary = review.failed and concerns[0].verdict == Verdict.OK
+            full_count = max(limit // LIMIT, 1) if is_secondary else limit
             brief_count = BRIEF_PER_FULL * full_count
-        in_full = concerns[:full_count]
-        lines = [*_described_in_full(in_full, limit, printed)]
-        briefs = _one_line_each(concerns[len(in_full) :], mentioned)
+        lines = []
+        for concern in concerns[:full_count]:
+            lines.append(concern.summary)
+            lines += [f"  {line}" for line in _detail_lines(concern, limit, printed)]
+        briefs = _one_line_each(concerns[full_count:], mentioned)
         yield heading, [*lines, *first_lines(briefs, brief_count)]
 
 
@@ -225,29 +222,6 @@ def _others_by_heading(review: Review) -> dict[str, list[Finding]]:
             heading = "Accepted" if concern.accepted else _HEADINGS[concern.kind]
             groups.setdefault(heading, []).append(concern)
     return groups
-
-
-def _section_limit(review: Review, concerns: Sequence[Finding], limit: int) -> int:
-    """Return how many of a section's findings to describe in full.
-
-    This is `limit`, except for a harmless section of a failed review. That gets only one finding by
-    default, to leave the screen to those that fail the review.
-    """
-    # Problems are sorted first, so the whole section is harmless if its first finding is.
-    is_secondary = review.failed and concerns[0].verdict == Verdict.OK
-    return max(limit // LIMIT, 1) if is_secondary else limit
-
-
-def _described_in_full(
-    concerns: Sequence[Finding], limit: int, printed: set[object]
-) -> Iterator[str]:
-    """Yield each finding's summary, with its commands, puts and fix indented below it.
-
-    `printed` records the safe orders that were already shown, so that each appears only once.
-    """
-    for concern in concerns:
-        yield concern.summary
-        yield from (f"  {line}" for line in _detail_lines(concern, limit, printed))
 
 
 def _uncited_changes_section(review: Review, limit: int) -> Iterator[tuple[str, list[str]]]:
@@ -306,10 +280,9 @@ def _brief_line(concern: Finding, commands: Sequence[Cause]) -> str:
     """
     if concern.flows and commands:
         first, *others = _cause_lines(commands)
-        more = f" and {len(others):,} more" if others else ""
         # Drop the old value from a text such as "X has NEW instead of OLD".
         change, _, _ = first.partition(" instead of ")
-        return f"{change}{more} ({counted(len(concern.flows), 'flow')})"
+        return f"{change}{and_more(len(others))} ({counted(len(concern.flows), 'flow')})"
     if concern.causes and concern.causes[0].file:
         return f"{concern.causes[0].location}: {concern.summary}"
     return concern.summary
@@ -325,10 +298,10 @@ def _detail_lines(concern: Finding, limit: int, printed: set[object]) -> Iterato
     is_new_order = ("order", concern.safe_order) not in printed
     yield from (f"{label}: {text}" for label, text in finding_facts(concern, printed))
     if is_new_order and concern.verdict != Verdict.OK:
-        steps = [
+        order = [
             f"{number}. {_cause_line(cause)}" for number, cause in enumerate(concern.safe_order, 1)
         ]
-        yield from (f"  {line}" for line in first_lines(steps, limit * BRIEF_PER_FULL))
+        yield from (f"  {line}" for line in first_lines(order, limit * BRIEF_PER_FULL))
 
 
 def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str, str]]:
@@ -442,22 +415,24 @@ def _markdown_blocks(review: Review, limit: int, rows: int, links: SourceLinks) 
 
     `rows` limits the findings in each table, and `limit` the commands that are quoted for each.
     """
-    problems = [concern for concern in review.concerns if concern.verdict != Verdict.OK]
+    problems = review.problems
     harmless = [concern for concern in review.concerns if concern.verdict == Verdict.OK]
     yield f"### MQ change review: {review.assessment.verdict.upper()}"
     if problems:
         yield from _markdown_findings(problems, 1, limit, rows, links)
     else:
         yield from _markdown_without_problems(review, limit, rows, links)
+    not_restored: list[str] = []
     if review.back_out:
-        headline, *_ = back_out_lines(review.back_out, rows)
+        headline, *not_restored = back_out_lines(review.back_out, rows)
         yield f"**Back-out:** {_markdown_text(headline)}"
     yield from _markdown_keys(_failing_keys(review), rows * _KEYS_PER_ROW)
     if problems and harmless:
         next_number = len(problems[:rows]) + 1
         blocks = _markdown_findings(harmless, next_number, limit, rows, links)
         yield from _collapsed_section(f"For information ({len(harmless):,})", *blocks)
-    yield from _collapsed_section("Notes", _markdown_notes(review, rows))
+    notes = [*first_lines(review.notes, rows * 2), *not_restored, review_totals(review)]
+    yield from _collapsed_section("Notes", _bullet_list(map(_markdown_text, notes)))
 
 
 def _markdown_findings(
@@ -497,13 +472,6 @@ def _markdown_keys(keys: Sequence[str], most: int) -> Iterator[str]:
     yield "\n".join(["```text", *keys[:most], "```"])
 
 
-def _markdown_notes(review: Review, rows: int) -> str:
-    """Return a list of a review's notes, what its back-out does not restore, and its totals."""
-    not_restored = first_lines(review.back_out.limits, rows) if review.back_out else []
-    notes = [*first_lines(review.notes, rows * 2), *not_restored, review_totals(review)]
-    return _bullet_list(map(_markdown_text, notes))
-
-
 def _bullet_list(items: Iterable[str]) -> str:
     return "\n".join(f"- {item}" for item in items)
 
@@ -540,9 +508,7 @@ def _first_location(finding: Finding, links: SourceLinks) -> str:
     """Return a link to the first command behind a finding, and how many other places it has."""
     causes = distinct_causes(finding.causes)
     locations = list(dict.fromkeys(_markdown_location(cause, links) for cause in causes))
-    if len(locations) > 1:
-        return f"{locations[0]} and {len(locations) - 1:,} more"
-    return "".join(locations)
+    return "".join(locations[:1]) + and_more(len(locations) - 1)
 
 
 def _markdown_details(

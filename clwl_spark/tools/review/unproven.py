@@ -17,6 +17,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.algorithm.authority import most_specific_profile, profile_matches
@@ -65,7 +66,12 @@ from clwl_spark.tools.review.acceptance import Acceptance, Concern, Group
 from clwl_spark.tools.shared.mqsc.edits import AUTHREC, AuthorityEdit, Edit, ObjectState
 from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding
 from clwl_spark.tools.shared.mqsc.scripts import named_object
-from clwl_spark.tools.shared.mqsc.statements import UNNAMED, QmgrObjectKey, ScriptStatement
+from clwl_spark.tools.shared.mqsc.statements import (
+    UNNAMED,
+    QmgrObject,
+    QmgrObjectKey,
+    ScriptStatement,
+)
 
 _SYSTEM: Final = "SYSTEM."
 _TEMPLATES: Final = {name for (_, subtype), name in DEFAULT_OBJECTS.items() if subtype != "QMODEL"}
@@ -94,7 +100,7 @@ _Record = tuple[str, AuthorityKey]
 class _Doubt(NamedTuple):
     """An unproven change of one object. `what` is a noun phrase without the queue manager."""
 
-    key: QmgrObjectKey
+    key: QmgrObject
     what: str
     danger: str
     confirm: str
@@ -103,20 +109,9 @@ class _Doubt(NamedTuple):
     is_removal: bool = False
 
     @property
-    def qmgr(self) -> str:
-        qmgr, _, _ = self.key
-        return qmgr
-
-    @property
-    def kind(self) -> str:
-        _, kind, _ = self.key
-        return kind
-
-    @property
     def name(self) -> str:
         """The object's name, or that of the queue manager if the change is to its own settings."""
-        qmgr, _, name = self.key
-        return name or qmgr
+        return self.key.name or self.key.qmgr
 
 
 @dataclass(frozen=True)
@@ -150,7 +145,7 @@ class UnprovenChanges:
         )
         groups: dict[tuple[str, ...], list[_Doubt]] = defaultdict(list)
         for doubt in doubts:
-            if doubt.qmgr not in removed and self._is_relevant(doubt.key):
+            if doubt.key.qmgr not in removed and self._is_relevant(doubt.key):
                 groups[doubt.name, doubt.what, doubt.danger, doubt.confirm].append(doubt)
         return (Group(group, _doubt_finding, _is_named) for group in groups.values())
 
@@ -193,11 +188,11 @@ class UnprovenChanges:
         # If the review is limited to some flows, no other use of the object matters.
         is_followed = self.only_these_flows or self._is_followed(edit)
         if new and new.subtype == old.subtype:
-            risky = {}
-            for keyword in edit.keywords:
-                risk = self._unproven_risk(edit, old, new, keyword, is_followed=is_followed)
-                if risk:
-                    risky[keyword] = risk
+            risky = {
+                keyword: risk
+                for keyword in edit.keywords
+                if (risk := self._unproven_risk(edit, old, new, keyword, is_followed=is_followed))
+            }
             yield from _attribute_doubts(edit, risky, confirm)
         elif not is_followed:
             yield _deletion_doubt(edit, old, confirm)
@@ -207,12 +202,11 @@ class UnprovenChanges:
 
         That is so if it is altered, or if it is a SYSTEM object that the dump leaves out.
         """
-        key = (edit.qmgr, edit.kind, edit.name)
         first = next(
             (
                 statement.command
                 for statement in edit.statements
-                if statement.command and statement.key == key
+                if statement.command and statement.key == edit.key
             ),
             None,
         )
@@ -251,9 +245,11 @@ class UnprovenChanges:
         upper = label.upper()
         if not label or qmgr.upper() in upper:
             return False
-        owners = (other for other in self._before.defined if other.upper() in upper)
-        labels = (self._before.attribute(owner, "qmgr", owner, "CERTLABL") for owner in owners)
-        return label in labels
+        return any(
+            other.upper() in upper
+            and self._before.attribute(other, "qmgr", other, "CERTLABL") == label
+            for other in self._before.defined
+        )
 
     def _joining_doubts(self, edit: Edit, new: ObjectState) -> Iterator[_Doubt]:
         """Yield a risk if a new member of an existing cluster may not connect, or be reached."""
@@ -261,21 +257,21 @@ class UnprovenChanges:
         joins_existing_cluster = any(map(self._ingested_members, clusters))
         if not joins_existing_cluster:
             return
-        key = (edit.qmgr, edit.kind, edit.name)
-        if edit.kind == "listener" and self._is_never_started(key, new):
+        if edit.kind == "listener" and self._is_never_started(edit.key, new):
             danger = "it has CONTROL(MANUAL), and no command starts it"
         elif new.subtype == "CLUSRCVR" and self._lacks_manual_senders(edit.qmgr):
             danger = _NO_REPOSITORY
         else:
             return
-        yield _Doubt(key, f"adding {edit.name}", danger, _WHO_USES[edit.kind], [edit.cause], "")
+        yield _Doubt(
+            edit.key, f"adding {edit.name}", danger, _WHO_USES[edit.kind], [edit.cause], ""
+        )
 
-    def _is_never_started(self, key: QmgrObjectKey, listener: ObjectState) -> bool:
+    def _is_never_started(self, key: QmgrObject, listener: ObjectState) -> bool:
         """Return whether a listener, other than MQ's own, needs a START that no command gives."""
-        _, _, name = key
-        is_manual = listener.get("CONTROL") == "MANUAL" and not name.startswith(_SYSTEM)
+        is_manual = listener.get("CONTROL") == "MANUAL" and not key.name.startswith(_SYSTEM)
         return is_manual and not any(
-            statement.key == key and _verb(statement) == "START" for statement in self.statements
+            statement.key == key and statement.verb == "START" for statement in self.statements
         )
 
     def _lacks_manual_senders(self, qmgr: str) -> bool:
@@ -440,18 +436,15 @@ class UnprovenChanges:
     @cached_property
     def _objects_in_use(self) -> set[tuple[str, str]]:
         """The XMITQs, channels and final queues that the affected puts used before the change."""
-        flows = [change.before for change in self._affected_flows]
-        links = {crossing.link for flow in flows for crossing in flow.crossings}
-        objects = {
-            (ending.qmgr, ending.queue)
-            for flow in flows
-            for ending in flow.eventual
-            if ending.has_arrived
-        }
-        for link in links:
-            objects.add((link.qmgr, link.xmitq))
-            objects.add((link.qmgr, link.channel))
-            objects.add((link.dest, link.channel))
+        objects = set()
+        for change in self._affected_flows:
+            flow = change.before
+            objects |= {(end.qmgr, end.queue) for end in flow.eventual if end.has_arrived}
+            for crossing in flow.crossings:
+                link = crossing.link
+                objects.add((link.qmgr, link.xmitq))
+                objects.add((link.qmgr, link.channel))
+                objects.add((link.dest, link.channel))
         return objects
 
     @cached_property
@@ -460,10 +453,12 @@ class UnprovenChanges:
 
         Dumps omit the subscriptions of applications.
         """
-        publications = (
-            change.before for change in self._affected_flows if change.before.is_publication
+        return any(
+            ending.has_arrived
+            for change in self._affected_flows
+            if change.before.is_publication
+            for ending in change.before.eventual
         )
-        return any(ending.has_arrived for flow in publications for ending in flow.eventual)
 
     def _is_relevant(self, key: QmgrObjectKey) -> bool:
         """Return whether an MQ object can affect the puts under review (by default, all puts).
@@ -474,13 +469,12 @@ class UnprovenChanges:
         if not self.only_these_flows:
             return True
         qmgr, kind, name = key
-        flows = [
-            change
-            for change in self.flows
-            if any(hop.place.qmgr == qmgr for hop in change.after.hops)
-        ]
         scope = puts_through(self._after, c.QUEUE, name) if kind == "queue" else None
-        return any(scope is None or change.put in scope for change in flows)
+        return any(
+            (scope is None or change.put in scope)
+            and any(hop.place.qmgr == qmgr for hop in change.after.hops)
+            for change in self.flows
+        )
 
     # ---- authority records
 
@@ -551,7 +545,7 @@ class UnprovenChanges:
 
     def _command_doubts(self) -> Iterator[_Doubt]:
         """Yield the risks of MQSC that snapshots cannot show, such as CLEAR or a new password."""
-        edited = {(edit.qmgr, edit.kind, edit.name): edit for edit in self.edits}
+        edited: dict[QmgrObjectKey, Edit] = {edit.key: edit for edit in self.edits}
         for key, statements in self._statements_by_object().items():
             for statement in statements:
                 what, declaration = self._describe_command(statement, statements, edited.get(key))
@@ -595,7 +589,7 @@ class UnprovenChanges:
     def _unmatched_commands(self) -> Iterator[_Doubt]:
         """Yield each SET for a missing object, and each removal of a rule that the files lack."""
         for statement in self.statements:
-            if _verb(statement) != "SET" or statement.is_removed:
+            if statement.verb != "SET" or statement.is_removed:
                 continue
             rule = statement.rule  # Only SET CHLAUTH has one.
             if rule and rule.action.startswith("REMOVE"):
@@ -613,7 +607,7 @@ class UnprovenChanges:
         is_known = any(applies_to_rule(rule, other) for other in rules) or "BLOCK" in rule.type
         if not (is_known or has_all_chlauth_rules(self._before, qmgr)):
             yield _Doubt(
-                (qmgr, CHLAUTH, profile),
+                QmgrObject(qmgr, CHLAUTH, profile),
                 what=f"removing a CHLAUTH rule for {profile}",
                 danger="it is not in the files",
                 confirm="DISPLAY CHLAUTH(*) ALL",
@@ -628,7 +622,7 @@ class UnprovenChanges:
         kind, name = named_object(statement)
         if name and self._is_missing(qmgr, kind, name):
             yield _Doubt(
-                (qmgr, record_kind, name),
+                QmgrObject(qmgr, record_kind, name),
                 what=f"{statement.action} for {name}",
                 danger=f"{qmgr} has no {kind} of that name",
                 confirm=f"DISPLAY {kind.upper()}({{}})",
@@ -651,9 +645,8 @@ class UnprovenChanges:
 
     def _purges(self, statement: ScriptStatement) -> bool:
         """Return whether a DELETE QLOCAL has PURGE, and its queue is not known to be empty."""
-        qmgr, _, name = statement.key
-        depth = self._before.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.CURDEPTH)
-        return "PURGE" in statement.keywords and depth != 0
+        status = self._before.row(QUEUE_STATUS, statement.qmgr, c.QUEUE, statement.key.name)
+        return "PURGE" in statement.keywords and status.get(c.CURDEPTH) != 0
 
     def _describe_risky_action(
         self,
@@ -695,11 +688,10 @@ class UnprovenChanges:
         The label is blank if the command is safe. `related` has all the commands about the same
         object, and `edit` is that object's edit, if it has one.
         """
-        _, _, name = statement.key
-        if name in _TEMPLATES:  # A template affects no message.
+        if statement.key.name in _TEMPLATES:  # A template affects no message.
             return "", Declaration()
-        defining = [other for other in related if _verb(other) in ("DEFINE", "ALTER")]
-        if statement.is_removed or _verb(statement) == "DELETE":
+        defining = [other for other in related if other.verb in ("DEFINE", "ALTER")]
+        if statement.is_removed or statement.verb == "DELETE":
             return _describe_hidden_removal(statement, defining, edit), Declaration()
 
         earlier = self._earlier_form(statement, defining)
@@ -711,10 +703,8 @@ class UnprovenChanges:
         self, statement: ScriptStatement, defining: Sequence[ScriptStatement]
     ) -> ScriptStatement | None:
         """Return the command that this one replaces, from the existing files or else the diff."""
-        verb = _verb(statement)
-        removed = (
-            other for other in reversed(defining) if other.is_removed and _verb(other) == verb
-        )
+        verb = statement.verb
+        removed = (other for other in reversed(defining) if other.is_removed and other.verb == verb)
         return self.existing.get(statement.key, next(removed, None))
 
     def _hidden_keywords(
@@ -725,22 +715,21 @@ class UnprovenChanges:
         `earlier` is the previous form of the command, if one is known. `edit` has the differences
         that the snapshots do show.
         """
-        if not earlier and self._defines_new_object(statement):
+        # Only an ALTER, or a DEFINE with REPLACE, can change an object that exists.
+        if not (
+            earlier
+            or statement.verb == "ALTER"
+            or ("REPLACE" in statement.parameters and self._may_exist(statement))
+        ):
             return set()
         differing = self._differing_keywords(statement, earlier)
-        if not (statement.command and statement.is_stored):
+        if not statement.is_stored:
             return differing
         # Of a stored object, a snapshot omits only the secrets.
         if not self._may_exist(statement):
             return set()
         shown = set(edit.keywords if edit else ())
-        return (differing & _secret_keywords(statement.command.kept)) - shown
-
-    def _defines_new_object(self, statement: ScriptStatement) -> bool:
-        """Return whether a command is a DEFINE that cannot replace an existing object."""
-        if _verb(statement) == "ALTER":
-            return False
-        return not ("REPLACE" in statement.parameters and self._may_exist(statement))
+        return (differing & statement.secrets) - shown
 
     def _differing_keywords(
         self, statement: ScriptStatement, earlier: ScriptStatement | None
@@ -749,7 +738,7 @@ class UnprovenChanges:
         old = earlier.parameters if earlier else {}
         new = statement.parameters
         # An ALTER in a script keeps the attributes that it does not state.
-        if self.is_scripted and _verb(statement) == "ALTER":
+        if self.is_scripted and statement.verb == "ALTER":
             new = old | new
         differing = {keyword for keyword in old | new if old.get(keyword) != new.get(keyword)}
         return differing - _NO_ATTRIBUTES
@@ -773,17 +762,12 @@ class UnprovenChanges:
         )
 
 
-def _verb(statement: ScriptStatement) -> str:
-    verb, _ = statement.words
-    return verb
-
-
 def _last_start_or_stop(statements: Sequence[ScriptStatement]) -> str:
     """Return the verb that decides whether an object runs after its commands; blank if none."""
     last = ""
     for statement in statements:
-        if not statement.is_removed and _verb(statement) in ("START", "STOP"):
-            last = _verb(statement)
+        if not statement.is_removed and statement.verb in ("START", "STOP"):
+            last = statement.verb
     return last
 
 
@@ -795,7 +779,7 @@ def _may_stay_stopped(removed: ScriptStatement, related: Sequence[ScriptStatemen
     """
     verb, word = removed.words
     are_all_removed = all(other.is_removed for other in related)
-    is_deleted = are_all_removed and "DEFINE" in map(_verb, related)
+    is_deleted = are_all_removed and "DEFINE" in map(attrgetter("verb"), related)
     is_start = verb == "START" and word != "CHANNEL"
     return is_start and not (_last_start_or_stop(related) or is_deleted)
 
@@ -847,12 +831,11 @@ def _can_be_setup(statement: ScriptStatement) -> bool:
 
     A command with keywords that clwl does not apply is never counted as setup.
     """
-    verb, _ = statement.words
-    _, _, name = statement.key
+    verb = statement.verb
     return (
         (verb in ("DEFINE", "ALTER", "SET") and not _dropped_keywords(statement))
         or statement.words == ("REFRESH", "SECURITY")
-        or (verb == "STOP" and name.startswith(_SYSTEM))
+        or (verb == "STOP" and statement.key.name.startswith(_SYSTEM))
     )
 
 
@@ -874,13 +857,13 @@ def _command_doubt(statement: ScriptStatement, what: str, declaration: Declarati
 
 def _is_named(acceptance: Acceptance, doubt: _Doubt) -> bool:
     """Return whether an --accept pattern matches the name of a doubt's object."""
-    return acceptance.covers(Put(doubt.qmgr, doubt.name), is_removed=doubt.is_removal)
+    return acceptance.covers(Put(doubt.key.qmgr, doubt.name), is_removed=doubt.is_removal)
 
 
 def _doubt_finding(group: Sequence[_Doubt]) -> Finding:
     """Build one finding for the same unproven change on one or more queue managers."""
     first = group[0]
-    qmgrs = sorted({doubt.qmgr for doubt in group} - {UNNAMED})
+    qmgrs = sorted({doubt.key.qmgr for doubt in group} - {UNNAMED})
     # The values go into the finding's key, so that accepting it does not accept another change.
     values = sorted({doubt.value for doubt in group})
     if len(qmgrs) > 1:
@@ -888,7 +871,7 @@ def _doubt_finding(group: Sequence[_Doubt]) -> Finding:
     where = f" on {join_names(qmgrs)}" if qmgrs else ""
     check = first.confirm.replace("{}", quote_name(first.name)) + where
     return change_finding(
-        Kind.CHANNEL if first.kind == CHLAUTH and first.is_removal else Kind.NOT_CHECKED,
+        Kind.CHANNEL if first.key.kind == CHLAUTH and first.is_removal else Kind.NOT_CHECKED,
         Verdict.UNKNOWN,
         f"cannot confirm that {first.what}{where} is safe: {first.danger}",
         [*dict.fromkeys(cause for doubt in group for cause in doubt.causes)],
@@ -914,16 +897,13 @@ def _attribute_doubts(
             (declaration.confirm for declaration in risky.values() if declaration.confirm), confirm
         )
         what = f"{values} for {edit.name}" if edit.name else values
-        yield _Doubt(
-            (edit.qmgr, edit.kind, edit.name), what, dangers, confirm, [edit.cause], values
-        )
+        yield _Doubt(edit.key, what, dangers, confirm, [edit.cause], values)
 
 
 def _deletion_doubt(edit: Edit, old: ObjectState, confirm: str) -> _Doubt:
-    key = (edit.qmgr, edit.kind, edit.name)
     what = f"deleting {old.subtype or edit.kind} {edit.name}"
     danger = _NO_REPOSITORY if old.subtype == "CLUSSDR" else _UNSEEN
-    return _Doubt(key, what, danger, confirm, [edit.cause], "DELETE", is_removal=True)
+    return _Doubt(edit.key, what, danger, confirm, [edit.cause], "DELETE", is_removal=True)
 
 
 def _exclusive_xmitq_doubts(edit: Edit) -> Iterator[_Doubt]:
@@ -937,11 +917,6 @@ def _exclusive_xmitq_doubts(edit: Edit) -> Iterator[_Doubt]:
     ):
         risky = {"SHARE": attribute_declaration("queue", "SHARE")}
         yield from _attribute_doubts(edit, risky, _WHO_USES["QLOCAL"])
-
-
-def _secret_keywords(kept: Mapping[str, object]) -> set[str]:
-    """Return the secrets among a command's uninterpreted attributes, which have the prefix =."""
-    return {key[1:] for key, value in kept.items() if value == "***"}
 
 
 def _dropped_keywords(statement: ScriptStatement) -> set[str]:
@@ -977,7 +952,7 @@ def _authority_doubt(qmgr: str, key: AuthorityKey, lost: set[str], cause: Cause)
     name = qmgr if key.objtype == "QMGR" else key.profile
     who = f"{key.entity_type.lower()} {key.entity}"
     return _Doubt(
-        (qmgr, AUTHREC, name),
+        QmgrObject(qmgr, AUTHREC, name),
         what=f"taking {','.join(sorted(lost))} for {name} from {who}",
         danger="an application or channel that needs this authority fails with 2035",
         confirm="DISPLAY CONN(*) TYPE(ALL) USERID OBJNAME OPENOPTS",

@@ -23,7 +23,12 @@ from clwl_spark.routing.paths.findings import Cause, Finding
 from clwl_spark.routing.paths.model import Fault
 from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.snapshots.project import PROJECT_FILE, absolute_path
-from clwl_spark.tools.review.repository import EnvironmentFiles, FileTree, is_program_or_media
+from clwl_spark.tools.review.repository import (
+    EnvironmentFiles,
+    FileTree,
+    is_program_or_media,
+    unmatched,
+)
 from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding
 from clwl_spark.tools.shared.mqsc.scripts import lacks_commands, no_commands_finding
 from clwl_spark.tools.shared.mqsc.statements import is_mqsc_file, statements_in
@@ -41,8 +46,6 @@ _CONTROL: Final = re.compile(
 )
 _ASSIGNMENT: Final = re.compile(r"(?m)^[ \t]*+(?:export |local )?(\w++)=(.*)")
 _KEY: Final = re.compile(r"""(?<![\w-])([A-Za-z_][\w-]*+)["']?\s*+[:=]""")
-_LineEdits = Sequence[tuple[str, set[str]]]
-"""The lines that only one version of a file has, each with its keys."""
 
 
 def unread_changes(old: FileTree, new: FileTree) -> tuple[list[Finding], list[str]]:
@@ -72,10 +75,9 @@ def _file_fault(file: str, was: str, now: str) -> Fault:
 
     The hash becomes part of the finding's key, so that --accept does not cover a later edit too.
     """
-    edits = (*_changed_lines(now, was), *_changed_lines(was, now))
     lines = (
         without_passwords(line)
-        for line, keys in edits
+        for line, keys in _changed_lines(was, now)
         if not any(is_secret(key.upper()) for key in keys)
     )
     digest = hashlib.sha256("\n".join(lines).encode(errors="replace")).hexdigest()[:10]
@@ -169,28 +171,19 @@ class _Files:
         is_values = bool(_VALUES_FILE.search(file)) and file not in self.scripts
         if not (is_values or self._templates):
             return None
-        edits = [*_changed_lines(now, was), *_changed_lines(was, now)]
-        used = self._variables_set_by(file, edits, is_values=is_values)
-        if used:
-            return _Doubt(f"sets {first_names(sorted(used))}, which a template of MQSC uses")
-        if self._changes_template_logic(file, edits):
-            return _Doubt("has template logic that decides which MQSC runs")
-        if is_values and edits:
-            return self._unnamed_values_doubt(file)
-        return None
-
-    def _variables_set_by(self, file: str, edits: _LineEdits, *, is_values: bool) -> set[str]:
-        """Return the variables of any template that a file's changed lines can set."""
+        edits = _changed_lines(was, now)
         keys = {key for _, line_keys in edits for key in line_keys}
         used: set[str] = set()
         for template in self._templates:
             used |= template.set_by(file, keys, is_values=is_values)
-        return used
-
-    def _changes_template_logic(self, file: str, edits: _LineEdits) -> bool:
-        """Return whether a template's changed lines have a condition, a loop or an include."""
+        if used:
+            return _Doubt(f"sets {first_names(sorted(used))}, which a template of MQSC uses")
         is_template = any(template.file == file for template in self._templates)
-        return is_template and any(_CONTROL.search(line) for line, _ in edits)
+        if is_template and any(_CONTROL.search(line) for line, _ in edits):
+            return _Doubt("has template logic that decides which MQSC runs")
+        if is_values and edits:
+            return self._unnamed_values_doubt(file)
+        return None
 
     def _unnamed_values_doubt(self, file: str) -> _Doubt | None:
         """Return the doubt about a values file if no template uses a changed key by name."""
@@ -262,8 +255,7 @@ def _parse_template(
     if not (variables or logic):
         return None
 
-    if variables:
-        variables = _with_indirect_variables(variables, (text, *values))
+    variables = _with_indirect_variables(variables, (text, *values))
     has_logic = is_script and bool(logic)
     is_chart = ".Values." in text
     return _Template(file, variables, _assigned_variables(text), has_logic, is_chart)
@@ -316,21 +308,22 @@ def _variables_in(line: str) -> set[str]:
     Quoted text inside an expression is skipped, and so are the fields of an Ansible loop's `item`.
     """
     expressions = (_QUOTED.sub("", "".join(groups)) for groups in _EXPRESSION.findall(line))
-    names = (name for expression in expressions for name in re.findall(r"[\w.][\w.-]*", expression))
+    names = re.findall(r"[\w.][\w.-]*", " ".join(expressions))
     # Of a dotted path such as .Values.mq.depth, only the last part is kept.
     return {name.rpartition(".")[2] for name in names if not name.startswith("item.")}
 
 
-def _changed_lines(text: str, other: str) -> Iterator[tuple[str, set[str]]]:
-    """Yield the lines of an indented text, such as YAML, that `other` lacks, with their keys.
+def _changed_lines(was: str, now: str) -> list[tuple[str, set[str]]]:
+    """Return the lines that only one version of an indented text has, each with its keys.
 
     A line under different parent lines counts as different. The keys include those of its parents.
     """
-    spare = Counter(_nested_lines(other))
-    for path in _nested_lines(text):
-        spare[path] -= 1
-        if spare[path] < 0:
-            yield path[-1], {key for line in path for key in _KEY.findall(line)}
+    old = list(_nested_lines(was))
+    new = list(_nested_lines(now))
+    return [
+        (path[-1], {key for line in path for key in _KEY.findall(line)})
+        for path in (*unmatched(new, old, tuple), *unmatched(old, new, tuple))
+    ]
 
 
 def _nested_lines(text: str) -> Iterator[tuple[str, ...]]:
@@ -435,7 +428,9 @@ def _overridden_changes(
     `inferred` has the owners that clwl worked out, by file. A file whose queue managers are stated
     in the project file is skipped.
     """
-    unsure = _files_with_unsure_owner(inferred)
+    # An owner is certain if a deployment mounts the script there, or if the file is named after it.
+    certain = (OwnerEvidence.MOUNT, OwnerEvidence.FILE_NAME)
+    unsure = {file for file, owner in inferred.items() if owner.evidence not in certain}
     for (file, qmgr), was in before.items():
         now = after.get((file, qmgr), {})
         if was == now or old.entry(str(old.root / file)).qmgrs:
@@ -452,12 +447,6 @@ def _overridden_changes(
                     "otherwise"
                 )
                 yield _HiddenChange(text, name, file)
-
-
-def _files_with_unsure_owner(inferred: Mapping[str, Owner]) -> set[str]:
-    # An owner is certain if a deployment mounts the script there, or if the file is named after it.
-    certain = (OwnerEvidence.MOUNT, OwnerEvidence.FILE_NAME)
-    return {file for file, owner in inferred.items() if owner.evidence not in certain}
 
 
 def _other_files(
@@ -513,7 +502,10 @@ def _guessed_additions(
         if file not in inferred or inferred[file].evidence != OwnerEvidence.PROPOSED:
             continue
         added = now.keys() - before.get((file, qmgr), {}).keys()
-        defined_elsewhere = _defined_elsewhere(added, qmgr, before)
+        defined_elsewhere = set()
+        for (_, other_qmgr), defined in before.items():
+            if other_qmgr != qmgr:
+                defined_elsewhere |= added & defined.keys()
         if defined_elsewhere:
             name = str(new.root / file)
             names = _object_names(defined_elsewhere)
@@ -521,21 +513,10 @@ def _guessed_additions(
             yield _HiddenChange(text, name, file)
 
 
-def _defined_elsewhere(
-    keys: set[tuple[str, str]], qmgr: str, definitions: _Definitions
-) -> set[tuple[str, str]]:
-    """Return those of some objects that the file of another queue manager defines."""
-    found = set()
-    for (_, other_qmgr), defined in definitions.items():
-        if other_qmgr != qmgr:
-            found |= keys & defined.keys()
-    return found
-
-
 def _definitions_by_file(part: EnvironmentFiles) -> _Definitions:
     """Return the objects that each file defines, for the files that have one queue manager."""
-    readings = [reading for reading in part.owners.readings if len(reading.qmgrs) == 1]
     return {
         (part.tree.relative(reading.source), reading.qmgrs[0]): defined_in(reading)
-        for reading in readings
+        for reading in part.owners.readings
+        if len(reading.qmgrs) == 1
     }

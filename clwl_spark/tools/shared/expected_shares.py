@@ -19,17 +19,15 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, local_rows
 from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
+from clwl_spark.tools.shared.weighted_puts import EVER
 
 MESSAGE_COUNT: Final = "messages"
-_BEGINNING_OF_TIME: Final = -(2**62)
 _COPY_NUMBER: Final = "place"
 
 
 def routable_messages(lake: TableSource, snapshot_id: str) -> DataFrame:
     """Return the lake's valid, non-duplicate messages, all assigned to one snapshot for routing."""
-    messages = valid_messages(
-        lake.read(MESSAGES.name), [SnapshotRef(snapshot_id, _BEGINNING_OF_TIME)]
-    )
+    messages = valid_messages(lake.read(MESSAGES.name), [SnapshotRef(snapshot_id, EVER)])
     return _without_duplicates(lake, messages)
 
 

@@ -1,14 +1,13 @@
 """Simulate the MQSC in suggested fixes, so that an answer can say whether it is enough."""
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from clwl_spark.errors import ClwlError
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flows import Flow
-from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict, assess
 
@@ -51,7 +50,13 @@ def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
 
     `paths` has the configuration under which the `flows` were computed.
     """
-    suggested = list(_suggested_commands(paths, flows))
+    suggested = [
+        (flow.put, command)
+        for flow in flows
+        for problem in flow.problems
+        if problem.is_harm
+        for command in extract_commands(paths.network, problem.fix)
+    ]
     commands = sorted({command for _, command in suggested})
     if not commands:
         return None
@@ -62,18 +67,6 @@ def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
         return FixCheck.failed(commands, error)
     fixed = after.flows(put for put, _ in suggested)
     return FixCheck(commands, worst_assessment(fixed.values()))
-
-
-def _suggested_commands(paths: Paths, flows: Iterable[Flow]) -> Iterator[tuple[Put, str]]:
-    """Yield (put, MQSC command) for the fixes that are suggested where messages do not arrive.
-
-    A command that still has a placeholder for the user to fill in is left out.
-    """
-    for flow in flows:
-        for problem in flow.problems:
-            if problem.is_harm:
-                for command in extract_commands(paths.network, problem.fix):
-                    yield flow.put, command
 
 
 def extract_commands(network: Network, fix: str) -> list[str]:

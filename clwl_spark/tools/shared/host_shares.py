@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass, fields, replace
 from datetime import date, datetime, tzinfo
 from enum import StrEnum
 from itertools import groupby
+from operator import attrgetter
 from typing import Final
 
 from pyspark.sql import DataFrame
@@ -70,7 +71,7 @@ class Chosen:
     @property
     def chooser(self) -> tuple[str | int, ...]:
         """The application's put, and the put that it leads to on `qmgr`."""
-        return tuple(getattr(self, name) for name in _CHOOSER_COLUMNS)
+        return tuple(attrgetter(*_CHOOSER_COLUMNS)(self))
 
     def to_json(self) -> Row:
         """Return the fields, with times in ISO 8601."""
@@ -128,7 +129,7 @@ class HostShare(Chosen):
 
     def uses(self, names: Collection[str]) -> bool:
         """Return whether the application's target, this hop's or its queue is one of the names."""
-        return any(name in names for name in (self.object_name, self.at_object_name, self.queue))
+        return not {self.object_name, self.at_object_name, self.queue}.isdisjoint(names)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +138,10 @@ class HostShares:
 
     rows: Sequence[HostShare] = ()
     intervals: Sequence[HostInterval] = ()
+
+    @property
+    def plan_ids(self) -> list[int]:
+        return sorted({row.plan_id for row in self.rows if row.plan_id is not None})
 
     def stretches(self) -> list[list[HostShare]]:
         """Group the rows by stretch, and sum those days of one that have the same reasons."""
@@ -205,7 +210,7 @@ def read_host_shares(
             shares = _computed_rows(all_shares, all_paths, frames["current_paths"])
             if shares is None:
                 shares = _view(views, "host_shares")
-            rows = _collect_shares(shares, lake.span)
+            rows = [_share_in(lake.span, row) for row in to_arrow(shares).to_pylist()]
             intervals = (
                 _intervals(_view(views, "choice_intervals"), width, lake_zone(lake))
                 if width
@@ -237,10 +242,6 @@ def _computed_rows(
     if not found or any(row.selected < row.paths or row.object_name is None for row in found):
         return None
     return all_shares.where(F.col(c.OBJECT_NAME).isin([row.object_name for row in found]))
-
-
-def _collect_shares(shares: DataFrame, period: TimeSpan) -> list[HostShare]:
-    return [_cut(_share(row), period) for row in to_arrow(shares).to_pylist()]
 
 
 def _view(views: NamedFrames, name: str) -> DataFrame:
@@ -297,13 +298,10 @@ def _stopped_before(paths: DataFrame, meetings: DataFrame) -> DataFrame:
     return stopped.select(PATH_ID)
 
 
-def _share(row: Row) -> HostShare:
+def _share_in(period: TimeSpan, row: Row) -> HostShare:
+    """Cut a row to a period, without the change that began its stretch before the period."""
     values = {field.name: row[field.name] for field in fields(HostShare)}
-    return HostShare(**values | {"reason_kind": ShareReason(row["reason_kind"])})
-
-
-def _cut(share: HostShare, period: TimeSpan) -> HostShare:
-    """Limit a stretch to a period. If it began earlier, the change that began it is left out."""
+    share = HostShare(**values | {"reason_kind": ShareReason(row["reason_kind"])})
     if period.until and share.ends_at > period.until:
         share = replace(share, ends_at=period.until)
     if period.since and share.changed_at < period.since:

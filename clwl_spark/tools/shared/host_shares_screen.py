@@ -1,6 +1,6 @@
 """Each host's past share, and its reason, for a terminal.
 
-A *group* has the stretches of each of several choosers whose histories are alike. `host_chart`
+A *group* has the stretches of each of several choosers whose histories are alike. `host_shares`
 defines choosers and stretches.
 
 A row's `change` says what changed at the start of its stretch, for any host, and `has_changed`
@@ -18,6 +18,7 @@ from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.wording import format_count, format_share, object_at_qmgr
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted
+from clwl_spark.rows import group_by
 
 if TYPE_CHECKING:  # `diagnose` runs without an engine, too.
     from clwl_spark.tools.shared.host_shares import HostShare, HostShares
@@ -27,13 +28,9 @@ if TYPE_CHECKING:  # `diagnose` runs without an engine, too.
 
 def share_parts(shares: HostShares, limit: int) -> Iterator[Text | Listing]:
     """Yield a table for each group of queue managers that chose alike; a `limit` of 0 shows all."""
-    by_chooser: dict[object, list[list[HostShare]]] = {}
-    for stretch in shares.stretches():
-        by_chooser.setdefault(stretch[0].chooser, []).append(stretch)
-    alike: dict[object, list[Stretches]] = {}
-    for stretches in by_chooser.values():
-        if not _only_forwards(stretches):
-            alike.setdefault(_history_key(stretches), []).append(stretches)
+    by_chooser = group_by(shares.stretches(), lambda stretch: stretch[0].chooser)
+    choosing = (stretches for stretches in by_chooser.values() if not _only_forwards(stretches))
+    alike = group_by(choosing, _history_key)
 
     groups = sorted(alike.values(), key=_most_eventful_first)
     for group in groups[: limit or None]:

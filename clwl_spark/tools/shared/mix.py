@@ -16,7 +16,6 @@ Source: SEMANTICS 5.
 from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
-from functools import reduce
 from math import gcd
 from typing import Final, NamedTuple
 
@@ -96,39 +95,30 @@ def mixed_shares(
     period, is_whole = _period_counts(messages, choices // _MIN_PERIODS)
     order = _interleave(period)
     kernel = _PeriodicSimulation(streams, mruc, order, by_factor)
-    counts, is_cycle = _count_until_repeat(kernel, _phases(len(order), choices))
-    return MixShares(_counts_to_shares(streams, counts), is_exact=is_cycle and is_whole)
+    counts, is_cycle = _count_until_repeat(kernel, len(order), choices)
 
-
-class _Phase(NamedTuple):
-    """A part of a simulation, which looks for a repeated state before each of its rounds."""
-
-    periods_per_round: int
-    rounds: int
-
-
-def _phases(period_length: int, choices: int) -> list[_Phase]:
-    """Return the two phases of the search for a repeating state, each of at most about `choices`.
-
-    The first checks the state after every period, which finds short cycles quickly. The second
-    checks it only after many periods, which makes a long search cheaper.
-    """
-    periods = max(choices // period_length, 1)
-    periods_per_round = min(max(_CHOICES_PER_ROUND // period_length, 1), periods)
-    return [
-        _Phase(1, min(_MAX_SINGLE_PERIODS, periods)),
-        _Phase(periods_per_round, periods // periods_per_round),
+    shares = [
+        [Fraction(int(count), int(chosen.sum())) for count in chosen]
+        for chosen in np.split(counts, kernel.route_start[1:-1])
     ]
+    return MixShares(shares, is_exact=is_cycle and is_whole)
 
 
 def _count_until_repeat(
-    kernel: "_PeriodicSimulation", phases: Sequence[_Phase]
+    kernel: "_PeriodicSimulation", period_length: int, choices: int
 ) -> tuple[Longs, bool]:
     """Run the simulation until its state repeats; return each route's count, and whether it did.
 
     If it repeats, the counts are those of one cycle, and give exact shares. Otherwise they are
     those of the last phase, and the earlier phases only serve as a warm-up.
     """
+    # There are two phases, each of at most about `choices`. The first checks the state after every
+    # period, which finds short cycles quickly. The second checks it only after many periods, which
+    # makes a long search cheaper.
+    periods = max(choices // period_length, 1)
+    many = min(max(_CHOICES_PER_ROUND // period_length, 1), periods)
+    phases = [(1, min(_MAX_SINGLE_PERIODS, periods)), (many, periods // many)]
+
     seen: dict[tuple[int, ...], _Visit] = {}
     counts = np.zeros(kernel.routes, dtype=np.int64)
     warm_up = counts
@@ -151,7 +141,7 @@ def _period_counts(messages: Sequence[int], limit: int) -> tuple[list[int], bool
 
     The results total about `limit` at most, but each is at least 1.
     """
-    common = reduce(gcd, messages)
+    common = gcd(*messages)
     total = sum(messages)
     if total // common <= limit:
         return [count // common for count in messages], True
@@ -164,23 +154,9 @@ def _interleave(counts: Sequence[int]) -> NDArray[np.int32]:
     Message k of n is at (k + 1/2) / n.
     """
     position = np.concatenate([(np.arange(count) + 0.5) / count for count in counts])
-    request = np.concatenate(
-        [np.full(count, index, dtype=np.int32) for index, count in enumerate(counts)]
-    )
+    request = np.repeat(np.arange(len(counts), dtype=np.int32), counts)
     ordered: NDArray[np.int32] = request[np.lexsort((request, position))]
     return ordered
-
-
-def _counts_to_shares(streams: Sequence[RequestStream], counts: Longs) -> list[list[Fraction]]:
-    """Convert how often each route was chosen to its share of its own put's messages."""
-    shares = []
-    start = 0
-    for stream in streams:
-        chosen = counts[start : start + len(stream.routes)]
-        total = int(chosen.sum())
-        shares.append([Fraction(int(count), total) for count in chosen])
-        start += len(stream.routes)
-    return shares
 
 
 class Simulation:
@@ -194,10 +170,11 @@ class Simulation:
         sizes = [len(stream.routes) for stream in streams]
 
         self.routes = len(all_routes)
+        self.route_start = np.concatenate([[0], np.cumsum(sizes)]).astype(np.int32)
         self._history = _empty_history(len(self._keys))
         self._choices = Choices(
             choice_start=np.arange(len(streams) + 1, dtype=np.int32),
-            route_start=np.concatenate([[0], np.cumsum(sizes)]).astype(np.int32),
+            route_start=self.route_start,
             channel=np.array([self._keys[route.key] for route in all_routes], dtype=np.int32),
             weight=np.array([route.clwlwght for route in all_routes], dtype=np.int64),
             is_local=np.array([route.is_local for route in all_routes], dtype=np.bool_),
@@ -254,7 +231,7 @@ class _PeriodicSimulation(Simulation):
         """
         number, factor = self._history.balance.T
         key: list[int] = []
-        gaps: list[Longs] = []
+        gaps = [np.zeros(0, dtype=np.int64)]
         for group in self._groups:
             _, ranks = np.unique(number[group], return_inverse=True)
             key += ranks.tolist()
@@ -264,7 +241,7 @@ class _PeriodicSimulation(Simulation):
             capped_gaps = np.minimum(factor_gaps, self._farthest)
             key += order.tolist() + capped_gaps.tolist()
             gaps.append(np.where(factor_gaps > self._farthest, factor_gaps, 0))
-        return tuple(key), np.concatenate(gaps) if gaps else np.zeros(0, dtype=np.int64)
+        return tuple(key), np.concatenate(gaps)
 
 
 def _empty_history(channels: int) -> History:

@@ -11,6 +11,7 @@ record, and the replayed paths are those of the configuration that is being test
 """
 
 from collections.abc import Callable, Collection, Iterator, Sequence
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame, Window
@@ -20,7 +21,7 @@ from clwl_spark.mq.vocabulary import Bind, ObjectType, Via
 from clwl_spark.routing.choice.recorded import RecordedPut, parse_record, recorded_hosts
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import ANY_QUEUE, Hop, Put
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import columns as c
@@ -128,11 +129,10 @@ def _period_of(time: Column, periods: Sequence[Period]) -> Column:
 
 def _find_outdated(kinds: Sequence[Row], periods: Sequence[Period]) -> Iterator[_Outdated]:
     """Yield each kind whose recorded choice is less likely in the replay than it really was."""
+    by_period = group_by(kinds, itemgetter(_PERIOD))
     for position, period in enumerate(periods):
-        period_kinds = [kind for kind in kinds if kind[_PERIOD] == position]
-        if period_kinds and period.paths:
-            real, replayed = period.paths()
-            yield from _outdated_in_period(period_kinds, real, replayed)
+        if position in by_period and period.paths:
+            yield from _outdated_in_period(by_period[position], *period.paths())
 
 
 def _outdated_in_period(kinds: Sequence[Row], real: Paths, replayed: Paths) -> Iterator[_Outdated]:

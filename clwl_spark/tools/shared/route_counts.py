@@ -6,6 +6,7 @@ A put that a channel makes counts like an application's, unless it only delivers
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from math import isfinite
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -68,13 +69,7 @@ def expected_routes(paths: Paths, requests: Mapping[Request, float], *, is_first
     }
     rows = []
     for request, plan in paths.plans_of(messages).items():
-        put = (
-            request.qmgr,
-            request.object_type,
-            request.object_name,
-            request.object_qmgr,
-            request.via,
-        )
+        put = attrgetter(*PUT, c.VIA)(request)
         for hop, share in first_hops(plan).items():
             _choice, *destination = hop
             rows.append((*put, *destination, is_first, messages[request] * share))
@@ -132,7 +127,10 @@ def _balanced_hops(put: PutPlan) -> dict[FirstHop, float]:
     shares: dict[FirstHop, float] = defaultdict(float)
     # Each copy of a publication is a choice of its own, and fails if no route in it works (R5).
     for choice in range(plan["choices"]):
-        reason = _reason_if_all_fail(route for route, _ in routes.get(choice, ()))
+        # PUT_REASON is the reason code of a put that fails after this route has been chosen. The
+        # lowest is 0 if one of the routes works.
+        reasons = (route[c.PUT_REASON] or 0 for route, _ in routes.get(choice, ()))
+        reason = min(reasons, default=Reason.NO_DESTINATIONS_AVAILABLE.value)
         if reason:
             shares[FirstHop(choice, reason)] = 1.0
             continue
@@ -140,16 +138,6 @@ def _balanced_hops(put: PutPlan) -> dict[FirstHop, float]:
             if share:
                 shares[_chosen_hop(plan, choice, route)] += float(share)
     return shares
-
-
-def _reason_if_all_fail(routes: Iterable[Row]) -> int:
-    """Return 0 if one of the routes works, and otherwise the reason code with which the put fails.
-
-    That is the lowest of the routes' codes, or NO_DESTINATIONS_AVAILABLE if there are no routes.
-    """
-    # PUT_REASON is the reason code of a put that fails after this route has been chosen.
-    reasons = (route[c.PUT_REASON] or 0 for route in routes)
-    return min(reasons, default=Reason.NO_DESTINATIONS_AVAILABLE.value)
 
 
 def _fixed_hop(plan: Row) -> FirstHop:

@@ -91,6 +91,5 @@ def sampled_shares(
     simulation = Simulation(streams, DEFAULT_MRUC, by_factor=by_factor)
     cells = simulation.choose(order) * hours + np.repeat(np.arange(hours), per_hour)
     chosen = np.bincount(cells, minlength=simulation.routes * hours).reshape(-1, hours)
-    sizes = [len(of_put) for of_put in routes]
-    shares = chosen / np.repeat(sample, sizes, axis=0).clip(min=1)
-    return np.split(shares, np.cumsum(sizes)[:-1])
+    shares = chosen / np.repeat(sample, np.diff(simulation.route_start), axis=0).clip(min=1)
+    return np.split(shares, simulation.route_start[1:-1])

@@ -16,6 +16,7 @@ from datetime import datetime
 from enum import StrEnum
 from functools import cached_property
 from math import sqrt
+from operator import attrgetter
 from typing import Final, NamedTuple, cast
 
 import numpy as np
@@ -28,6 +29,7 @@ from clwl_spark.routing.paths.changes.outages import OutageCase, down_qmgrs, flo
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.model import Hop, Put
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.loads.circuit import Circuit, Edges, Nodes
@@ -77,6 +79,21 @@ class Intake:
     """All that a queue manager gets over channels, and from its own applications for its queues."""
 
     host: str
+
+
+class Gauge(NamedTuple):
+    """The messages for a host: all of them, or those of some queues or over a channel."""
+
+    host: str
+    queue: str = ""
+    channel: str = ""
+    sender: str = ""
+
+    def __str__(self) -> str:
+        if self.channel:
+            sender = f" on {self.sender}" if self.sender else ""
+            return f"channel {self.channel} to {self.host}{sender}"
+        return f"{self.queue} on {self.host}" if self.queue else self.host
 
 
 Loaded = QueueOn | ChannelFrom | Intake
@@ -441,14 +458,20 @@ class _Flows:
             return np.zeros(len(self._hours))
         return self.circuit.messages[self.nodes.numbers[_OwnPuts(put)]]  # type: ignore[no-any-return]
 
-    def route_share(self, put: Put, key: ChannelKey | None, share: float) -> ByHour:
+    def route_share(self, put: Put, key: ChannelKey, share: float) -> ByHour:
         """Return a route's share in each hour, given its share by the weights."""
         shares = np.full(len(self._hours), share)
-        if key and (sampled := self.sampled.get(put)):
+        if sampled := self.sampled.get(put):
             # The weights divide the rest: an hour that the sample lacks, or a lost route's share.
             rest = 1 - sum(sampled.get(other, 0.0) for other in self.places[put].shares)
             return sampled.get(key, 0.0) + rest * shares
         return shares
+
+    def route_shares(self, put: Put) -> NDArray[np.float64]:
+        """Return the shares of a place's routes, by route and hour."""
+        return np.array(
+            [self.route_share(put, *route) for route in self.places[put].shares.items()]
+        )
 
     def _add(self, puts: Collection[Put], sign: int) -> None:
         nodes = np.array([self.nodes.numbers[_OwnPuts(put)] for put in puts], np.int64)
@@ -645,9 +668,8 @@ class _Bindings:
         loads = list(dict.fromkeys(load for reach in routes.values() for load in reach))
         parts = np.array([[routes[key][load] for key in place.shares] for load in loads])
         parts = parts.reshape(len(loads), len(place.shares))
-        shares = np.array([flows.route_share(put, *route) for route in place.shares.items()])
         targets = np.array([flows.nodes.number(load) for load in loads], np.int64)
-        rise = parts.max(axis=1, keepdims=True) - parts @ shares
+        rise = parts.max(axis=1, keepdims=True) - parts @ flows.route_shares(put)
         return _Swing(targets, rise, np.ptp(parts, axis=1), frozenset(passed))
 
     def _reach_by_route(
@@ -745,7 +767,7 @@ class _Turns:
     def rotation_of(self, put: Put) -> Rotation | None:
         """Return the rotation that a place shares with other puts; None if it has its own."""
         if put.qmgr not in self._rotations:
-            rotations = self._flows.rotations(self._by_qmgr[put.qmgr])
+            rotations = self._flows.rotations(self._by_qmgr.get(put.qmgr, ()))
             shared = [rotation for rotation in rotations if len(rotation.routes) > 1]
             self._rotations[put.qmgr] = {own: each for each in shared for own in each.routes}
         return self._rotations[put.qmgr].get(put)
@@ -771,8 +793,7 @@ class _Turns:
                 for key, target, _ in place.moves:
                     if key:
                         parts[key] += reach[flows.nodes.numbers[target]]
-                shares = [flows.route_share(put, *route) for route in place.shares.items()]
-                stakes[put] = Stake(np.array(list(parts.values())), np.array(shares))
+                stakes[put] = Stake(np.array(list(parts.values())), flows.route_shares(put))
         return self.contested(stakes)
 
     def contested(self, stakes: Mapping[Put, Stake]) -> dict[Put, Stake]:
@@ -920,10 +941,7 @@ class _Turns:
 
     @cached_property
     def _by_qmgr(self) -> dict[str, list[Put]]:
-        by_qmgr = defaultdict(list)
-        for put in self._flows.places:
-            by_qmgr[put.qmgr].append(put)
-        return by_qmgr
+        return group_by(self._flows.places, attrgetter("qmgr"))
 
 
 def _is_clear(shifts: NDArray[np.float64], variance: NDArray[np.float64]) -> NDArray[np.bool_]:

@@ -273,21 +273,14 @@ class _Script:
         command = change.command
         text = change.text
         state = object_state(self.network, (qmgr, command.kind, command.name))
-        implied = {}
-        if (command.verb, command.kind) == ("ALTER", "channel"):
-            # Without its definition, a channel is known only from a cluster cache, so it is a
-            # CLUSRCVR.
-            implied["CHLTYPE"] = state.subtype if state else "CLUSRCVR"
-        if state and command.verb != "DEFINE" and state.get("QSGDISP") not in ("", "QMGR"):
-            implied["QSGDISP"] = state.get("QSGDISP")
-        # Add only what the command does not state itself.
         stated = {*command.attributes, *command.others}
-        for keyword in sorted(implied.keys() - stated):
-            added = f" {keyword}({implied[keyword]})"
-            if keyword == "CHLTYPE":  # It must come directly after the channel's name.
-                text = text.replace(")", f"){added}", 1)
-            else:
-                text = text.rstrip("; ") + added
+        if (command.verb, command.kind) == ("ALTER", "channel") and "CHLTYPE" not in stated:
+            # Without its definition, a channel is known only from a cluster cache, so it is a
+            # CLUSRCVR. CHLTYPE must come directly after the channel's name.
+            text = text.replace(")", f") CHLTYPE({state.subtype if state else 'CLUSRCVR'})", 1)
+        qsgdisp = state.get("QSGDISP") if state else ""
+        if command.verb != "DEFINE" and qsgdisp not in ("", "QMGR") and "QSGDISP" not in stated:
+            text = f"{text.rstrip('; ')} QSGDISP({qsgdisp})"
         return text
 
     def _set_consumers(
@@ -385,7 +378,10 @@ def target_qmgrs(change: DefinitionChange, outline: SnapshotOutline) -> list[str
     owners = _object_owners(command, outline)
     what = f"{command.kind} {command.name}".strip()
     if not owners:
-        hint = suggest_names(_defined_names(command.kind, outline), command.name)
+        names = [
+            name for (kind, name), qmgrs in outline.owners.items() if kind == command.kind and qmgrs
+        ]
+        hint = suggest_names(sorted(names), command.name)
         raise NothingHitError(f"'{change.words}': no queue manager defines {what}. {hint}")
     if len(owners) > 1 and change.on != EVERYWHERE:
         raise NothingHitError(
@@ -407,13 +403,6 @@ def _object_owners(command: Command, outline: SnapshotOutline) -> frozenset[str]
         for (qmgr, name), (own_type, *_) in outline.ends.items()
         if name == command.name and chltype in ("", own_type)
     }
-
-
-def _defined_names(kind: str, outline: SnapshotOutline) -> list[str]:
-    """Return the sorted names of the objects of one kind that some queue manager defines."""
-    return sorted(
-        name for (its_kind, name), qmgrs in outline.owners.items() if its_kind == kind and qmgrs
-    )
 
 
 def _missing_qmgr_error(change: str) -> NothingHitError:

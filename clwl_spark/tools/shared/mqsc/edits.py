@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from operator import itemgetter
 from typing import Final
 
 import pyarrow.compute as pc
@@ -32,7 +33,7 @@ from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
-from clwl_spark.tools.shared.mqsc.statements import QmgrObjectKey, ScriptStatement
+from clwl_spark.tools.shared.mqsc.statements import QmgrObject, QmgrObjectKey, ScriptStatement
 
 Values = dict[str, str | bool]
 """Keyword -> value in MQSC syntax, or a Boolean for a flag. Defaults are left out."""
@@ -105,6 +106,10 @@ class Edit:
     new: ObjectState | None
     statements: Sequence[ScriptStatement] = ()
     is_scripted: bool = False
+
+    @property
+    def key(self) -> QmgrObject:
+        return QmgrObject(self.qmgr, self.kind, self.name)
 
     @property
     def sides(self) -> list[ObjectState]:
@@ -314,33 +319,22 @@ def _statements_by_object(
     """
     about: dict[QmgrObjectKey, list[ScriptStatement]] = defaultdict(list)
     for statement in statements:
-        if statement.operates_channel and not is_scripted:
-            continue
-        for key in _objects_changed_by(statement, keys, snapshot):
+        changed: Sequence[QmgrObjectKey] = ()
+        if statement.operates_channel:
+            changed = [("", "chstatus", statement.key.name)] if is_scripted else []
+        elif statement.command:
+            # In a queue-sharing group, one command can change the object on every member.
+            changed = statement.reached(snapshot)
+        elif statement.rule:
+            changed = [
+                (qmgr, kind, name)
+                for qmgr, kind, name in keys
+                if (qmgr, kind) == (statement.qmgr, CHLAUTH)
+                and applies_to_rule(statement.rule, name)
+            ]
+        for key in changed:
             about[key].append(statement)
     return about
-
-
-def _objects_changed_by(
-    statement: ScriptStatement, keys: set[QmgrObjectKey], snapshot: Snapshot
-) -> Sequence[QmgrObjectKey]:
-    """Return the (queue manager, kind, name) of each object that a command changes.
-
-    A STOP or START CHANNEL has a blank queue manager, because it can affect both ends. A SET
-    CHLAUTH can affect several rules, which are looked up among the objects in `keys`.
-    """
-    if statement.operates_channel:
-        return [("", "chstatus", statement.key.name)]
-    if statement.command:
-        # In a queue-sharing group, one command can change the object on every member.
-        return statement.reached(snapshot)
-    if not statement.rule:
-        return []
-    return [
-        (qmgr, kind, name)
-        for qmgr, kind, name in keys
-        if (qmgr, kind) == (statement.qmgr, CHLAUTH) and applies_to_rule(statement.rule, name)
-    ]
 
 
 def _statements_behind(
@@ -353,7 +347,7 @@ def _statements_behind(
     namelist. Among these, the commands of the object's own queue manager are preferred.
     """
     # A blank queue manager finds STOP and START: stopping a receiver affects its senders too.
-    related = [(edit.qmgr, edit.kind, edit.name), ("", edit.kind, edit.name)]
+    related = [edit.key, ("", edit.kind, edit.name)]
     for state in edit.sides:
         related += [
             (edit.qmgr, "namelist", state.get(keyword)) for keyword in ("CLUSNL", "REPOSNL")
@@ -377,16 +371,11 @@ def _authority_edits(
             about[statement.qmgr, change.key].append(statement)
     for row in changed_rows(before, after, ["authorities"]):
         qmgr = row.versions[0][c.QMGR]
-        key = record_key(row.versions[0])
+        key = AuthorityKey(*itemgetter(*AuthorityKey._fields)(row.versions[0]))
         old = _authority_state(row.before)
         new = _authority_state(row.after)
         name = qmgr if key.objtype == "QMGR" else key.profile
         yield AuthorityEdit(qmgr, AUTHREC, name, old, new, about[qmgr, key], is_scripted, key)
-
-
-def record_key(row: Row) -> AuthorityKey:
-    """Return the profile, object type and entity that identify a row of `authorities`."""
-    return AuthorityKey(*(row[column] for column in AuthorityKey._fields))
 
 
 def _object_states(
@@ -444,15 +433,14 @@ def object_state(network: Network, key: QmgrObjectKey) -> ObjectState | None:
     """Return the type and attributes of one MQ object in a snapshot; None if it does not exist."""
     qmgr, kind, _ = key
     state = ObjectState()
-    is_found = False
-    for table, row in _rows_of_object(network, key):
+    rows = list(_rows_of_object(network, key))
+    for table, row in rows:
         _add_row_to_state(state, table, row)
-        is_found = True
     # Snapshots record REPOS on the queue manager's CLUSRCVR rows, and not on its own row.
     if kind == "qmgr":
         for row in network.rows(TABLES["cluster_channels"], qmgr, c.QMTYPE, QmType.REPOS):
             _add_cluster(state, "REPOS", row[c.CLUSTER])
-    return state if is_found or state.clusters else None
+    return state if rows or state.clusters else None
 
 
 def _rows_of_object(network: Network, key: QmgrObjectKey) -> Iterator[tuple[str, Row]]:

@@ -48,7 +48,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.mqsc.edits import edits_between, object_state
 from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding
 from clwl_spark.tools.shared.mqsc.statements import (
-    UNNAMED,
     QmgrObject,
     QmgrObjectKey,
     ScriptStatement,
@@ -63,6 +62,8 @@ MISSING: Final = "it does not exist"
 NO_RULE: Final = "no such rule exists; MQ folds a value without quotes to upper case"
 SAME_RULE: Final = "the rule already exists, and the command has no ACTION(REPLACE)"
 
+_REPLACE: Final = {EXISTS: "REPLACE", SAME_RULE: "ACTION(REPLACE)"}
+_NOREPLACE: Final = re.compile(r"(?i)\bNOREPLACE\b")
 _TYPE_FIRST: Final = re.compile(r"[^)]*\)[\s,]*CHLTYPE\b", re.IGNORECASE)
 _ZOS_KEYWORDS: Final = frozenset({"CMDSCOPE", "DEFCDISP", "IGQ", "QSGDISP", "QSGNAME", "SQQMNAME"})
 _SOME_CLUSTER: Final = "CLUSTER or CLUSNL"
@@ -159,8 +160,7 @@ class Interpreter:
         """
         command = statement.parsed
         key = statement.key
-        verb, _ = statement.words
-        is_defining = statement.is_stored and verb in ("DEFINE", "ALTER")
+        is_defining = statement.is_stored and statement.verb in ("DEFINE", "ALTER")
         # The order of the changes is unknown, so an object must be missing both before and after.
         why = self.missing_object(statement)
         if why and Interpreter(earlier).missing_object(statement):
@@ -184,7 +184,13 @@ class Interpreter:
         if command is None or statement.rejection or statement.problem:
             return ""
         if rule and rule.action == "REMOVE":
-            return NO_RULE if self._lacks_rule(qmgr, rule_name(rule)) else ""
+            name = rule_name(rule)
+            # `exists` gives None if the files are too incomplete to say, so only False is proof.
+            is_missing = (
+                name not in self._rules_of(qmgr)
+                and exists(self.network, qmgr, CHLAUTH, name) is False
+            )
+            return NO_RULE if is_missing else ""
         if command.kind == "cluster":
             return self._repository_conflict(qmgr, command)
         # SET CHLAUTH and SET AUTHREC name a profile, which is not checked against the objects.
@@ -201,13 +207,6 @@ class Interpreter:
         return (
             f"{qmgr} is not in cluster {name}" if kind == "cluster" else f"there is no such {kind}"
         )
-
-    def _lacks_rule(self, qmgr: str, name: str) -> bool:
-        """Return whether a CHLAUTH rule is certainly missing after the commands so far."""
-        if name in self._rules_of(qmgr):
-            return False
-        # `exists` gives None if the files are too incomplete to say, so only False is proof.
-        return exists(self.network, qmgr, CHLAUTH, name) is False
 
     def _may_be_implied(self, qmgr: str, kind: str, name: str) -> bool:
         """Return whether earlier commands may have created a channel or a cluster membership.
@@ -404,16 +403,13 @@ class Interpreter:
             target = new if stream == key.name else self._look_up(key._replace(name=stream))
             yield from _streaming_conflicts(stream, target)
 
+        string = new.values.get("TOPICSTR")
         is_new_topic = command.verb == "DEFINE" and key.kind == "topic" and not old
-        if is_new_topic:
-            other = self._topic_with_string(key, new.values.get("TOPICSTR", ""))
-            if other:
-                yield f"topic {other} already has this topic string"
+        if is_new_topic and string and (other := self._topic_with_string(key, string)):
+            yield f"topic {other} already has this topic string"
 
     def _topic_with_string(self, key: QmgrObject, string: str) -> str:
         """Return another topic object on the queue manager with this topic string, or ''."""
-        if not string:
-            return ""
         rows = self.network.rows(TOPICS, key.qmgr, c.TOPICSTR, string)
         names = {row[c.TOPIC] for row in rows if row[c.OBSERVER] == DEFAULT_OBSERVER}
         # The script may have added or changed topics, so check those too, in their current state.
@@ -558,11 +554,11 @@ def with_rejections(
     """
     later = Interpreter(after)
     added = [statement for statement in changed if not statement.is_removed]
-    findings = []
-    for statement in added:
-        why = later.rejection_in_result(statement, before)
-        if why:
-            findings.append(rejected_finding(statement, why))
+    findings = [
+        rejected_finding(statement, why)
+        for statement in added
+        if (why := later.rejection_in_result(statement, before))
+    ]
 
     findings += _command_scope_findings(added, before, after.snapshot)
     causes = {finding.causes[0] for finding in findings}
@@ -711,23 +707,13 @@ def read_scripts(
         parsed, refused = statements_in(text, file)
         listed = texts.entries[file].qmgrs if isinstance(texts, Scripts) and not observer else ()
         if listed:
-            statements += _on_each_qmgr(parsed, listed)
+            # The script is repeated for each of them. A command that names its own runs only once.
+            statements += dict.fromkeys(each.placed_on(qmgr) for qmgr in listed for each in parsed)
         else:
-            statements += _assign_qmgr(parsed, network.defined, expand_observer(observer, file))
+            qmgr = _target_qmgr(PurePath(file), network.defined, expand_observer(observer, file))
+            statements += [each.placed_on(qmgr) for each in parsed]
         rejects += refused
     return statements, rejects
-
-
-def _on_each_qmgr(
-    statements: Sequence[ScriptStatement], qmgrs: Iterable[str]
-) -> list[ScriptStatement]:
-    """Repeat a script for each queue manager. A command that names its own runs only once."""
-    placed = (
-        replace(statement, qmgr=qmgr) if statement.qmgr == UNNAMED else statement
-        for qmgr in qmgrs
-        for statement in statements
-    )
-    return list(dict.fromkeys(placed))
 
 
 def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None) -> ScriptRun:
@@ -741,9 +727,8 @@ def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None
         raise InputError(f"{file} is DISPLAY output, not a script; add it to the definitions")
     _check_qmgrs(statements, network.defined)
     run = run_statements(network, statements, rejects)
-    return replace(
-        run, concerns=[*run.concerns, *empty_script_findings(texts, statements, rejects)]
-    )
+    empty = empty_script_findings(texts, statements, rejects)
+    return replace(run, concerns=[*run.concerns, *empty])
 
 
 def display_files(texts: Mapping[str, str], statements: Sequence[ScriptStatement]) -> list[str]:
@@ -765,12 +750,11 @@ def empty_script_findings(
     """Return a finding for each script in which nothing was read."""
     used = {statement.file for statement in statements} | {reject.file for reject in rejects}
     # A script of only comments is reported only if no other script has a command either.
-    empty = (
-        file
+    return [
+        no_commands_finding(file)
         for file in texts
         if file not in used and lacks_commands(texts[file], or_comments=not used)
-    )
-    return list(map(no_commands_finding, empty))
+    ]
 
 
 def lacks_commands(text: str, *, or_comments: bool = False) -> bool:
@@ -813,7 +797,8 @@ def run_statements(
     statements = [
         copy for statement in statements for copy in _in_command_scope(statement, network.snapshot)
     ]
-    failures, warnings = _find_failures(network, statements)
+    interpreter = Interpreter(network)
+    failures = {statement: why for statement in statements if (why := interpreter.run(statement))}
     accepted = [statement for statement in statements if statement not in failures]
     # Only MQSC with a known queue manager is applied. Other lines are reported as unreadable.
     tried = [statement for statement in accepted if statement.qmgr and statement.action]
@@ -826,23 +811,10 @@ def run_statements(
 
     concerns = [
         *_rejection_findings(snapshot, failures, ran),
-        *warnings,
+        *interpreter.warnings,
         *_unreadable_findings(statements, failures, rejects_by_line),
     ]
     return ScriptRun(snapshot, ran, concerns)
-
-
-def _find_failures(
-    network: Network, statements: Iterable[ScriptStatement]
-) -> tuple[dict[ScriptStatement, str], list[Finding]]:
-    """Run commands in order; return why MQ would reject each one that fails, and the warnings."""
-    interpreter = Interpreter(network)
-    failures = {}
-    for statement in statements:
-        why = interpreter.run(statement)
-        if why:
-            failures[statement] = why
-    return failures, interpreter.warnings
 
 
 def _unreadable_findings(
@@ -953,19 +925,6 @@ def _started_early(statements: Sequence[ScriptStatement]) -> set[tuple[str, str]
     }
 
 
-def _assign_qmgr(
-    statements: Sequence[ScriptStatement], qmgrs: Collection[str], observer: str | None
-) -> list[ScriptStatement]:
-    """Fill in the queue manager of MQSC commands without one, from --observer or the file path."""
-    if not statements:
-        return []
-    qmgr = _target_qmgr(PurePath(statements[0].file), qmgrs, observer)
-    return [
-        replace(statement, qmgr=qmgr) if statement.qmgr == UNNAMED else statement
-        for statement in statements
-    ]
-
-
 def _target_qmgr(path: PurePath, qmgrs: Collection[str], observer: str | None) -> str:
     """Return the queue manager that a script runs on. It need not be one of the known `qmgrs`."""
     # `--observer {stem}` or `{folder}` can give a name that is no known queue manager. In that
@@ -1022,81 +981,45 @@ def _rejection_findings(
     `failures` has the reason for each rejected command. `ran` has the commands that succeeded, and
     `snapshot` is their result.
     """
-    differing = _changed_by_replace(snapshot, failures)
-    defined = {
-        statement.key
-        for statement in ran
-        if statement.command and statement.command.verb == "DEFINE"
+    # Repeat with REPLACE the commands that failed because their object exists, to find the keywords
+    # that they would have changed.
+    repeated = [
+        replace(
+            statement, text=f"{_NOREPLACE.sub('', statement.text).rstrip('; ')} {_REPLACE[why]}"
+        )
+        for statement, why in failures.items()
+        if why in _REPLACE
+    ]
+    replaced, _ = apply_statements(snapshot, repeated)
+    differing: dict[QmgrObjectKey, list[str]] = {
+        edit.key: edit.keywords for edit in edits_between(snapshot, replaced)
     }
-    result = _ScriptResult(ran, defined, differing)
+    defined = {each.key for each in ran if each.command and each.command.verb == "DEFINE"}
+
+    def is_redundant(statement: ScriptStatement, why: str) -> bool:
+        """Return whether the script has its intended result although this command fails."""
+        rule = statement.rule
+        if why == EXISTS:
+            return statement.keywords.isdisjoint(differing.get(statement.key, ()))
+        if why == SAME_RULE and rule:
+            return (statement.qmgr, CHLAUTH, rule_name(rule)) not in differing
+
+        # A script that is meant to be rerun removes, stops or clears an object before it defines
+        # it. The first run fails there, which is harmless if the definition then succeeds.
+        if why == NO_RULE and rule:
+            return any(
+                other.qmgr == statement.qmgr
+                and other.rule
+                and applies_to_rule(rule, rule_name(other.rule))
+                for other in ran
+            )
+        deletes = why == MISSING and statement.action.startswith("DEL")
+        stops_or_clears = why.startswith("there is no") and statement.verb != "START"
+        return (deletes or stops_or_clears) and statement.key in defined
+
     for statement, why in failures.items():
         # With IGNSTATE(YES), MQ does not treat a missing object as an error.
         is_ignored = why == MISSING and re.search(r"(?i)\bIGNSTATE\s*\(\s*YES", statement.text)
         if not is_ignored:
-            verdict = Verdict.OK if result.is_redundant(statement, why) else Verdict.HARM
+            verdict = Verdict.OK if is_redundant(statement, why) else Verdict.HARM
             yield rejected_finding(statement, why, verdict)
-
-
-def _changed_by_replace(
-    snapshot: Snapshot, failures: Mapping[ScriptStatement, str]
-) -> dict[QmgrObjectKey, set[str]]:
-    """Return the keywords, by object, that the failed commands would have changed with REPLACE.
-
-    Only commands that failed because their object exists are tried. If one would have changed
-    nothing, its failure is harmless.
-    """
-    repeated = [_with_replace(statement, why) for statement, why in failures.items()]
-    after_replace, _ = apply_statements(snapshot, filter(None, repeated))
-    return {
-        (edit.qmgr, edit.kind, edit.name): set(edit.keywords)
-        for edit in edits_between(snapshot, after_replace)
-    }
-
-
-@dataclass(frozen=True, slots=True)
-class _ScriptResult:
-    """What the successful commands of some scripts did.
-
-    Attributes:
-        ran: those commands.
-        defined: the objects that they defined.
-        differing: the keywords, by object, that the failed commands would change with REPLACE.
-    """
-
-    ran: Sequence[ScriptStatement]
-    defined: Collection[QmgrObjectKey]
-    differing: Mapping[QmgrObjectKey, set[str]]
-
-    def is_redundant(self, statement: ScriptStatement, why: str) -> bool:
-        """Return whether the script has its intended result although this command fails.
-
-        `why` is the reason for the failure. For example, a DEFINE without REPLACE is redundant if
-        the existing object already has its attributes.
-        """
-        rule = statement.rule
-        if why == EXISTS:
-            return statement.keywords.isdisjoint(self.differing.get(statement.key, ()))
-        if why == SAME_RULE and rule:
-            return (statement.qmgr, CHLAUTH, rule_name(rule)) not in self.differing
-        # A script that is meant to be rerun removes, stops or clears an object before it defines
-        # it. The first run fails at that step, which is harmless if the definition then succeeds.
-        if why == NO_RULE and rule:
-            return self._sets_rule(statement.qmgr, rule)
-        verb, _ = statement.words
-        deletes = why == MISSING and statement.action.startswith("DEL")
-        stops_or_clears = why.startswith("there is no") and verb != "START"
-        return (deletes or stops_or_clears) and statement.key in self.defined
-
-    def _sets_rule(self, qmgr: str, removal: RuleChange) -> bool:
-        """Return whether a successful SET CHLAUTH is about the rule that `removal` names."""
-        return any(
-            other.qmgr == qmgr and other.rule and applies_to_rule(removal, rule_name(other.rule))
-            for other in self.ran
-        )
-
-
-def _with_replace(statement: ScriptStatement, why: str) -> ScriptStatement | None:
-    """Add REPLACE to a command that failed because its object exists; None for other failures."""
-    option = {EXISTS: "REPLACE", SAME_RULE: "ACTION(REPLACE)"}.get(why)
-    text = re.sub(r"(?i)\bNOREPLACE\b", "", statement.text).rstrip("; ")
-    return replace(statement, text=f"{text} {option}") if option else None

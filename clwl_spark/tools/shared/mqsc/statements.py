@@ -4,15 +4,14 @@ Events are the commands, displayed objects and other lines that `scan_events` fi
 """
 
 import re
-from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import PurePath
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import syntax
-from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.mq.passwords import MASK, without_passwords
 from clwl_spark.mq.read.keywords import ABBREVIATIONS, ENDS, EVERY_OBJECT, OBJECTS
 from clwl_spark.mq.read.mqsc import (
     Command,
@@ -120,6 +119,26 @@ class ScriptStatement:
         return ABBREVIATIONS.get(verb, verb), ABBREVIATIONS.get(word, word)
 
     @property
+    def verb(self) -> str:
+        return self.words[0]
+
+    @property
+    def written_name(self) -> str:
+        """The name after the object type; blank if it has none, or the command is malformed."""
+        return self.parsed.name if self.parsed else ""
+
+    @property
+    def secrets(self) -> set[str]:
+        """The attributes that this command sets, and for which a snapshot stores only MASK."""
+        # `kept` has the command's uninterpreted attributes, each with the prefix =.
+        kept = self.command.kept if self.command else {}
+        return {key[1:] for key, value in kept.items() if value == MASK}
+
+    def placed_on(self, qmgr: str) -> "ScriptStatement":
+        """Return the command as it runs on a queue manager, unless its file names another."""
+        return replace(self, qmgr=qmgr) if self.qmgr == UNNAMED else self
+
+    @property
     def parameters(self) -> dict[str, str]:
         """The MQSC command's keywords with their values as written, for any type of object."""
         _, _, object_type = self.action.partition(" ")
@@ -128,9 +147,8 @@ class ScriptStatement:
             # The parser skips a verb and an object type, so give it dummy ones. The real type and
             # its name are then read like one more attribute, which is dropped below.
             attributes = parse_raw_attributes(f"SET QMGR {after_verb}")
-            return {
-                keyword: value for keyword, value in attributes.items() if keyword != object_type
-            }
+            attributes.pop(object_type, None)
+            return attributes
         # The command cannot be parsed, so its whole text stands for one parameter. Two versions of
         # the command then still differ, and the key can be used in a report's sentence.
         return {"its attributes": self.text}
@@ -141,7 +159,7 @@ class ScriptStatement:
         with suppress(StatementError):
             if is_authority_command(self.text):
                 return parse_authority_command(
-                    ScriptCommand(self.line, self.text, self.words[0], cut=self.is_cut)
+                    ScriptCommand(self.line, self.text, self.verb, cut=self.is_cut)
                 )
         return []
 
@@ -242,7 +260,7 @@ class ScriptStatement:
         """
         if not self.quotable:
             return Fault(kind, "", PurePath(self.file).name, str(self.line))
-        return Fault(kind, self.cause.qmgr, self.parsed.name if self.parsed else "", self.quotable)
+        return Fault(kind, self.cause.qmgr, self.written_name, self.quotable)
 
     @property
     def cause(self) -> Cause:
@@ -273,45 +291,26 @@ def statements_in(text: str, file: str) -> tuple[list[ScriptStatement], list[Rej
     sections, rejects = read_sections(events, file, UNNAMED)
     # runmqsc numbers the commands that it echoes, so a number shows that the file is its log.
     is_log = any(isinstance(event, ScriptCommand) and event.number for event in events)
+    # A pure file should have nothing but MQSC, unlike a log, a shell script or YAML.
     is_pure = is_mqsc_file(file) and not is_log and not any(map(_is_output_or_shell, events))
     qmgrs = {id(event): section.qmgr for section in sections for event in section.events}
-    reader = _StatementReader(file, qmgrs, is_log=is_log, is_pure=is_pure)
-    return list(filter(None, map(reader.statement_of, events))), rejects
-
-
-@dataclass(frozen=True, slots=True)
-class _StatementReader:
-    """Selects the events of one file that count as statements.
-
-    Attributes:
-        qmgrs: the queue manager of each event that has one, by the event's `id`.
-        is_log: the file has runmqsc's echoes of commands.
-        is_pure: it should have nothing but MQSC, unlike a log, a shell script or YAML.
-    """
-
-    file: str
-    qmgrs: Mapping[int, str]
-    is_log: bool
-    is_pure: bool
-
-    def statement_of(self, event: Event) -> ScriptStatement | None:
-        """Return the statement for an event, or None if it has no effect."""
+    statements = []
+    for event in events:
         # Other text in pure MQSC is kept, so that it can be reported as unreadable.
-        if isinstance(event, OtherLine) and self.is_pure and _is_stray_text(event.text):
-            return ScriptStatement("", event.text, self.file, event.line)
-        if not isinstance(event, ScriptCommand) or not self._may_have_effect(event):
-            return None
-        qmgr = self.qmgrs.get(id(event), "")
-        # In a log, a command that belongs to no queue manager was only typed or quoted.
-        if self.is_log and not qmgr:
-            return None
-        return ScriptStatement(qmgr, event.text, self.file, event.line, event.cut)
+        if isinstance(event, OtherLine) and is_pure and _is_stray_text(event.text):
+            statements.append(ScriptStatement("", event.text, file, event.line))
+        elif isinstance(event, ScriptCommand) and _may_have_effect(event, is_pure=is_pure):
+            qmgr = qmgrs.get(id(event), "")
+            # In a log, a command that belongs to no queue manager was only typed or quoted.
+            if qmgr or not is_log:
+                statements.append(ScriptStatement(qmgr, event.text, file, event.line, event.cut))
+    return statements, rejects
 
-    def _may_have_effect(self, command: ScriptCommand) -> bool:
-        """Return False for DISPLAY, PING and END, and for prose in a file that is not pure MQSC."""
-        if command.verb.rstrip(";") in _WITHOUT_EFFECT:
-            return False
-        return self.is_pure or is_mqsc_command(command.text)
+
+def _may_have_effect(command: ScriptCommand, *, is_pure: bool) -> bool:
+    """Return False for DISPLAY, PING and END, and for prose in a file that is not pure MQSC."""
+    is_query = command.verb.rstrip(";") in _WITHOUT_EFFECT
+    return not is_query and (is_pure or is_mqsc_command(command.text))
 
 
 def _is_output_or_shell(event: Event) -> bool:
@@ -344,8 +343,7 @@ def rejected_finding(
     statement: ScriptStatement, reason: str, verdict: Verdict = Verdict.HARM
 ) -> Finding:
     """Build the finding for a command that MQ would reject."""
-    name = statement.parsed.name if statement.parsed else ""
-    named = f"({name})" if name else ""
+    named = f"({statement.written_name})" if statement.written_name else ""
     text = f"MQ would reject {statement.action}{named} on {statement.qmgr}"
     return change_finding(
         Kind.REJECTED,
