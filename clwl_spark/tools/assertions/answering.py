@@ -13,6 +13,7 @@ waiting messages have been sent.
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
 
 from clwl_spark.mq.vocabulary import Disposition, ObjectType, PlanKind, Usage, Via
 from clwl_spark.routing.paths.changes.outages import (
@@ -51,7 +52,7 @@ from clwl_spark.tools.assertions.model import (
     WholePath,
     XmitqLine,
 )
-from clwl_spark.tools.separation.separation import Transport, possible_legs
+from clwl_spark.tools.separation.separation import possible_legs
 
 
 class SnapshotAnswers:
@@ -76,23 +77,16 @@ class SnapshotAnswers:
         return SnapshotNames(
             qmgrs=frozenset(qmgrs),
             objects=frozenset(str(row[c.QUEUE]) for row in queues),
-            channels=self._cluster_channels(),
+            channels=frozenset(
+                KnownChannel(channel=channel, qmgr=qmgr, cluster=cluster)
+                for qmgr, channel, cluster in self._channels.rows
+                if cluster
+            ),
             beyond=frozenset(filter(None, remote_qmgrs)),
-            senders=self._sender_channels(),
-        )
-
-    def _cluster_channels(self) -> frozenset[KnownChannel]:
-        return frozenset(
-            KnownChannel(channel=channel, qmgr=qmgr, cluster=cluster)
-            for qmgr, channel, cluster in self._channels.rows
-            if cluster
-        )
-
-    def _sender_channels(self) -> frozenset[ChannelStopped]:
-        """Return each sender channel as the condition that stops it."""
-        return frozenset(
-            ChannelStopped(channel=sender.name, to=sender.to or None, on=sender.on)
-            for sender in self._channels.senders
+            senders=frozenset(
+                ChannelStopped(channel=sender.name, to=sender.to or None, on=sender.on)
+                for sender in self._channels.senders
+            ),
         )
 
     def answer(self, questions: Sequence[PutQuestion]) -> Mapping[PutQuestion, Answer]:
@@ -104,24 +98,25 @@ class SnapshotAnswers:
         replies = _reply_flows(base, flows)
 
         # Lines and whole paths are computed only for the questions that ask about them.
-        legs_by_put = self._legs_by_put(puts)
+        asked = [put for question, put in puts.items() if question.is_lines]
+        legs_by_put = possible_legs(asked, self._network, self._rules)
 
         answers = {}
         for question, flow in flows.items():
             path = None
             if question.is_whole_way:
                 path = _summarize_path(flow, replies.get(question), self._network.snapshot)
-            legs = legs_by_put[flow.put] if question.is_lines else None
-            shares = tuple(
-                _path_share(paths[question], flow, target) for target in question.targets
-            )
-            answers[question] = _build_answer(flow, path, legs, shares)
-        return answers
+            if reason := _put_reason(flow):
+                answers[question] = Answer(reason=reason, way=path)
+                continue
 
-    def _legs_by_put(self, puts: Mapping[PutQuestion, Put]) -> Mapping[Put, Iterable[Transport]]:
-        """Return the lines that each put can use, if its question asks about them."""
-        asked = [put for question, put in puts.items() if question.is_lines]
-        return possible_legs(asked, self._network, self._rules)
+            lines = None
+            if question.is_lines:
+                lines = frozenset(XmitqLine(**leg._asdict()) for leg in legs_by_put[flow.put])
+            shares = tuple(_path_share(paths[question], flow, each) for each in question.targets)
+            routes = _first_hop_routes(flow)
+            answers[question] = Answer(routes=routes, way=path, lines=lines, shares=shares)
+        return answers
 
 
 def _reply_flows(
@@ -152,14 +147,9 @@ def _paths_by_question(
     """
     by_case: dict[OutageCase, list[Put]] = defaultdict(list)
     for question, question_puts in puts.items():
-        by_case[_outages(question)] += question_puts
+        by_case[outage_case(question.case)] += question_puts
     paths = paths_during(base, by_case)
-    return {question: paths[_outages(question)] for question in puts}
-
-
-def _outages(question: PutQuestion) -> OutageCase:
-    """Return the outages that an assertion assumes for a put, as sorted `Outage` values."""
-    return outage_case(question.case)
+    return {question: paths[outage_case(question.case)] for question in puts}
 
 
 def outage_case(case: CaseClauses) -> OutageCase:
@@ -181,24 +171,6 @@ def _to_put(request: PutClause) -> Put:
     return Put(
         request.sender, request.object_name, request.object_qmgr, Via.LOCAL.value, object_type.value
     )
-
-
-def _build_answer(
-    flow: Flow,
-    path: WholePath | None,
-    legs: Iterable[Transport] | None,
-    shares: tuple[PathShare, ...],
-) -> Answer:
-    """Build the result that assertions test for a put: first-hop shares, or its reason code.
-
-    `path` summarizes all hops, and `legs` are the put's lines. Each is None if no assertion asks
-    for it. `shares` has the share that reaches each target.
-    """
-    reason = _put_reason(flow)
-    if reason:
-        return Answer(reason=reason, way=path)
-    lines = None if legs is None else frozenset(XmitqLine(**leg._asdict()) for leg in legs)
-    return Answer(routes=_first_hop_routes(flow), way=path, lines=lines, shares=shares)
 
 
 def _put_reason(flow: Flow) -> int:
@@ -343,7 +315,7 @@ def _qmgrs_reached(flow: Flow, onward: Mapping[Put, Sequence[tuple[Put, float]]]
     return to it, and not if they merely wait on its transmission queue.
     """
     final = {ending.qmgr for ending in flow.endings if ending.disposition != Disposition.WAITING}
-    passed = {put.qmgr for targets in onward.values() for put, _ in targets}
+    passed = {put.qmgr for put, _ in chain.from_iterable(onward.values())}
     return frozenset(final | passed)
 
 
@@ -355,13 +327,27 @@ def _readers_reached(flow: Flow, snapshot: Snapshot) -> list[InstanceReaders]:
         for ending, share in flow.endings.items()
         if ending.has_arrived
     )
-    return _with_get_disabled(readers_at(snapshot, arrived), flow)
+    # A queue that cannot be read, as with GET(DISABLED), has no reader even if it is open.
+    unread = {
+        (ending.qmgr, ending.queue)
+        for ending in flow.endings
+        if ending.disposition == Disposition.NO_READER
+    }
+    return [
+        replace(instance, state=ReaderState.NO_READER)
+        if (instance.qmgr, instance.queue) in unread
+        else instance
+        for instance in readers_at(snapshot, arrived)
+    ]
 
 
 def _clusters_crossed(flow: Flow) -> frozenset[str]:
     """Return the clusters of the channels that a flow's messages use on any hop."""
-    transfers = (transfer for flow_hop in flow.flow_hops for transfer in flow_hop.transfers)
-    routes = (transfer.branch.route for transfer in transfers if transfer.branch)
+    routes = (
+        transfer.branch and transfer.branch.route
+        for flow_hop in flow.flow_hops
+        for transfer in flow_hop.transfers
+    )
     # A route with a PUT_REASON fails, so its channel is not used.
     return frozenset(
         route[c.CLUSTER]
@@ -394,24 +380,6 @@ def _destinations(flow: Flow, scale: float, prefix: str = "") -> Iterator[Destin
         missed = f"{prefix}{ending.phrase}" if ending.is_harm or ending.is_unknown else ""
         missed += f" ({ending.detail})" if ending.is_harm and ending.detail else ""
         yield Destination(qmgr=ending.qmgr, share=min(scale * share / total, 1.0), missed=missed)
-
-
-def _with_get_disabled(readers: Iterable[InstanceReaders], flow: Flow) -> list[InstanceReaders]:
-    """Return the queues' reader states, with NO_READER wherever the flow ends without a reader.
-
-    That covers a queue that cannot be read, as with GET(DISABLED), even if it is open for input.
-    """
-    unread = {
-        (ending.qmgr, ending.queue)
-        for ending in flow.endings
-        if ending.disposition == Disposition.NO_READER
-    }
-    return [
-        replace(instance, state=ReaderState.NO_READER)
-        if (instance.qmgr, instance.queue) in unread
-        else instance
-        for instance in readers
-    ]
 
 
 def _next_puts(flow_hop: FlowHop) -> Iterator[tuple[Put, float]]:

@@ -15,7 +15,6 @@ import operator
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from fractions import Fraction
 from itertools import chain, product
@@ -25,6 +24,7 @@ from typing import Final, NamedTuple
 from clwl_spark.errors import ClwlError, did_you_mean, first_names
 from clwl_spark.mq.vocabulary import Reason, reason_text
 from clwl_spark.routing.paths.readers import ReaderState, instances_text, share_with
+from clwl_spark.rows import group_by
 from clwl_spark.tools.assertions.model import (
     Answer,
     Answerer,
@@ -56,7 +56,6 @@ from clwl_spark.tools.assertions.model import (
     WholePath,
     XmitqLine,
     case_text,
-    condition_text,
     is_about_traffic,
     parse_share,
     put_clauses,
@@ -73,9 +72,11 @@ Lines = Collection[XmitqLine]
 
 def shared_lines_text(one: Lines, other: Lines) -> str:
     """Describe the channels and transmission queues that two puts share, and the fix; or ""."""
-    qmgrs = sorted({line.qmgr for line in one} & {line.qmgr for line in other})
+    ones = group_by(one, operator.attrgetter("qmgr"))
+    others = group_by(other, operator.attrgetter("qmgr"))
     clauses = (
-        _shared_on_qmgr_text(name, _lines_on(name, one), _lines_on(name, other)) for name in qmgrs
+        _shared_on_qmgr_text(qmgr, ones[qmgr], others[qmgr])
+        for qmgr in sorted(ones.keys() & others.keys())
     )
     return "; ".join(filter(None, clauses))
 
@@ -89,11 +90,6 @@ def separate_lines_text(fact: SeparateFact, one: Lines, other: Lines) -> str:
     return f"they share no channel and no transmission queue ({', '.join(parts)})"
 
 
-def _lines_on(qmgr: str, lines: Lines) -> Lines:
-    """Keep the (transmission queue, channel) pairs of a put that are on one queue manager."""
-    return [line for line in lines if line.qmgr == qmgr]
-
-
 def _shared_on_qmgr_text(qmgr: str, one: Lines, other: Lines) -> str:
     """Describe the channels and XMITQs that two puts share on a queue manager, and the fix."""
     xmitqs = {line.xmitq for line in one} & {line.xmitq for line in other}
@@ -103,8 +99,12 @@ def _shared_on_qmgr_text(qmgr: str, one: Lines, other: Lines) -> str:
     names = f"transmission queue {first_names(sorted(xmitqs))}"
     if channels:
         labels = [f"channel {name} to {dest}" for name, dest in sorted(channels)]
-        remedy = _separate_channels_advice(qmgr, channels)
-        return f"on {qmgr} they share {first_names(labels)} and {names}: {remedy}"
+        hosts = first_names(sorted({dest for _, dest in channels}))
+        return (
+            f"on {qmgr} they share {first_names(labels)} and {names}: give one queue its own "
+            f"cluster and CLUSRCVR on {hosts}, then define a transmission queue on {qmgr} whose "
+            "CLCHNAME matches that channel"
+        )
     one_shared = [line for line in one if line.xmitq in xmitqs]
     other_shared = [line for line in other if line.xmitq in xmitqs]
     remedy = _separate_xmitqs_advice(qmgr, one_shared, other_shared)
@@ -114,15 +114,6 @@ def _shared_on_qmgr_text(qmgr: str, one: Lines, other: Lines) -> str:
 def _line_channels(lines: Lines) -> set[tuple[str, str]]:
     """Return the distinct (channel, destination) pairs that serve some transmission queues."""
     return {(line.channel, line.dest_qmgr) for line in lines if line.channel is not None}
-
-
-def _separate_channels_advice(qmgr: str, channels: Collection[tuple[str, str]]) -> str:
-    """Explain how to separate two puts that share these (channel, destination) pairs on `qmgr`."""
-    hosts = first_names(sorted({dest for _, dest in channels}))
-    return (
-        f"give one queue its own cluster and CLUSRCVR on {hosts}, then define a "
-        f"transmission queue on {qmgr} whose CLCHNAME matches that channel"
-    )
 
 
 def _separate_xmitqs_advice(qmgr: str, one: Lines, other: Lines) -> str:
@@ -275,7 +266,9 @@ def measure_fact(fact: Fact, answer: Answer, other: Answer | None = None) -> Mea
     if answer.way and answer.way.unknown and needs_whole_path(fact):
         return _measure_unknown_path(fact, answer.way, is_refused=bool(answer.reason))
     if answer.reason:
-        return _measure_failed_put(fact, answer.reason)
+        # No message is sent. A share or a hop count has no meaning then, and must not pass.
+        value = None if fact.kind in ("share", "hops") else 0.0
+        return Measurement(value, f"the put fails with {reason_text(answer.reason)}")
     if not needs_whole_path(fact):
         return (
             _measure_share(fact, answer)
@@ -285,17 +278,6 @@ def measure_fact(fact: Fact, answer: Answer, other: Answer | None = None) -> Mea
     if answer.way is None:
         raise UnansweredError(f"the full path of {put_clauses(fact)[0]}")
     return _measure_path(fact, answer.way)
-
-
-def _measure_failed_put(fact: Fact, reason: int) -> Measurement:
-    """Measure an assertion whose put fails, so that no message is sent.
-
-    The value is 0 for facts such as `reachable` and `destinations`. A share or a hop count has no
-    meaning then. Its value is None, so that `hops(...) <= 1` cannot pass for a failing put.
-    """
-    explanation = f"the put fails with {reason_text(reason)}"
-    has_figure = not isinstance(fact, ShareFact) and fact.kind != "hops"
-    return Measurement(0.0 if has_figure else None, explanation)
 
 
 def _measure_unknown_path(fact: Fact, path: WholePath, *, is_refused: bool) -> Measurement:
@@ -336,7 +318,11 @@ def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
     The first hop usually decides it. If more messages reach the target on later hops, the share of
     the whole path is used, both now and once the waiting messages have been sent.
     """
-    share = _first_hop_share(fact, answer)
+    share = sum(
+        route.share
+        for route in answer.routes
+        if fact.to in (None, route.dest_qmgr) and fact.over in (None, route.channel)
+    )
     breakdown = _first_hop_text(answer, by_channel=bool(fact.over))
     path = next((path for path in answer.shares if path.target == (fact.to, fact.over)), None)
     caveat = ", as far as the path is known" if path and not path.is_known else ""
@@ -351,15 +337,6 @@ def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
     if path.eventually > share + SHARE_TOLERANCE:
         text += f", and {precise_percent(path.eventually)} once the waiting messages are sent"
     return Measurement(share, text + caveat, path.eventually)
-
-
-def _first_hop_share(fact: ShareFact, answer: Answer) -> float:
-    """Return the share that goes `to` a queue manager and `over` a channel. None matches any."""
-    return sum(
-        route.share
-        for route in answer.routes
-        if fact.to in (None, route.dest_qmgr) and fact.over in (None, route.channel)
-    )
 
 
 def _first_hop_text(answer: Answer, *, by_channel: bool) -> str:
@@ -400,7 +377,7 @@ def _measure_path(fact: Fact, path: WholePath) -> Measurement:
 def _measure_hops(path: WholePath) -> Measurement:
     """Count the hops on a put's longest path for `hops(...)`. The value is None for a loop."""
     if path.loop:
-        return Measurement(None, f"messages loop: {_loop_text(path)}")
+        return Measurement(None, f"messages loop: {' > '.join((*path.loop, path.loop[0]))}")
     return Measurement(path.hops, _count_text(path.hops, "hop"))
 
 
@@ -448,11 +425,6 @@ def precise_percent(share: float) -> str:
     return f"{100 * share:.6g}%"
 
 
-def _loop_text(path: WholePath) -> str:
-    """Format one round of a path's loop, such as `QM1 > QM2 > QM1`."""
-    return " > ".join((*path.loop, path.loop[0]))
-
-
 def _count_text(count: int, noun: str) -> str:
     """Format a count and its noun, which is plural unless the count is 1."""
     return f"{count} {noun}{'' if count == 1 else 's'}"
@@ -486,8 +458,8 @@ def expand_cases(
         )
         return [], [f"{problem}. Replace an 'any' with a specific name"]
     combinations = {frozenset(chain.from_iterable(parts)) for parts in product(*choices)}
-    cases = [tuple(sorted(outages, key=condition_text)) for outages in combinations]
-    cases.sort(key=lambda case: [condition_text(outage) for outage in case])
+    cases = [tuple(sorted(outages, key=str)) for outages in combinations]
+    cases.sort(key=lambda case: list(map(str, case)))
     return cases, []
 
 
@@ -554,26 +526,26 @@ def _matching_cluster_channels(
 
 def _matching_senders(condition: ChannelStopped, network: SnapshotNames) -> list[ChannelStopped]:
     """Return the sender channels that a `channel ... stopped` condition stops, at either end."""
-    same_name = (sender for sender in network.senders if sender.channel == condition.channel)
     return [
         sender
-        for sender in same_name
-        if condition.to in (None, sender.to) and condition.on in (None, sender.on, sender.to)
+        for sender in network.senders
+        if sender.channel == condition.channel
+        and condition.to in (None, sender.to)
+        and condition.on in (None, sender.on, sender.to)
     ]
 
 
 def _unknown_name_errors(statement: Statement, network: SnapshotNames) -> Iterator[str]:
     """Yield an error for each MQ name in an assertion that is not in the snapshot."""
-    for qmgr in _mentioned_qmgrs(statement, network):
-        if qmgr not in network.qmgrs:
-            yield f"unknown queue manager {qmgr}: {did_you_mean(qmgr, network.qmgrs)}"
-    for channel in _mentioned_channels(statement, network):
-        names = {known.channel for known in network.channels}
-        if channel not in names:
-            yield f"unknown cluster channel {channel}: {did_you_mean(channel, names)}"
-    for cluster in _mentioned_clusters(statement):
-        if cluster not in network.clusters:
-            yield f"unknown cluster {cluster}: {did_you_mean(cluster, network.clusters)}"
+    qmgrs, channels, clusters = _mentioned_names(statement, network)
+    for kind, mentioned, known in (
+        ("queue manager", qmgrs, network.qmgrs),
+        ("cluster channel", channels, {each.channel for each in network.channels}),
+        ("cluster", clusters, network.clusters),
+    ):
+        for name in mentioned:
+            if name and name not in known:
+                yield f"unknown {kind} {name}: {did_you_mean(name, known)}"
     if not _allows_unknown_name(statement):
         for request in put_clauses(statement.fact):
             yield from _unknown_object_errors(request, network)
@@ -638,8 +610,6 @@ def _inconsistency_errors(statement: Statement, network: SnapshotNames) -> Itera
                     f"the condition 'any {condition.kind} down' matches nothing in this "
                     "configuration. Remove it from the assertion"
                 )
-            case _:
-                pass
 
 
 def _separate_errors(fact: SeparateFact, statement: Statement) -> Iterator[str]:
@@ -665,11 +635,9 @@ def _stopped_channel_errors(condition: ChannelStopped, network: SnapshotNames) -
     if _matching_senders(condition, network):
         return
     # No sender channel matches. Suggest one of the same name, unless a cluster channel matches.
-    similar = sorted(
-        condition_text(sender) for sender in network.senders if sender.channel == condition.channel
-    )
+    similar = sorted(str(each) for each in network.senders if each.channel == condition.channel)
     if similar and not _matching_cluster_channels(condition, network):
-        yield f"'{condition_text(condition)}' matches no channel. Did you mean '{similar[0]}'?"
+        yield f"'{condition}' matches no channel. Did you mean '{similar[0]}'?"
     if condition.to:
         yield from _wrong_destination_errors(condition.channel, condition.to, network)
     clusters = {known.cluster for known in network.channels if known.channel == condition.channel}
@@ -685,51 +653,37 @@ def _stopped_channel_errors(condition: ChannelStopped, network: SnapshotNames) -
         )
 
 
-def _mentioned_qmgrs(statement: Statement, network: SnapshotNames) -> Iterator[str]:
-    """Yield the queue managers that an assertion names and that must exist in the snapshot."""
-    fact = statement.fact
-    yield from dict.fromkeys(put.sender for put in put_clauses(fact))
-    # `beyond` has the queue managers that remote queues send to, which may be outside the snapshot.
-    if isinstance(fact, ShareFact) and not is_about_traffic(fact):
-        yield from {fact.to} - network.beyond if fact.to else ()
-    if isinstance(fact, GoesToFact):
-        yield fact.qmgr
-    for condition in statement.conditions:
-        if isinstance(condition, DownClause):
-            yield condition.qmgr
-        if isinstance(condition, ChannelStopped):
-            yield from filter(None, (condition.to, condition.on))
+def _mentioned_names(statement: Statement, network: SnapshotNames) -> tuple[list[str | None], ...]:
+    """Return the queue managers, cluster channels and clusters that an assertion needs to exist.
 
-
-def _mentioned_channels(statement: Statement, network: SnapshotNames) -> Iterator[str]:
-    """Yield the channels that an assertion names and that must exist as cluster channels.
-
-    A `stopped` condition may also name a known sender or server channel, which is not yielded.
+    A name that the assertion leaves out is None.
     """
     fact = statement.fact
-    if isinstance(fact, ShareFact) and fact.over and not is_about_traffic(fact):
-        yield fact.over
-    senders = {sender.channel for sender in network.senders}
-    for condition in statement.conditions:
-        if isinstance(condition, ChannelStopped) and condition.channel not in senders:
-            yield condition.channel
-
-
-def _mentioned_clusters(statement: Statement) -> Iterable[str]:
-    """Return the clusters that an assertion names in `crosses` or `cluster ... down`."""
-    crossed = [statement.fact.cluster] if isinstance(statement.fact, CrossesFact) else []
-    return crossed + [
-        condition.cluster
-        for condition in statement.conditions
-        if isinstance(condition, ClusterDown)
-    ]
+    qmgrs: list[str | None] = [put.sender for put in put_clauses(fact)]
+    channels: list[str | None] = []
+    clusters: list[str | None] = []
+    for part in (fact, *statement.conditions):
+        match part:
+            case ShareFact() if not is_about_traffic(part):
+                # The queue managers that remote queues send to may be outside the snapshot.
+                qmgrs += {part.to} - network.beyond
+                channels.append(part.over)
+            case GoesToFact() | DownClause():
+                qmgrs.append(part.qmgr)
+            case CrossesFact() | ClusterDown():
+                clusters.append(part.cluster)
+            case ChannelStopped():
+                qmgrs += (part.to, part.on)
+                # It may also name a sender or server channel.
+                if all(sender.channel != part.channel for sender in network.senders):
+                    channels.append(part.channel)
+    return qmgrs, channels, clusters
 
 
 _Questions = Mapping[tuple[CaseClauses, PutClause], PutQuestion]
 
 
-@dataclass(frozen=True, slots=True)
-class _AssertionCases:
+class _AssertionCases(NamedTuple):
     """An assertion with either its outage cases or its naming errors."""
 
     assertion: Assertion
@@ -805,11 +759,6 @@ def _evaluate_assertion(
         answers = [
             _answer_to(questions[case, put], answered) for put in put_clauses(statement.fact)
         ]
-        error = next((answer.error for answer in answers if answer.error), "")
-        if error:
-            return AssertionResult(
-                expanded.assertion, AssertionVerdict.ERROR, error=f"{error} (when {outages})"
-            )
         measurement = measure_fact(statement.fact, *answers)
         outcomes.append(case_outcome(measurement, requirement, outages))
     return result_of_cases(expanded.assertion, outcomes)

@@ -3,7 +3,7 @@
 All scalars are read as strings, so a name such as `2085` or `off` keeps its spelling.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Annotated, Any, Final, NamedTuple
@@ -73,7 +73,11 @@ class YamlFile:
         if not isinstance(node, yaml.ScalarNode):
             return self.spot(path)
         at = _source_index(self.text, node, offset)
-        return _index_position(self.text, at)
+        line_start = self.text.rfind("\n", 0, at) + 1
+        return LineColumn(self.text.count("\n", 0, at) + 1, at - line_start + 1)
+
+    def problem(self, path: YamlPath, message: str) -> FileProblem:
+        return FileProblem(self.name, self.spot(path), message)
 
 
 def parse_yaml_file(text: str, name: str) -> YamlFile:
@@ -115,12 +119,6 @@ def _mark_position(mark: yaml.Mark) -> LineColumn:
     return LineColumn(mark.line + 1, mark.column + 1)
 
 
-def _index_position(text: str, at: int) -> LineColumn:
-    """Convert an index into a text to a line and column."""
-    line_start = text.rfind("\n", 0, at) + 1
-    return LineColumn(text.count("\n", 0, at) + 1, at - line_start + 1)
-
-
 def _source_index(text: str, node: yaml.ScalarNode, offset: int) -> int:
     """Return the index in a YAML file of the character at `offset` in a scalar's value.
 
@@ -139,26 +137,12 @@ def _source_index(text: str, node: yaml.ScalarNode, offset: int) -> int:
     text_before = node.value[:offset]
     # Step past each non-blank character before the offset. Within single quotes, YAML writes a
     # quote twice.
-    for character in filter(lambda character: not character.isspace(), text_before):
+    for character in "".join(text_before.split()):
         is_doubled = node.style == "'" and character == "'"
         at = text.index(character, at) + (2 if is_doubled else 1)
     # If the character starts a word, the file may have more whitespace before it than the value.
-    return (
-        _skip_whitespace(text, at, end)
-        if offset < len(node.value) and _follows_whitespace(text_before)
-        else at
-    )
-
-
-def _follows_whitespace(before: str) -> bool:
-    """Return whether the text before a character is empty or ends in whitespace."""
-    return not before or before[-1].isspace()
-
-
-def _skip_whitespace(text: str, at: int, end: int) -> int:
-    while at < end and text[at].isspace():
-        at += 1
-    return at
+    starts_word = not text_before or text_before[-1].isspace()
+    return end - len(text[at:end].lstrip()) if starts_word and offset < len(node.value) else at
 
 
 _SUFFIXES: Final = (".yml", ".yaml")
@@ -231,13 +215,21 @@ def _read_assertions(file: YamlFile, problems: list[FileProblem]) -> list[Assert
                 FileProblem(file.name, LineColumn(1, 1), f"the file is empty. Add {_HINT}")
             )
         return []
-    items = _read_items(file, problems)
-    by_index = {}
-    for index, item in enumerate(items):
-        assertion = _read_assertion(file, index, item, problems)
-        if assertion is not None:
-            by_index[index] = assertion
-    _check_unique_names(file, by_index, problems)
+    by_index = {
+        index: assertion
+        for index, item in enumerate(_read_items(file, problems))
+        if (assertion := _read_assertion(file, index, item, problems))
+    }
+
+    first: dict[str, Assertion] = {}
+    for index, assertion in by_index.items():
+        other = first.setdefault(assertion.name, assertion)
+        if other is not assertion:
+            message = (
+                f"duplicate assertion {assertion.name!r} (first on line {other.line}). "
+                "Remove it or give it a different `name`"
+            )
+            problems.append(file.problem((_LIST, index), message))
     return list(by_index.values())
 
 
@@ -245,18 +237,18 @@ def _read_items(file: YamlFile, problems: list[FileProblem]) -> list[Any]:
     """Return the list under a YAML file's key `assertions`, and append errors to `problems`."""
     content = file.content
     if not isinstance(content, dict):
-        problems.append(FileProblem(file.name, file.spot(()), f"expected {_HINT}"))
+        problems.append(file.problem((), f"expected {_HINT}"))
         return []
     for key in content:
         if key != _LIST:
             message = f"unknown key {key!r}: {did_you_mean(str(key), [_LIST])}"
-            problems.append(FileProblem(file.name, file.spot((str(key), "")), message))
+            problems.append(file.problem((str(key), ""), message))
     items = content.get(_LIST, [])
     if isinstance(items, list) and items:
         return items
     # If the file has only other keys, those have been reported above.
     if _LIST in content or len(content) == 0:
-        problems.append(FileProblem(file.name, file.spot((_LIST,)), f"expected {_HINT}"))
+        problems.append(file.problem((_LIST,), f"expected {_HINT}"))
     return []
 
 
@@ -321,29 +313,14 @@ def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> 
                 "this assertion contains ': ', which YAML reads as a key. Put the assertion in "
                 "double quotes"
             )
-        return FileProblem(file.name, file.spot((*path, "")), message)
+        return file.problem((*path, ""), message)
     if error["type"] == "missing":
-        return FileProblem(file.name, file.spot(item), f"required key {key!r} is missing")
+        return file.problem(item, f"required key {key!r} is missing")
     if error["loc"]:
         message = f"{key}: expected a non-empty string"
-        return FileProblem(file.name, file.spot(path), message)
+        return file.problem(path, message)
     message = (
         "this entry is not an assertion. Write one such as `- reachable(ORDERS from APP1)`, or a "
         "mapping with the key `fact` and optionally `name` and `why`"
     )
-    return FileProblem(file.name, file.spot(item), message)
-
-
-def _check_unique_names(
-    file: YamlFile, by_index: Mapping[int, Assertion], problems: list[FileProblem]
-) -> None:
-    """Add an error to `problems` for each assertion in a file whose name is a duplicate."""
-    first: dict[str, Assertion] = {}
-    for index, assertion in by_index.items():
-        other = first.setdefault(assertion.name, assertion)
-        if other is not assertion:
-            message = (
-                f"duplicate assertion {assertion.name!r} (first on line {other.line}). "
-                "Remove it or give it a different `name`"
-            )
-            problems.append(FileProblem(file.name, file.spot((_LIST, index)), message))
+    return file.problem(item, message)

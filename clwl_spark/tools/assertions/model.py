@@ -105,6 +105,14 @@ class PutClause(FrozenModel):
     is_topic: bool = False
     reply_to: tuple[ObjectName, ObjectName | Literal[""]] | None = None
 
+    def __str__(self) -> str:
+        """Format it in the syntax of assertions, such as `ORDERS at QM9 from APP1`."""
+        queue, qmgr = self.reply_to or ("", "")
+        rest = _words(("from", self.sender), ("reply to", queue), ("at", qmgr))
+        if self.is_topic:
+            return f"topic {_quoted(self.object_name)}{rest}"
+        return f"{_name(self.object_name)}{_words(('at', self.object_qmgr))}{rest}"
+
 
 class ShareFact(FrozenModel):
     """Share of a put's messages that go to a queue manager, over a channel, or both.
@@ -120,6 +128,12 @@ class ShareFact(FrozenModel):
     figure: ShareFigure
     up_to: ShareFigure | None = None
 
+    def __str__(self) -> str:
+        bound = f"{self.comparison} {self.figure}"
+        if self.up_to:
+            bound = f"between {self.figure} and {self.up_to}"
+        return f"share({self.request}{_words(('to', self.to), ('over', self.over))}) {bound}"
+
 
 class StandbyFact(FrozenModel):
     """The instances get no messages while another host of their queue can be used."""
@@ -127,6 +141,9 @@ class StandbyFact(FrozenModel):
     kind: Literal["standby"] = "standby"
     queue: NamePattern
     host: NamePattern
+
+    def __str__(self) -> str:
+        return f"standby({_name(self.queue)} on {_name(self.host)})"
 
 
 class LoadFact(FrozenModel):
@@ -145,6 +162,15 @@ class LoadFact(FrozenModel):
     sender: NamePattern | None = None
     comparison: ComparisonOperator
     count: Annotated[int, Field(ge=0)]
+
+    def __str__(self) -> str:
+        if self.channel:
+            loaded = _words(("channel", self.channel), ("to", self.host), ("on", self.sender))
+        elif self.queue:
+            loaded = _name(self.queue) + _words(("on", self.host))
+        else:
+            loaded = _words(("queue manager", self.host))
+        return f"load({loaded.lstrip()}) {self.comparison} {self.count} per hour"
 
     @property
     def most(self) -> int:
@@ -172,6 +198,9 @@ class CountFact(FrozenModel):
     comparison: ComparisonOperator
     count: Annotated[int, Field(ge=0)]
 
+    def __str__(self) -> str:
+        return f"{self.kind}({self.request}) {self.comparison} {self.count}"
+
 
 class ReasonIs(FrozenModel):
     """The reason code that the put returns; 0 if it succeeds."""
@@ -181,6 +210,9 @@ class ReasonIs(FrozenModel):
     comparison: Equality
     reason: ReasonCode
 
+    def __str__(self) -> str:
+        return f"reason({self.request}) {self.comparison} {self.reason}"
+
 
 class ReachableFact(FrozenModel):
     """Every message finally reaches a queue or subscriptions; negated: no message does."""
@@ -188,12 +220,18 @@ class ReachableFact(FrozenModel):
     kind: Literal["reachable"] = "reachable"
     request: PutClause
 
+    def __str__(self) -> str:
+        return f"reachable({self.request})"
+
 
 class ConsumedFact(FrozenModel):
     """Every message ends on a queue instance that has a reader; negated: no message does."""
 
     kind: Literal["consumed"] = "consumed"
     request: PutClause
+
+    def __str__(self) -> str:
+        return f"consumed({self.request})"
 
 
 class CrossesFact(FrozenModel):
@@ -203,6 +241,9 @@ class CrossesFact(FrozenModel):
     request: PutClause
     cluster: ObjectName
 
+    def __str__(self) -> str:
+        return f"crosses cluster {_name(self.cluster)} ({self.request})"
+
 
 class GoesToFact(FrozenModel):
     """Some message passes through the queue manager, or ends there."""
@@ -210,6 +251,9 @@ class GoesToFact(FrozenModel):
     kind: Literal["goes to"] = "goes to"
     request: PutClause
     qmgr: ObjectName
+
+    def __str__(self) -> str:
+        return f"goes to queue manager {_name(self.qmgr)} ({self.request})"
 
 
 class SeparateFact(FrozenModel):
@@ -219,8 +263,11 @@ class SeparateFact(FrozenModel):
     request: PutClause
     other: PutClause
 
+    def __str__(self) -> str:
+        return f"separate({self.request}, {self.other})"
 
-PutFact = (
+
+Fact = (
     ShareFact
     | CountFact
     | ReasonIs
@@ -229,8 +276,9 @@ PutFact = (
     | CrossesFact
     | GoesToFact
     | SeparateFact
+    | StandbyFact
+    | LoadFact
 )
-Fact = PutFact | StandbyFact | LoadFact
 
 
 def is_about_traffic(fact: Fact) -> bool:
@@ -254,6 +302,9 @@ class DownClause(FrozenModel):
 
     qmgr: ObjectName
 
+    def __str__(self) -> str:
+        return f"queue manager {_name(self.qmgr)} down"
+
 
 class ChannelStopped(FrozenModel):
     """A cluster, sender or server channel is stopped.
@@ -267,17 +318,26 @@ class ChannelStopped(FrozenModel):
     to: ObjectName | None = None
     on: ObjectName | None = None
 
+    def __str__(self) -> str:
+        return f"channel {_name(self.channel)}{_words(('to', self.to), ('on', self.on))} stopped"
+
 
 class ClusterDown(FrozenModel):
     """All channels of a cluster are stopped."""
 
     cluster: ObjectName
 
+    def __str__(self) -> str:
+        return f"cluster {_name(self.cluster)} down"
+
 
 class AnyDown(FrozenModel):
     """Each component of one kind is down in turn."""
 
     kind: Literal["channel", "queue manager", "cluster"]
+
+    def __str__(self) -> str:
+        return f"any {self.kind} down"
 
 
 OutageClause = DownClause | ChannelStopped | ClusterDown
@@ -317,36 +377,8 @@ class Assertion(FrozenModel):
 
 
 KEYWORDS: Final = frozenset(
-    [
-        "not",
-        "never",
-        "share",
-        "destinations",
-        "hops",
-        "reason",
-        "reachable",
-        "consumed",
-        "crosses",
-        "separate",
-        "goes",
-        "topic",
-        "at",
-        "from",
-        "to",
-        "over",
-        "on",
-        "when",
-        "and",
-        "any",
-        "is",
-        "down",
-        "stopped",
-        "queue",
-        "manager",
-        "qmgr",
-        "channel",
-        "cluster",
-    ]
+    "not never share destinations hops reason reachable consumed crosses separate goes topic at "  # noqa: SIM905
+    "from to over on when and any is down stopped queue manager qmgr channel cluster".split()
 )
 """Names that must be quoted, in any letter case."""
 
@@ -355,95 +387,29 @@ _BARE: Final = re.compile(r"[A-Za-z0-9._/%*]+")
 
 def statement_text(statement: Statement) -> str:
     """Format an assertion as one line of text that parses back to the same value."""
-    text = _fact_text(statement.fact)
+    text = str(statement.fact)
     if statement.is_negated:
         is_about_path = isinstance(statement.fact, CrossesFact | GoesToFact)
         text = f"{'never' if is_about_path else 'not'} {text}"
-    conditions = [condition_text(condition) for condition in statement.conditions]
+    conditions = list(map(str, statement.conditions))
     if statement.traffic_factor != 1:
-        conditions.append(factor_text(statement.traffic_factor))
+        conditions.append(f"traffic times {statement.traffic_factor:f}".rstrip("0").rstrip("."))
     if conditions:
         text += " when " + " and ".join(conditions)
     return text
 
 
-def factor_text(factor: float) -> str:
-    return f"traffic times {factor:f}".rstrip("0").rstrip(".")
-
-
-def condition_text(condition: Condition) -> str:
-    """Format an assertion's outage condition, such as `queue manager QM2 down`."""
-    match condition:
-        case DownClause():
-            return f"queue manager {_quote_if_needed(condition.qmgr)} down"
-        case ClusterDown():
-            return f"cluster {_quote_if_needed(condition.cluster)} down"
-        case ChannelStopped():
-            to = f" to {_quote_if_needed(condition.to)}" if condition.to else ""
-            on = f" on {_quote_if_needed(condition.on)}" if condition.on else ""
-            return f"channel {_quote_if_needed(condition.channel)}{to}{on} stopped"
-        case AnyDown():
-            return f"any {condition.kind} down"
-
-
 def case_text(case: CaseClauses) -> str:
     """Join the outages that an assertion assumes with `and`, or return `as it is` for none."""
-    return " and ".join(condition_text(outage) for outage in case) or "as it is"
+    return " and ".join(map(str, case)) or "as it is"
 
 
-def _fact_text(fact: Fact) -> str:
-    """Format an assertion without its `not` and `when`, such as `hops(ORDERS from APP1) <= 1`."""
-    if isinstance(fact, StandbyFact):
-        return f"standby({_quote_if_needed(fact.queue)} on {_quote_if_needed(fact.host)})"
-    if isinstance(fact, LoadFact):
-        return f"load({_loaded_text(fact)}) {fact.comparison} {fact.count} per hour"
-    return _put_fact_text(fact)
+def _words(*pairs: tuple[str, str | None]) -> str:
+    """Format each keyword and its name, as in ` to QM1 over TO.QM1`. A name can be missing."""
+    return "".join(f" {keyword} {_name(name)}" for keyword, name in pairs if name)
 
 
-def _put_fact_text(fact: PutFact) -> str:
-    put = _put_text(fact.request)
-    match fact:
-        case ShareFact():
-            to = f" to {_quote_if_needed(fact.to)}" if fact.to else ""
-            over = f" over {_quote_if_needed(fact.over)}" if fact.over else ""
-            bound = f"{fact.comparison} {fact.figure}"
-            if fact.up_to:
-                bound = f"between {fact.figure} and {fact.up_to}"
-            return f"share({put}{to}{over}) {bound}"
-        case CountFact():
-            return f"{fact.kind}({put}) {fact.comparison} {fact.count}"
-        case ReasonIs():
-            return f"reason({put}) {fact.comparison} {fact.reason}"
-        case ReachableFact() | ConsumedFact() | SeparateFact():
-            return f"{fact.kind}({', '.join(map(_put_text, put_clauses(fact)))})"
-        case CrossesFact():
-            return f"crosses cluster {_quote_if_needed(fact.cluster)} ({put})"
-        case GoesToFact():
-            return f"goes to queue manager {_quote_if_needed(fact.qmgr)} ({put})"
-
-
-def _loaded_text(fact: LoadFact) -> str:
-    host = _quote_if_needed(fact.host) if fact.host else ""
-    if fact.channel:
-        to = f" to {host}" if host else ""
-        on = f" on {_quote_if_needed(fact.sender)}" if fact.sender else ""
-        return f"channel {_quote_if_needed(fact.channel)}{to}{on}"
-    return f"{_quote_if_needed(fact.queue)} on {host}" if fact.queue else f"queue manager {host}"
-
-
-def _put_text(request: PutClause) -> str:
-    """Format a put in the syntax of assertions, such as `ORDERS at QM9 from APP1`."""
-    sender = f" from {_quote_if_needed(request.sender)}" if request.sender else ""
-    if request.reply_to:
-        names = (_quote_if_needed(name) for name in request.reply_to if name)
-        sender += f" reply to {' at '.join(names)}"
-    if request.is_topic:
-        return f"topic {_quoted(request.object_name)}{sender}"
-    at = f" at {_quote_if_needed(request.object_qmgr)}" if request.object_qmgr else ""
-    return f"{_quote_if_needed(request.object_name)}{at}{sender}"
-
-
-def _quote_if_needed(name: str) -> str:
+def _name(name: str) -> str:
     """Quote an MQ name if it is a keyword of assertions or has special characters."""
     is_bare = _BARE.fullmatch(name) and name.lower() not in KEYWORDS
     return name if is_bare else _quoted(name)
@@ -589,7 +555,6 @@ class Answer(FrozenModel):
         way: None unless it was requested.
         shares: for the question's `targets`.
         lines: those on all reachable queue managers; None if not requested, or if the put fails.
-        error: why there is no answer; blank if there is one.
     """
 
     routes: tuple[RouteShare, ...] = ()
@@ -597,7 +562,6 @@ class Answer(FrozenModel):
     way: WholePath | None = None
     shares: tuple[PathShare, ...] = ()
     lines: frozenset[XmitqLine] | None = None
-    error: str = ""
 
 
 class Answerer(Protocol):

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Sequence
 from functools import cache
 from math import prod
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, cast
 
 from lark import Lark, Token, Transformer
 from lark.exceptions import UnexpectedCharacters, UnexpectedToken
@@ -59,7 +59,6 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         )
 
     def share(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse an assertion such as `share(...) <= 40%`, rejecting a share above 100%."""
         request, (to, over), comparison, token = parts
         sign = model.ComparisonOperator(comparison)
         return model.ShareFact(
@@ -67,7 +66,6 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         ), False
 
     def share_between(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse an assertion such as `share(...) between 45% and 55%`."""
         request, target, lower, upper = parts
         fact, _ = self.share([request, target, "=", lower])
         up_to = _share_figure(upper)
@@ -80,7 +78,6 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         return model.StandbyFact(queue=queue, host=host), False
 
     def load(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse an assertion such as `load(ORDERS on QM1) <= 3000 per hour`."""
         names, sign, count = parts
         comparison = model.ComparisonOperator(sign)
         return model.LoadFact(**names, comparison=comparison, count=int(count)), False
@@ -103,17 +100,14 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         return factor
 
     def destinations(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse an assertion such as `destinations(...) >= 2`."""
         request, sign, count = parts
         return _count_fact("destinations", request, sign, count), False
 
     def hops(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse an assertion such as `hops(...) <= 1`."""
         request, sign, count = parts
         return _count_fact("hops", request, sign, count), False
 
     def reason(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse an assertion such as `reason(...) = 2085`, with a number or an MQRC name."""
         request, comparison, token = parts
         codes = {text: code for code, text in REASON_TEXTS.items()}
         code = int(token) if token.isdigit() else codes.get(token.upper())
@@ -123,15 +117,10 @@ class StatementBuilder(Transformer[Token, model.Statement]):
                 f"a reason code that clwl can predict ({did_you_mean(token.upper(), allowed)})"
             )
             raise OutOfRangeError(token, expected)
-        sign: model.Equality = (
-            model.ComparisonOperator.EQUAL
-            if comparison == "="
-            else model.ComparisonOperator.UNEQUAL
-        )
+        sign = cast("model.Equality", model.ComparisonOperator(comparison))
         return model.ReasonIs(request=request, comparison=sign, reason=code), False
 
     def reachable(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse the assertion `reachable(...)`: all of a put's messages arrive."""
         request, reply_to = parts
         return model.ReachableFact(request=request.model_copy(update={"reply_to": reply_to})), False
 
@@ -142,21 +131,17 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         return self.qmgr(parts), reply_to_qmgr or ""
 
     def consumed(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse the assertion `consumed(...)`: all of a put's messages reach a reader."""
         return model.ConsumedFact(request=parts[0]), False
 
     def crosses(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse the assertion `[never] crosses cluster K (...)`."""
         never, cluster, request = parts
         return model.CrossesFact(request=request, cluster=cluster), never is not None
 
     def goes_to(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse the assertion `[never] goes to queue manager QM (...)`."""
         never, qmgr, request = parts
         return model.GoesToFact(request=request, qmgr=qmgr), never is not None
 
     def separate(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse the assertion `separate(A from QM1, B from QM1)`: no shared channel or XMITQ."""
         request, other = parts
         return model.SeparateFact(request=request, other=other), False
 
@@ -196,41 +181,32 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         return model.PutClause(object_name=name, object_qmgr=object_qmgr, sender=sender)
 
     def topic_request(self, parts: Sequence[Any]) -> model.PutClause:
-        """Parse an assertion's publication, `topic 'a/b' from APP1`."""
         topic, sender = parts
         return model.PutClause(object_name=topic, sender=sender, is_topic=True)
 
     def when(self, parts: Sequence[Any]) -> tuple[model.Condition, ...]:
-        """Parse an assertion's `when A and B` as a tuple of outage conditions."""
         return tuple(parts)
 
     def qmgr_down(self, parts: Sequence[Any]) -> model.Condition:
-        """Parse an assertion's outage condition `QM2 down`."""
         return model.DownClause(qmgr=parts[0])
 
     def channel_stopped(self, parts: Sequence[Any]) -> model.Condition:
-        """Parse an assertion's outage condition `channel C to QM1 on QM2 stopped`."""
         channel, to, on = parts
         return model.ChannelStopped(channel=channel, to=to, on=on)
 
     def cluster_down(self, parts: Sequence[Any]) -> model.Condition:
-        """Parse an assertion's outage condition `cluster K down`."""
         return model.ClusterDown(cluster=parts[0])
 
     def any_down(self, parts: Sequence[Any]) -> model.Condition:
-        """Parse an assertion's condition `any channel down`, or any queue manager or cluster."""
         return model.AnyDown(kind=parts[0])
 
     def any_channel(self, _: Sequence[Any]) -> str:
-        """Return "channel", the kind of outage in an assertion's `any channel down`."""
         return "channel"
 
     def any_qmgr(self, _: Sequence[Any]) -> str:
-        """Return "queue manager", the kind of outage in `any queue manager down`."""
         return "queue manager"
 
     def any_cluster(self, _: Sequence[Any]) -> str:
-        """Return "cluster", the kind of outage in an assertion's `any cluster down`."""
         return "cluster"
 
     def qmgr(self, parts: Sequence[Any]) -> str:
@@ -249,13 +225,11 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         return self.pattern(parts) if "*" in parts[0] else self.channel_name(parts)
 
     def channel_name(self, parts: Sequence[Any]) -> str:
-        """Validate a channel name."""
         return _validate_name(
             _CHANNEL, parts[0], f"a name of at most {CHANNEL_NAME_LENGTH} {_CHARACTERS}"
         )
 
     def topic(self, parts: Sequence[Any]) -> str:
-        """Validate a topic string."""
         return _validate_name(_TOPIC, parts[0], "a topic string")
 
     def name(self, parts: Sequence[Any]) -> Token:

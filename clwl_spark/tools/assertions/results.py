@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime
 from enum import StrEnum
 from itertools import groupby
@@ -65,6 +65,12 @@ class AssertionResult:
         )
         return f"{self.worst.found} when {self.worst.case} ({counted}; this is the worst)"
 
+    def case_lines(self, most: int) -> tuple[list[str], int]:
+        """Return a line for each of the first failing cases, and the number of the others."""
+        # Only an assertion with `any ... down` tries several cases. A single one is not listed.
+        failing = self.failing if self.cases > 1 else ()
+        return [f"- {each.case}: {each.found}" for each in failing[:most]], len(failing[most:])
+
     def to_json(self) -> dict[str, Any]:
         """Return one assertion's verdict and failures, as listed by `clwl assert --json`."""
         return {
@@ -76,7 +82,7 @@ class AssertionResult:
             "verdict": self.verdict.value,
             "said": self.said,
             "cases": self.cases,
-            "failing": [{"case": failure.case, "found": failure.found} for failure in self.failing],
+            "failing": [asdict(failure) for failure in self.failing],
         }
 
 
@@ -137,7 +143,7 @@ def junit_xml(report: AssertionReport) -> str:
 
     All assertions are evaluated together, so each testcase gets an equal part of the time.
     """
-    seconds_each = report.seconds / len(report.results) if report.results else 0.0
+    seconds_each = report.seconds / max(len(report.results), 1)
     root = ET.Element(
         "testsuites", {"name": "clwl assert", **_junit_totals(report.results, seconds_each)}
     )
@@ -181,8 +187,8 @@ def _add_testcase(suite: ET.Element, result: AssertionResult, seconds: float) ->
     if result.verdict == AssertionVerdict.PASSED:
         return
     is_error = result.verdict == AssertionVerdict.ERROR
-    failure = {"message": _xml_safe(result.said), "type": "error" if is_error else "assertion"}
-    element = ET.SubElement(case, "error" if is_error else "failure", failure)
+    tag, kind = ("error", "error") if is_error else ("failure", "assertion")
+    element = ET.SubElement(case, tag, {"message": _xml_safe(result.said), "type": kind})
     element.text = _xml_safe(_failure_details(result))
 
 
@@ -195,10 +201,9 @@ def _failure_details(result: AssertionResult) -> str:
     ]
     lines += [f"why:       {assertion.why}"] if assertion.why else []
     lines += [f"found:     {result.said}"]
-    listed = result.failing[:_MAX_LISTED_CASES] if result.cases > 1 else ()
-    lines += [f"- {failure.case}: {failure.found}" for failure in listed]
-    more = len(result.failing) - len(listed)
-    lines += [f"and {more:,} more cases"] if listed and more else []
+    listed, more = result.case_lines(_MAX_LISTED_CASES)
+    lines += listed
+    lines += [f"and {more:,} more cases"] if more else []
     return "\n".join(lines)
 
 

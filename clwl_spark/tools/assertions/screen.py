@@ -43,8 +43,12 @@ def assertions_table(report: AssertionReport) -> Listing:
 
 def explain_failed_assertions(report: AssertionReport) -> list[RenderableType]:
     """Render each assertion that did not pass, with its location, its reason and failing cases."""
-    not_passed = [result for result in report.results if result.verdict != AssertionVerdict.PASSED]
-    return [part for result in not_passed for part in _explain_assertion(result)]
+    return [
+        part
+        for result in report.results
+        if result.verdict != AssertionVerdict.PASSED
+        for part in _explain_assertion(result)
+    ]
 
 
 def _assertion_text(result: AssertionResult) -> str:
@@ -63,10 +67,8 @@ def _explain_assertion(result: AssertionResult) -> list[RenderableType]:
     parts: list[RenderableType] = [head]
     if assertion.why:
         parts.append(Text(f"  Why: {assertion.why}"))
-    # Only an assertion with `any ... down` tries several cases. A single one is not listed.
-    cases = result.failing[:_MAX_CASES] if result.cases > 1 else ()
-    parts += [Text(f"  - {failure.case}: {failure.found}") for failure in cases]
-    more = len(result.failing) - len(cases)
-    if cases and more:
+    listed, more = result.case_lines(_MAX_CASES)
+    parts += [Text(f"  {line}") for line in listed]
+    if more:
         parts.append(Text(f"  and {more:,} more cases (use --json to list all)", "dim"))
     return parts

@@ -1,5 +1,6 @@
 """Describe the differences that MQ's records prove, and the causes that they leave possible."""
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -11,6 +12,7 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.splits import ShareVerdict, Split, as_shares
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import EXIT, RESUMED, rule_numbers_in_order
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import LARGEST_STEP, Algorithm, DefBind, reason_text
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.rows import Row
@@ -134,13 +136,14 @@ def gateway_difference(
     The gateway sent them to `host`, where no valid path leads. If `host` is None, it spread them
     over several hosts although they should be bound. `first` is the put_seq of the first one.
     """
-    causes = ("WEIGHT", "STATUS_KNOWN_LATE", "PARTIAL_VIEW") if host else ("BINDING",)
     kind = "unknown route"
-    advice = _advice(gateway, "*", causes)
     text = f"{gateway} sent them to {host}, where no valid path leads"
-    if host is None:
+    causes: tuple[str, ...] = ("WEIGHT", "STATUS_KNOWN_LATE", "PARTIAL_VIEW")
+    if not host:
         kind = "moved handle"
         text = f"{gateway} spread them, although DEFBIND binds them there"
+        causes = ("BINDING",)
+    advice = _advice(gateway, "*", causes)
     return Difference(kind, put.qmgr, put.object_name, count, text, causes, advice, first)
 
 
@@ -157,13 +160,17 @@ def end_difference(put: Put, end: str, count: int, first: int) -> Difference:
     return Difference("unknown route", *names, count, text, causes, advice, first)
 
 
-def share_difference(split: Split, ruled_out: Collection[str] = ()) -> Difference:
+def share_difference(split: Split, ruled_out: Collection[str]) -> Difference:
     """Describe a split that differs, with the causes that are not ruled out.
 
     A split is how one put's choices are divided among its hosts, both as MQ recorded them and as
     the simulation routed them.
     """
-    causes = _causes_of_shares(split, ruled_out)
+    possible = ["WEIGHT", "STATUS_KNOWN_LATE", "BINDING", "OTHER_PUTTERS"]
+    # The sender may not know a host that got no message at all.
+    if any(not split.recorded[host] for host in split.weights):
+        possible.append("PARTIAL_VIEW")
+    causes = tuple(cause for cause in possible if cause not in ruled_out)
     text = split.text
     if causes == ("WEIGHT",):
         ratio = ", ".join(f"{host} {weight}" for host, weight in fitting_weights(split).items())
@@ -173,15 +180,6 @@ def share_difference(split: Split, ruled_out: Collection[str] = ()) -> Differenc
     advice = _advice("each gateway", "*", causes) if split.is_end else _advice(qmgr, name, causes)
     messages = max(_surplus(split), split.mismatched)
     return Difference("share", qmgr, name, messages, text, causes, advice)
-
-
-def _causes_of_shares(split: Split, ruled_out: Collection[str]) -> tuple[str, ...]:
-    """Return the keys of CAUSES that can explain uneven shares, except those ruled out."""
-    causes = ["WEIGHT", "STATUS_KNOWN_LATE", "BINDING", "OTHER_PUTTERS"]
-    # The sender may not know a host that got no message at all.
-    if any(not split.recorded[host] for host in split.weights):
-        causes.append("PARTIAL_VIEW")
-    return tuple(cause for cause in causes if cause not in ruled_out)
 
 
 def _surplus(split: Split) -> int:
@@ -213,13 +211,11 @@ def _advice(qmgr: str, name: str, causes: Sequence[str]) -> str:
 
 def difference_lines(difference: Difference) -> list[str]:
     """Return a title for a difference, and then its evidence, its causes and how to confirm."""
-    noun = "message" if difference.messages == 1 else "messages"
+    first = f"{difference.qmgr}:{difference.put_seq}"
     # A difference in the shares has no first message.
-    size = (
-        ""
-        if difference.put_seq is None
-        else f", {difference.messages:,} {noun} from {difference.qmgr}:{difference.put_seq} on"
-    )
+    size = f", {counted(difference.messages, 'message')} from {first} on"
+    if difference.put_seq is None:
+        size = ""
     label = "possible cause" if len(difference.possible_causes) > 1 else "cause"
     return [
         f"{difference.qmgr} to {difference.object_name}: {difference.kind}{size}",
@@ -241,12 +237,8 @@ def verdict_summary(conformity: Conformity) -> str:
 
     moved = messages_of("moved handle")
     invalid = messages_of("eliminated route", "unknown route", "other result")
-    verdicts = [share["verdict"] for share in conformity.shares]
-    shares = ", ".join(
-        f"{verdict} ({verdicts.count(verdict):,})"
-        for verdict in ShareVerdict
-        if verdict in verdicts
-    )
+    counts = Counter(share["verdict"] for share in conformity.shares)
+    shares = ", ".join(f"{each} ({counts[each]:,})" for each in ShareVerdict if each in counts)
     return (
         f"{conformity.verdict.upper()}: of {conformity.compared:,} messages, {invalid:,} had a "
         f"route or result that the rules exclude, and {moved:,} left a bound route."
@@ -295,22 +287,20 @@ _CANDIDATE_COLUMNS: Final = (
 )  # fmt: skip
 
 
-def with_status_events(
-    lake: TableSource, disagreements: Sequence[Disagreement]
-) -> list[Disagreement]:
-    """Add to each mispredicted message the channel status events within an hour of its put."""
+def with_context(lake: TableSource, disagreements: Sequence[Disagreement]) -> list[Disagreement]:
+    """Add each sender's balancing counters before its message, and the status events around it."""
+    counters = _counters_before(lake, disagreements)
     events = _status_events(lake, disagreements)
     return [
-        replace(disagreement, status_events=events.get(disagreement.qmgr, ()))
-        for disagreement in disagreements
+        replace(each, history=counters.get(each.qmgr, []), status_events=events.get(each.qmgr, ()))
+        for each in disagreements
     ]
 
 
-def with_history(lake: TableSource, disagreements: Sequence[Disagreement]) -> list[Disagreement]:
-    """Add to each explained disagreement its sender's balancing counters just before the message.
-
-    The counters are rebuilt from the sender's earlier outcomes.
-    """
+def _counters_before(
+    lake: TableSource, disagreements: Sequence[Disagreement]
+) -> dict[str, list[Row]]:
+    """Rebuild the counters just before each explained disagreement from its sender's outcomes."""
     # A disagreement that was not explained has a blank cause.
     firsts = [
         (disagreement.qmgr, disagreement.put_seq)
@@ -318,7 +308,7 @@ def with_history(lake: TableSource, disagreements: Sequence[Disagreement]) -> li
         if disagreement.cause
     ]
     if not firsts:
-        return [*disagreements]
+        return {}
 
     counters = _balancing_counters(_choices_before(lake, firsts), _balanced_routes(lake))
     by_qmgr: dict[str, list[Row]] = {}
@@ -326,10 +316,7 @@ def with_history(lake: TableSource, disagreements: Sequence[Disagreement]) -> li
         row = counter.asDict()
         qmgr = row.pop(c.QMGR)
         by_qmgr.setdefault(qmgr, []).append(row)
-    return [
-        replace(disagreement, history=by_qmgr.get(disagreement.qmgr, []))
-        for disagreement in disagreements
-    ]
+    return by_qmgr
 
 
 def _taken_channel() -> Column:
@@ -424,7 +411,8 @@ def _status_events(
         details = row.asDict()
         qmgr = details.pop(c.QMGR)
         at = format_timestamp(from_epoch_micros(details.pop("micros")))
-        if _is_near(at, put_times[qmgr]):
+        put = put_times[qmgr]
+        if put is None or abs(datetime.fromisoformat(at) - datetime.fromisoformat(put)) <= _NEAR:
             by_qmgr.setdefault(qmgr, []).append({AT: at, **details})
     return by_qmgr
 
@@ -435,10 +423,3 @@ def _events_of_channels(lake: TableSource, channels: Collection[tuple[str, str]]
     events = lake.read(STATUS_EVENTS.name).join(broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
     names = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)
     return events.select(F.unix_micros(AT).alias("micros"), *names).orderBy("micros", *names)
-
-
-def _is_near(at: str, put: str | None) -> bool:
-    """Return whether an event is within an hour of a put, or the put's time is unknown."""
-    if put is None:
-        return True
-    return abs(datetime.fromisoformat(at) - datetime.fromisoformat(put)) <= _NEAR

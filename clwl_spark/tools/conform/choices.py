@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from operator import itemgetter
 from typing import Final
 
 from pyspark.sql import DataFrame, Window
@@ -14,8 +15,10 @@ from pyspark.sql import functions as F
 
 from clwl_spark.checks.splits import Split
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import long_run_shares
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, Bind, DefBind
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.put_plans import candidate_order
 from clwl_spark.rows import Row
@@ -137,18 +140,21 @@ class Plan:
     @cached_property
     def put(self) -> Put:
         """The sender and the target."""
-        names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA, c.OBJECT_TYPE)
-        return Put(*(self.row[name] for name in names))
+        names = itemgetter(c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA, c.OBJECT_TYPE)
+        return Put(*names(self.row))
+
+    @cached_property
+    def remaining(self) -> list[Row]:
+        """The candidates that no rule eliminates."""
+        return [row for row in self.candidates if row[c.ELIMINATED_BY] is None]
 
     @cached_property
     def routes(self) -> list[Row]:
         """The candidates on which a put succeeds."""
-        remaining = (
-            row for row in self.candidates if row[c.ELIMINATED_BY] is None and not row[c.PUT_REASON]
-        )
         # A plan with a reason code has no routes, unless it is for a publication with several
         # copies, and so several choices.
-        return [] if self.row[c.REASON] and self.row["choices"] == 1 else [*remaining]
+        has_routes = not self.row[c.REASON] or self.row["choices"] != 1
+        return [row for row in self.remaining if has_routes and not row[c.PUT_REASON]]
 
     def fitting(self, record: Row, candidates: Sequence[Row]) -> list[Row]:
         """Return the candidates that a recorded message can have taken.
@@ -183,8 +189,7 @@ class Plan:
         # A failure is allowed if the lake stored that reason, or if some remaining candidate fails
         # with it.
         if reason:
-            remaining = (row for row in self.candidates if row[c.ELIMINATED_BY] is None)
-            return reason in (record[STORED_REASON], *(row[c.PUT_REASON] for row in remaining))
+            return reason in (record[STORED_REASON], *(row[c.PUT_REASON] for row in self.remaining))
         return bool(self.fitting(record, self.routes))
 
 
@@ -203,6 +208,12 @@ def read_plans(lake: Lake, tally: Sequence[Row]) -> dict[int, Plan]:
     for candidate in sorted(to_arrow(candidates).to_pylist(), key=candidate_order):
         plans[candidate[c.PLAN_ID]].candidates.append(candidate)
     return plans
+
+
+def read_requests(lake: Lake, plan_ids: Sequence[int]) -> dict[int, Request]:
+    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids)
+    rows = as_tuples(plans.select([c.PLAN_ID, *REQUEST]))
+    return {plan_id: Request(*request) for plan_id, *request in rows}
 
 
 def _plans_with_clwlmruc(lake: Lake, plan_rows: DataFrame) -> dict[int, Plan]:

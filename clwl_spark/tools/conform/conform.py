@@ -23,8 +23,7 @@ from clwl_spark.tools.conform.causes import (
     route_differences,
     share_difference,
     with_candidates,
-    with_history,
-    with_status_events,
+    with_context,
 )
 from clwl_spark.tools.conform.choices import Plan, first_hop_splits, read_plans, with_choices
 from clwl_spark.tools.conform.ends import Gateways
@@ -158,9 +157,17 @@ class _RouteComparison:
         """Test the splits, collect the differences, and explain each sender's first mismatch."""
         splits = _reported_splits(self._tested_splits(), self._selection)
         differences = self._invalid_routes() + self._differing_shares(splits)
-        differences.sort(key=_largest_first)
+        differences.sort(key=lambda each: (-each.messages, each.qmgr, each.object_name, each.text))
 
-        suspect = _suspect_messages(splits)
+        # These messages took another valid route than predicted, in a split without a verdict. It
+        # is suspect if its few choices do not fit a rotation. Otherwise they prove nothing.
+        suspect: Counter[str] = Counter()
+        undecided = 0
+        for split in splits:
+            if split.is_suspect:
+                suspect[split.put.qmgr] += split.mismatched
+            elif split.verdict in _UNDECIDED:
+                undecided += split.mismatched
         faulty_senders = {*suspect, *(difference.qmgr for difference in differences)}
         disagreements = self._disagreements(differences)
         disagreements = self._with_starts(disagreements, faulty_senders)
@@ -174,11 +181,11 @@ class _RouteComparison:
             by_queue_manager=_agreement_by(compared, [c.QMGR]),
             by_channel=_agreement_by_channel(compared),
             not_compared=_count_skip_reasons(self._selected, self._count_without_message),
-            first_disagreements=self._with_context(disagreements),
+            first_disagreements=with_context(self._lake, disagreements),
             differences=differences,
             shares=[split.to_json() for split in splits],
             suspect=suspect,
-            undecided=_count_undecided(splits),
+            undecided=undecided,
             may_hide_fault=any(split.may_hide_fault for split in splits),
         )
 
@@ -260,23 +267,9 @@ class _RouteComparison:
             for disagreement in disagreements
         ]
 
-    def _with_context(self, disagreements: list[Disagreement]) -> list[Disagreement]:
-        """Add the history and the channel status events that surround each disagreement."""
-        return with_status_events(self._lake, with_history(self._lake, disagreements))
-
     def _count_without_message(self) -> dict[str, int]:
         selected_pairs = self._records.pairs.where(self._selection.condition())
         return count_without_message(self._lake, selected_pairs)
-
-
-def _count_undecided(splits: Sequence[Split]) -> int:
-    """Count the messages that took another valid route than predicted, where that proves nothing.
-
-    Their splits have too few choices or cannot be tested. Suspect splits are counted separately.
-    """
-    return sum(
-        split.mismatched for split in splits if split.verdict in _UNDECIDED and not split.is_suspect
-    )
 
 
 def _reported_splits(splits: Sequence[Split], selection: RecordFilter) -> list[Split]:
@@ -292,26 +285,10 @@ def _reported_splits(splits: Sequence[Split], selection: RecordFilter) -> list[S
     reported = [
         split
         for split in splits
-        if len(split.weights) > 1 or (split.is_end and split.verdict == ShareVerdict.DIFFERS)
-        if selection.selects(split.put.qmgr, split.put.object_name)
+        if (len(split.weights) > 1 or (split.is_end and split.verdict == ShareVerdict.DIFFERS))
+        and selection.selects(split.put.qmgr, split.put.object_name)
     ]
     return sorted(reported, key=order)
-
-
-def _largest_first(difference: Difference) -> tuple[int, str, str, str]:
-    return -difference.messages, difference.qmgr, difference.object_name, difference.text
-
-
-def _suspect_messages(splits: Sequence[Split]) -> Counter[str]:
-    """Count by sender the messages of suspect splits that differ from the simulation.
-
-    A split is suspect if it has too few choices for a verdict, and they do not fit a rotation.
-    """
-    counts: Counter[str] = Counter()
-    for split in splits:
-        if split.is_suspect:
-            counts[split.put.qmgr] += split.mismatched
-    return counts
 
 
 def _count_records(rows: Sequence[Row]) -> int:
@@ -364,16 +341,16 @@ def _count_skip_reasons(
     WHY_NOT is a row's reason, or None if it was compared. `count_missing` counts, by reason, the
     records whose message is not in the lake.
     """
-    # `_agreement_by` only sums the records here, so "compared" is the number that were skipped.
-    sums = {
-        row[WHY_NOT]: row["compared"] for row in _agreement_by(tally, [WHY_NOT]) if row[WHY_NOT]
-    }
+    sums: Counter[str] = Counter()
+    for row in tally:
+        if row[WHY_NOT]:
+            sums[row[WHY_NOT]] += row[RECORD_COUNT]
     no_outcome = SkipReason.NO_OUTCOME.value
     # Some records have no outcome because their message is not in the lake. Move those to a more
     # precise reason. That needs a query, so it is run only now.
     if no_outcome in sums:
         missing_by_reason = count_missing()
-        sums |= {reason: sums.get(reason, 0) + count for reason, count in missing_by_reason.items()}
+        sums.update(missing_by_reason)
         sums[no_outcome] -= sum(missing_by_reason.values())
     return [
         {c.REASON: reason, "n": int(sums[reason])}

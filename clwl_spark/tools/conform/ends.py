@@ -8,14 +8,14 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.splits import FINAL_QMGR, ShareVerdict, Split, arrival_shares, as_shares
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import Bind, DefBind
 from clwl_spark.routing.arrow_rows import as_tuples
@@ -28,11 +28,11 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import HOPS, ROUTE_PLANS
+from clwl_spark.tables import HOPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as hop_columns
 from clwl_spark.tools.conform.causes import gateway_difference
-from clwl_spark.tools.conform.choices import Plan
+from clwl_spark.tools.conform.choices import Plan, read_requests
 from clwl_spark.tools.conform.gateway_counts import KIND, count_opens, forwarded_messages
 from clwl_spark.tools.conform.match import FIRST_SEQ, RECORD_COUNT, RecordFilter
 from clwl_spark.tools.conform.model import Difference
@@ -239,15 +239,10 @@ class Gateways:
             ends = by_snapshot[snapshot].setdefault(_Kind(plan_id, bind, record), Counter())
             ends[end] = count
 
-        requests = self._read_requests(counted[c.PLAN_ID].unique().to_pylist())
+        requests = read_requests(self._lake, counted[c.PLAN_ID].unique().to_pylist())
         for snapshot in self._snapshots:
             if snapshot in by_snapshot:
                 self._follow_in_snapshot(snapshot, by_snapshot[snapshot], requests)
-
-    def _read_requests(self, plan_ids: Sequence[Any]) -> dict[int, Request]:
-        plans = self._lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids)
-        rows = as_tuples(plans.select([c.PLAN_ID, *REQUEST]))
-        return {plan_id: Request(*request) for plan_id, *request in rows}
 
     def _follow_in_snapshot(
         self, snapshot: str, kinds: _EndsByKind, requests: Mapping[int, Request]

@@ -104,10 +104,8 @@ def _gate_tables(
     `least` is the share of the compared messages that must conform.
     """
     agreeing, shares = _conformity_tables(conformity, least)
-    # The table _ROWS tells the gates how many counts and compared routes there are. The first row
-    # of `agreeing` has the totals of all queue managers.
-    compared = agreeing["compared"][0].as_py() if agreeing.num_rows else 0
-    row_counts = {OBSERVED_COUNTS.name: counts.num_rows, OBSERVED_ROUTES.name: compared}
+    # The table _ROWS tells the gates how many counts and compared routes there are.
+    row_counts = {OBSERVED_COUNTS.name: counts.num_rows, OBSERVED_ROUTES.name: conformity.compared}
     return {
         COMPARISONS: count_comparisons(lake, counts),
         CONFORMITY: agreeing,
@@ -169,17 +167,11 @@ def count_comparisons(lake: Lake, counts: pa.Table) -> pa.Table:
         table[name] = pd.to_datetime(table[name], unit="us").dt.strftime("%Y-%m-%dT%H:%M:%SZ")
     table = table.astype(dict.fromkeys(_COUNT_COLUMNS, "int64"))
     table["detail"] = [
-        _difference_text(*figures) for figures in table[[*_COUNT_COLUMNS]].to_numpy()
-    ]
-    return pa.Table.from_pandas(table[_SCHEMA.names], schema=_SCHEMA, preserve_index=False)
-
-
-def _difference_text(messages: int, expected: int, lowest: int, highest: int) -> str:
-    """Describe MQ's message count, the predicted count and the range that chance explains."""
-    return (
         f"{messages:,} counted, {expected:,} expected; "
         f"random variation and cluster traffic explain {lowest:,} to {highest:,}"
-    )
+        for messages, expected, lowest, highest in table[[*_COUNT_COLUMNS]].to_numpy()
+    ]
+    return pa.Table.from_pandas(table[_SCHEMA.names], schema=_SCHEMA, preserve_index=False)
 
 
 def _complete_counts(counts: pd.DataFrame) -> pd.DataFrame:

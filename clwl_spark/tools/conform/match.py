@@ -122,11 +122,7 @@ class RecordFilter:
 ALL_RECORDS: Final = RecordFilter()
 
 
-def match_records(
-    lake: TableSource,
-    outcomes: DataFrame,
-    selection: RecordFilter = ALL_RECORDS,
-) -> DataFrame:
+def match_records(lake: TableSource, outcomes: DataFrame, selection: RecordFilter) -> DataFrame:
     """Join the routes that MQ recorded to the predicted ones, and mark whether they agree.
 
     Grain: one row per record. Records are made distinct if there are publications or duplicates,
@@ -194,14 +190,13 @@ def count_without_message(lake: TableSource, pairs: DataFrame) -> dict[str, int]
 def _read_records(lake: TableSource, selection: RecordFilter) -> DataFrame:
     """Read the selected `observed_routes`, with blank names as null."""
     rows = lake.read_or_empty(OBSERVED_ROUTES.name).where(selection.condition())
-    blank = {name: nullif(F.col(name), F.lit("")) for name in _DESTINATION_FIELDS}
-    seen_columns = {SEEN[name]: blank.get(name, F.col(name)) for name in ROUTE_FIELDS}
     return rows.select(
         c.QMGR,
         c.PUT_SEQ,
         c.MESSAGE_ID,
         *(F.col(name).alias(alias) for name, alias in _RECORDED_PUT.items()),
-        *(cell.alias(name) for name, cell in seen_columns.items()),
+        F.col(c.REASON).alias(SEEN[c.REASON]),
+        *(nullif(F.col(name), F.lit("")).alias(SEEN[name]) for name in _DESTINATION_FIELDS),
         # A put that a receiving channel made is a later hop of another message, unless it was
         # loaded as a message itself and so has a put_seq.
         (F.isnotnull(c.INBOUND_CHANNEL) & F.isnull(c.PUT_SEQ)).alias(_IS_LATER_HOP),
@@ -346,10 +341,8 @@ def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
     if key == c.MESSAGE_ID:
         marked = marked.withColumn(c.PUT_SEQ, F.when(~several, F.col(_ROUTED_SEQ)))
     agrees = F.when(F.col(WHY_NOT).isNull(), F.col(f"copy.{AGREES}"))
-    columns = {name: F.col(f"copy.{name}") for name in (*_OUTCOME, *_RECORDED_PUT)} | {
-        AGREES: agrees
-    }
-    return marked.withColumns(columns).select(*_COLUMNS)
+    columns = {name: F.col(f"copy.{name}") for name in (*_OUTCOME, *_RECORDED_PUT)}
+    return marked.withColumns(columns | {AGREES: agrees}).select(*_COLUMNS)
 
 
 def _has_publications(lake: TableSource) -> bool:

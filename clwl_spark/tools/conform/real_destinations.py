@@ -26,7 +26,6 @@ from clwl_spark.errors import InputError
 from clwl_spark.lakehouse.counts.held import has_held, without_held
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.views.kept_columns import read_kept_types
-from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.paths.model import ARRIVED, Put
@@ -42,6 +41,7 @@ from clwl_spark.tables import hops as hop_columns
 from clwl_spark.tables.puts.values import NULL_WORDS
 from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tools.conform.causes import end_difference
+from clwl_spark.tools.conform.choices import read_requests
 from clwl_spark.tools.conform.match import (
     AGREES,
     FIRST_SEQ,
@@ -210,14 +210,14 @@ class RealDestinations:
         as invalid.
         """
         counts = _count_kinds(puts.where(F.isnull(WHY_NOT)))
-        requests = _read_requests(self._lake, sorted({count[_PLAN] for count in counts}))
+        requests = read_requests(self._lake, sorted({count[_PLAN] for count in counts}))
 
         readings = {}
         for count in counts:
             put = Put.of(requests[count[_PLAN]], count[c.BIND])
             kind = tuple(count[name] for name in _KIND)
-            readings[kind] = self._read(put, count)
-        return [(*kind, *reading) for kind, reading in readings.items()]
+            readings[kind] = (*kind, *self._read(put, count))
+        return list(readings.values())
 
     def _read(self, put: Put, count: Row) -> _Reading:
         """Work out which choices the real destination of some messages shows.
@@ -272,8 +272,8 @@ class RealDestinations:
         # If a way leaves the ingested queue managers, an end that the snapshot does not know may be
         # valid.
         defined = self._paths_of(count[c.SNAPSHOT_ID]).network.defined
-        known = (ways.by_end, ways.candidates, defined)
-        if ways.has_open_end and not any(count[REAL_DESTINATION] in names for names in known):
+        known = {*ways.by_end, *ways.candidates, *defined}
+        if ways.has_open_end and count[REAL_DESTINATION] not in known:
             return SkipReason.OPEN_END
         return None
 
@@ -328,11 +328,6 @@ def _count_kinds(puts: DataFrame) -> Sequence[Row]:
         F.count("*").alias(RECORD_COUNT), F.min(c.PUT_SEQ).alias(FIRST_SEQ)
     )
     return list(to_arrow(counted).sort_by(FIRST_SEQ).to_pylist())
-
-
-def _read_requests(lake: Lake, plan_ids: Sequence[int]) -> dict[int, Request]:
-    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids).to_pylist()
-    return {plan[c.PLAN_ID]: Request(*(plan[name] for name in REQUEST)) for plan in plans}
 
 
 def _with_agreement(puts: DataFrame) -> DataFrame:

@@ -63,7 +63,8 @@ def follow_record(
         flow_hop = paths.flow_hops_at([put])[put]
         hop = flow_hop.hop
         host = _recorded_host(paths, hop, record)
-        if not _has_single_path(hop):
+        # A publication can have many paths, and a put that fails has none.
+        if topic_string(hop.plan) is not None or hop.plan[c.REASON]:
             break
 
         # The first hop did not arrive from anywhere, so it is never a visit.
@@ -84,11 +85,6 @@ def follow_record(
         put = transfer.next_hop
         arrived_by = transfer
     return visits, None
-
-
-def _has_single_path(hop: Hop) -> bool:
-    """Return False for a publication, which can have many paths, and for a put that fails."""
-    return topic_string(hop.plan) is None and not hop.plan[c.REASON]
 
 
 def _is_traced(record: Sequence[RecordedPut], gateway: str, host: str | None) -> bool:
@@ -132,11 +128,13 @@ def _transfer_to(flow_hop: FlowHop, host: str | None) -> Transfer | None:
     if host is None:
         has_choice = len(valid_hosts(flow_hop.hop)) > 1
         return None if has_choice else next(iter(flow_hop.transfers), None)
-    for transfer in flow_hop.transfers:
-        route = transfer.branch and transfer.branch.route
-        if route and route[c.DEST_QMGR] == host:
-            return transfer
-    return None
+    return next((each for each in flow_hop.transfers if chosen_host(each) == host), None)
+
+
+def chosen_host(transfer: Transfer) -> str:
+    """Return the destination of a transfer's cluster route; blank if it has none."""
+    route = transfer.branch and transfer.branch.route
+    return str(route[c.DEST_QMGR]) if route else ""
 
 
 def _channel_handle(paths: Paths, hop: Hop, before: Transfer) -> tuple[tuple[str, ...], int]:

@@ -131,12 +131,7 @@ def _disagreement_article(disagreement: Disagreement, level: int) -> str:
 
 def _agreement_html(rows: Rows) -> str:
     """Return rows as an HTML table, adding the share of messages that went where predicted."""
-    return _html_table(
-        [
-            {**row, "share": row["agree"] / row["compared"] if row["compared"] else 0.0}
-            for row in rows
-        ]
-    )
+    return _html_table([{**row, "share": row["agree"] / max(row["compared"], 1)} for row in rows])
 
 
 def _html_table(rows: Rows) -> str:
@@ -171,11 +166,8 @@ def _html_cell(name: str, value: Any) -> str:  # noqa: ANN401
 
 def _more_note(rows: Sequence[object]) -> str:
     """Return an HTML "and N more" paragraph for the rows a table omits; "" if there are none."""
-    return (
-        f'<p class="dim">and {len(rows) - _MAX_HTML_ROWS:,} more</p>'
-        if len(rows) > _MAX_HTML_ROWS
-        else ""
-    )
+    more = len(rows) - _MAX_HTML_ROWS
+    return f'<p class="dim">and {more:,} more</p>' if more > 0 else ""
 
 
 def _escaped(value: str) -> str:

@@ -25,7 +25,6 @@ from clwl_spark.tools.conform.match import AGREES, IS_CHOICE, SEEN, WHY_NOT
 from clwl_spark.tools.conform.model import Disagreement
 
 _MAX_CHOICES: Final = 2_000
-_CAUSE: Final = "HISTORY_BEFORE_TRACE"
 _Channel = tuple[str, str]
 _Choice = tuple[_Channel, Mapping[_Channel, int]]
 """The chosen destination and channel, and the CLWLWGHT of each one that was eligible."""
@@ -67,49 +66,27 @@ def with_start(
     """
     weights_by_plan = _weights_by_plan(plans, disagreement.qmgr)
     records = [record for record in records if record[c.PLAN_ID] in weights_by_plan]
-    choices = _recorded_choices(records, plans, weights_by_plan)
-    total = len(records)
-    agree = sum(bool(record[AGREES]) for record in records)
-    # If every choice was predicted, the earlier history has nothing to explain.
-    if choices is None or agree == total:
-        return disagreement
-
-    start = initial_counters(choices, by_factor=by_factor)
-    if not start:
-        return disagreement
-
-    # Each explanation costs the bits that are needed to state it. The cheaper one is the simpler.
-    if (total - agree) * log2(total) < _bits_to_state(start):
-        return disagreement
-    return replace(
-        disagreement,
-        cause=_CAUSE,
-        why=CAUSES[_CAUSE],
-        fits=total,
-        of=total,
-        start=start,
-    )
-
-
-def _recorded_choices(
-    records: Sequence[Row],
-    plans: Mapping[int, Plan],
-    weights_by_plan: Mapping[int, Mapping[_Channel, int]],
-) -> list[_Choice] | None:
-    """Return the choice that each record shows; None if the counters cannot explain one of them."""
     choices: list[_Choice] = []
     for record in records:
         plan_id = record[c.PLAN_ID]
         channel = _chosen_channel(record, plans[plan_id])
         if channel is None:
-            return None
+            return disagreement
         choices.append((channel, weights_by_plan[plan_id]))
-    return choices
 
+    total = len(records)
+    agree = sum(bool(record[AGREES]) for record in records)
+    # If every choice was predicted, the earlier history has nothing to explain.
+    if agree == total:
+        return disagreement
 
-def _bits_to_state(counters: Sequence[Row]) -> float:
-    """Return the bits that are needed to write some counters down, as a measure of complexity."""
-    return sum(log2(row[c.DEST_SEQ_NUMBER] * (1 + row[c.DEST_SEQ_FACTOR])) for row in counters)
+    start = initial_counters(choices, by_factor=by_factor)
+    # Each explanation costs the bits that are needed to state it. The cheaper one is the simpler.
+    bits = sum(log2(row[c.DEST_SEQ_NUMBER] * (1 + row[c.DEST_SEQ_FACTOR])) for row in start)
+    if not start or (total - agree) * log2(total) < bits:
+        return disagreement
+    cause = "HISTORY_BEFORE_TRACE"
+    return replace(disagreement, cause=cause, why=CAUSES[cause], fits=total, of=total, start=start)
 
 
 def _weights_by_plan(plans: Mapping[int, Plan], qmgr: str) -> dict[int, dict[_Channel, int]]:

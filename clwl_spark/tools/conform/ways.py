@@ -7,11 +7,11 @@ from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.choice.recorded import RecordedPut
 from clwl_spark.routing.paths.engine import Paths
-from clwl_spark.routing.paths.flow_hops import FlowHop, Transfer
+from clwl_spark.routing.paths.flow_hops import Transfer
 from clwl_spark.routing.paths.model import MAX_HOPS, Put
 from clwl_spark.routing.paths.put_plans import topic_string
 from clwl_spark.tables import columns as c
-from clwl_spark.tools.conform.recorded_paths import valid_hosts, valid_routes
+from clwl_spark.tools.conform.recorded_paths import chosen_host, valid_hosts, valid_routes
 
 Way = tuple[RecordedPut, ...]
 """The puts that take a message to its end, as MQ would record them. The destination is blank where
@@ -69,37 +69,21 @@ def _follow(paths: Paths, puts: tuple[Put, ...], so_far: Way, ways: Ways) -> Non
 
     ways.candidates.update(row[c.DEST_QMGR] for row in hop.candidates)
     # A hop after the first is a gateway if it can send the message on.
-    if so_far and _can_forward(flow_hop):
+    if so_far and (flow_hop.crossings or valid_hosts(hop) - {hop.place.qmgr}):
         ways.gateways.add(put.qmgr)
         ways.channels.update(valid_routes(hop))
 
     for transfer in flow_hop.transfers:
-        way = (*so_far, RecordedPut(put.qmgr, _chosen_host(transfer), ""))
+        way = (*so_far, RecordedPut(put.qmgr, chosen_host(transfer), ""))
         if not transfer.next_hop:
             _end_way(way, transfer, ways)
         elif transfer.next_hop not in puts and len(puts) < MAX_HOPS:
             _follow(paths, (*puts, transfer.next_hop), way, ways)
 
-    for host in _idle_hosts(flow_hop):
+    # CLWLMRUC leaves these valid hosts without a transfer, although MQ may use them.
+    for host in valid_hosts(hop) - set(map(chosen_host, flow_hop.transfers)):
         ways.by_end[host].add((*so_far, RecordedPut(put.qmgr, host, "")))
         ways.has_idle_routes = True
-
-
-def _can_forward(flow_hop: FlowHop) -> bool:
-    other_hosts = valid_hosts(flow_hop.hop) - {flow_hop.hop.place.qmgr}
-    return bool(flow_hop.crossings or other_hosts)
-
-
-def _idle_hosts(flow_hop: FlowHop) -> set[str]:
-    """Return the valid hosts that CLWLMRUC leaves without a transfer, although MQ may use them."""
-    return valid_hosts(flow_hop.hop) - set(map(_chosen_host, flow_hop.transfers))
-
-
-def _chosen_host(transfer: Transfer) -> str:
-    """Return the destination of a transfer's cluster route; blank if it has none."""
-    if transfer.branch and transfer.branch.route:
-        return str(transfer.branch.route[c.DEST_QMGR])
-    return ""
 
 
 def _end_way(way: Way, transfer: Transfer, ways: Ways) -> None:

@@ -14,6 +14,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.evidence.catalog import Meaning, fill_template
 from clwl_spark.mq.evidence.error_logs import LogEvent, format_log_time
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact
+from clwl_spark.rows import group_by
 
 NOT_AUTHORIZED: Final = 2035
 
@@ -54,7 +55,11 @@ def authority_findings(
         # A group's first event is the cause, and entries of other kinds only follow from it.
         alike = [event for event in group if event.meaning.kind == group[0].meaning.kind]
         latest = max(alike, key=lambda event: event.order)
-        values = _merged_values(denial, group, latest)
+        # The fields of the latest entry win.
+        values: dict[str, str] = {}
+        for event in (*reversed(group), latest):
+            values.update(event.values)
+        values |= {"qmgr": denial.qmgr, "name": denial.user}
 
         finding = _denial_finding(denial, group, latest.meaning, values)
         if latest.meaning.kind == "not-authorized":
@@ -67,14 +72,6 @@ def authority_findings(
             finding = _suspected_unless_recent(finding, latest, is_old)
             finding = _with_subjects(finding, denial, values)
         yield finding
-
-
-def _merged_values(denial: _Denial, group: Sequence[LogEvent], latest: LogEvent) -> dict[str, str]:
-    """Merge the fields of a denial's log entries. Those of the `latest` entry win."""
-    values: dict[str, str] = {}
-    for event in (*reversed(group), latest):
-        values.update(event.values)
-    return values | {"qmgr": denial.qmgr, "name": denial.user}
 
 
 def _suspected_unless_recent(
@@ -150,11 +147,7 @@ def _group_by_cause(events: Iterable[LogEvent]) -> dict[_Denial, list[LogEvent]]
     sequels = ("AMQ9557", "AMQ5540")
     sequels_last = sorted(newest_first, key=lambda event: event.message_id.startswith(sequels))
 
-    connections = _DeniedConnections()
-    groups: dict[_Denial, list[LogEvent]] = defaultdict(list)
-    for event in sequels_last:
-        groups[connections.cause_of(event)].append(event)
-    return groups
+    return group_by(sequels_last, _DeniedConnections().cause_of)
 
 
 class _DeniedConnections:

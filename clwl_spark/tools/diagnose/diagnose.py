@@ -90,7 +90,13 @@ def diagnose_evidence(
 
     `estate` has what the definitions and the traffic show, and `symptom` is what the user reported.
     """
-    _check_split_is_known(estate, symptom.put_to_explain)
+    put = symptom.put_to_explain
+    if put and not estate.split:
+        raise UsageError(
+            f"definitions are needed to explain where puts to {put.target} go. Pass the output of "
+            f"dmpmqcfg -a from {put.qmgr} and from the queue's hosts, or --lake DIR. If the put "
+            "failed, add its --reason"
+        )
     if not (snapshot_id or symptom.reason):
         # The files are the only evidence, so it is an error if none of them is recognized.
         check_recognized(files, estate)
@@ -132,16 +138,6 @@ def diagnose_evidence(
     if estate.split:
         return PutDiagnosis(ordered, **details, split=estate.split)
     return Diagnosis(ordered, **details)
-
-
-def _check_split_is_known(estate: Estate, put: Put | None) -> None:
-    """Raise UsageError if the user asks where a put goes, but gave no definitions."""
-    if put and not estate.split:
-        raise UsageError(
-            f"definitions are needed to explain where puts to {put.target} go. Pass the output of "
-            f"dmpmqcfg -a from {put.qmgr} and from the queue's hosts, or --lake DIR. If the put "
-            "failed, add its --reason"
-        )
 
 
 def _failed_call_findings(estate: Estate, files: EvidenceFiles, symptom: Symptom) -> list[Finding]:

@@ -101,7 +101,12 @@ def examine_estate(
     """
     loaded = _read_traffic(context, files, observer) if files.traffic else []
     puts_in_files = count_puts_in_files(context.source.spark, loaded)
-    estate = _estate_of_files(files, loaded, puts_in_files.total())
+    estate = Estate(
+        Diagnosis((), Examined(messages=puts_in_files.total())),
+        events=[*event_findings(loaded), *in_doubt_findings(files.readings)],
+        failures=[*failed_puts(loaded)],
+        has_traffic=bool(loaded),
+    )
     if not (snapshot_id or files.readings):  # There are no definitions to follow puts through.
         return estate
 
@@ -114,7 +119,8 @@ def examine_estate(
     if snapshot_id:
         diagnosis = replace(diagnosis, period=covered_period(context.lake, MESSAGES.name))
 
-    guesses = _guessed_names(files, observer)
+    # If the user gave --observer, no name counts as unconfirmed.
+    guesses = Guesses(files.guessed, () if observer else unconfirmed_names(files.readings))
     diagnosis = replace(diagnosis, findings=[*map(guesses.applied_to, diagnosis.findings)])
     # The lake's doubts and MQ's records apply only if no file has changed the snapshot.
     if snapshot_id and not files.readings:
@@ -129,25 +135,6 @@ def examine_estate(
         split=split,
         applications=checks.history.applications,
     )
-
-
-def _estate_of_files(files: EvidenceFiles, loaded: list[LoadFile], messages: int) -> Estate:
-    """Return what the files show without following any put: events and failed puts."""
-    return Estate(
-        Diagnosis((), Examined(messages=messages)),
-        events=[*event_findings(loaded), *in_doubt_findings(files.readings)],
-        failures=[*failed_puts(loaded)],
-        has_traffic=bool(loaded),
-    )
-
-
-def _guessed_names(files: EvidenceFiles, observer: str | None) -> Guesses:
-    """Return the queue manager names that were guessed, so that findings can be downgraded.
-
-    `observer` is the value of --observer. If the user gave it, no name counts as unconfirmed.
-    """
-    unconfirmed = () if observer else unconfirmed_names(files.readings)
-    return Guesses(files.guessed, unconfirmed)
 
 
 def _check_sender_is_defined(put: Put | None, network: Network, files: EvidenceFiles) -> None:
@@ -285,14 +272,16 @@ def _read_traffic(context: Context, files: EvidenceFiles, observer: str | None) 
     loaded = read_traffic_files(
         Lake.of(MemoryTables(context.source.spark, {})), plain, file_options
     )
+    valid = []
     for file in loaded:
         if file.has_valid_content:
+            valid.append(file)
             for reject in file.rejects:
                 files.damage.add(reject.file, reject.line, reject.reason)
         else:
             # The reader's reason can quote the file, which may be a message body.
             files.not_recognized(file.name, "; if it is traffic, clwl load --dry-run shows why")
-    return [file for file in loaded if file.has_valid_content]
+    return valid
 
 
 def _open_network(context: Context, snapshot_id: str | None, files: EvidenceFiles) -> Network:

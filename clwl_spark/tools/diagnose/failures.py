@@ -20,6 +20,7 @@ from clwl_spark.mq.evidence.catalog import client_cause, fill_template, reason_c
 from clwl_spark.mq.evidence.error_logs import ErrorLogs
 from clwl_spark.mq.evidence.failed_calls import Call, FailedCalls, Occurrences
 from clwl_spark.mq.evidence.passages import Evidence
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import REASON_TEXTS, ObjectType, Reason
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact, as_sentence
 from clwl_spark.routing.paths.model import Ending, Put
@@ -73,7 +74,7 @@ class StoredFailure(NamedTuple):
     @property
     def text(self) -> str:
         """A clause that says how many messages failed, when and why."""
-        count = "1 such failure" if self.messages == 1 else f"{self.messages:,} such failures"
+        count = counted(self.messages, "such failure")
         period = f"{self.first_put:%Y-%m-%dT%H:%M:%SZ} to {self.last_put:%Y-%m-%dT%H:%M:%SZ}"
         return f"{count} among the puts from {period}: {self.ending.detail}"
 
@@ -120,7 +121,12 @@ def failure_findings(
     """Yield findings for failed puts and stuck messages, with the faulty definition if known."""
     prefixes = paths.rule_set.semantics.dynamic_prefixes if paths else DYNAMIC_PREFIXES
     combined = _combine_failures(failures, prefixes)
-    flows = _follow_failed_puts(combined, paths) if paths else {}
+    flows: Mapping[Put, Flow] = {}
+    if paths:
+        defined = paths.network.defined
+        flows = paths.flows(
+            [each.put for each in combined if each.put.qmgr in defined and each.put.object_name]
+        )
     for failure in combined:
         if failure.reason is None:
             finding = _waiting_finding(failure)
@@ -164,18 +170,6 @@ def _combine_failures(failures: Sequence[Failure], prefixes: Sequence[str]) -> l
     return list(combined.values())
 
 
-def _follow_failed_puts(failures: Sequence[Failure], paths: Paths) -> Mapping[Put, Flow]:
-    """Follow the failed puts that have a target, and whose queue manager has definitions."""
-    defined = paths.network.defined
-    return paths.flows(
-        [
-            failure.put
-            for failure in failures
-            if failure.put.qmgr in defined and failure.put.object_name
-        ]
-    )
-
-
 def _is_deleted_dynamic_queue(failure: Failure, prefixes: Sequence[str]) -> bool:
     """Return whether a put failed because its target is a dynamic queue that no longer exists.
 
@@ -190,7 +184,7 @@ def _waiting_finding(failure: Failure) -> Finding:
     """Build the finding for messages that were seen on a transmission queue."""
     put = failure.put
     channel = failure.channel
-    count = "1 message" if failure.messages == 1 else f"{failure.messages:,} messages"
+    count = counted(failure.messages, "message")
     return Finding(
         "waiting",
         put.qmgr,
@@ -480,7 +474,9 @@ def _call_finding(call: Call, evidence: Evidence) -> Finding:
     as_user = f" as user {call.user}" if call.user else ""
     summary = f"{what}{as_user}: {reason_code(call.reason)}. {client_cause(call.cause).meaning}"
     fix, confirm = _advice_templates(call)
-    subjects = _call_subjects(call)
+    # This key merges a 2035 into the queue manager's finding on that denial.
+    is_denied = call.reason == NOT_AUTHORIZED
+    target = "" if call.verb == "connect" else call.name or "*"
     return Finding(
         f"reason-{call.reason}",
         call.qmgr,
@@ -491,8 +487,8 @@ def _call_finding(call: Call, evidence: Evidence) -> Finding:
         established=False,
         confirm=fill_template(confirm, values),
         evidence=(evidence,),
-        depth=Depth.HINT if subjects else Depth.ERROR,
-        subjects=subjects,
+        depth=Depth.HINT if is_denied else Depth.ERROR,
+        subjects=(denial_subject(call.qmgr, target, call.user),) if is_denied else (),
     )
 
 
@@ -517,17 +513,6 @@ def _advice_templates(call: Call) -> tuple[str, str]:
     elif not confirm and not call.is_topic:
         confirm = "DISPLAY QUEUE({QUEUE}) CLUSINFO ALL"
     return fix, confirm
-
-
-def _call_subjects(call: Call) -> tuple[tuple[str, ...], ...]:
-    """Return the key that merges a call's 2035 into the queue manager's finding on that denial.
-
-    The result is empty for other reason codes.
-    """
-    if call.reason != NOT_AUTHORIZED:
-        return ()
-    target = "" if call.verb == "connect" else call.name or "*"
-    return (denial_subject(call.qmgr, target, call.user),)
 
 
 def _describe_call(call: Call) -> str:
@@ -588,16 +573,12 @@ def _check_against_definitions(
     note = _connection_note(call, qmgr, network)
     if note:
         return replace(finding, summary=f"{finding.summary} {note}")
-    if qmgr in network.defined and _can_be_replayed(call):
+    may_be_put = call.name and call.verb in ("put", "open", "")
+    # Following a put shows neither a user's authority nor a passing fault.
+    is_explicable = call.reason not in (NOT_AUTHORIZED, *_TRANSIENT_REASONS)
+    if qmgr in network.defined and may_be_put and is_explicable:
         return _replay_call(finding, call, qmgr, paths, find_stored)
     return finding
-
-
-def _can_be_replayed(call: Call) -> bool:
-    """Return whether following a put through the definitions can explain a failed call."""
-    may_be_put = bool(call.name) and call.verb in ("put", "open", "")
-    # Following a put shows neither a user's authority nor a passing fault.
-    return may_be_put and call.reason not in (NOT_AUTHORIZED, *_TRANSIENT_REASONS)
 
 
 def _replay_call(
@@ -637,21 +618,16 @@ def _infer_qmgr(call: Call, network: Network) -> str:
 def _connection_note(call: Call, qmgr: str, network: Network) -> str:
     """Return a sentence if a failed client used an undefined queue manager, channel or port."""
     if qmgr not in network.defined:
-        return _unknown_qmgr_note(call, qmgr, network)
+        if call.reason != _WRONG_QMGR or not qmgr:
+            return ""
+        ending = _suggest_similar(qmgr, sorted(network.defined))
+        return f"The definitions have no queue manager {qmgr}{ending}"
     if call.reason == _UNKNOWN_CHANNEL and call.channel:
         return _unknown_channel_note(call.channel, qmgr, network)
     used_ports = re.findall(r"\((\d+)\)", call.host)
     if call.reason == _NO_LISTENER and used_ports:
         return _wrong_port_note(used_ports, qmgr, network)
     return ""
-
-
-def _unknown_qmgr_note(call: Call, qmgr: str, network: Network) -> str:
-    """Return a sentence if a call failed with 2058 for an undefined `qmgr`; otherwise ""."""
-    if call.reason != _WRONG_QMGR or not qmgr:
-        return ""
-    ending = _suggest_similar(qmgr, sorted(network.defined))
-    return f"The definitions have no queue manager {qmgr}{ending}"
 
 
 def _unknown_channel_note(channel: str, qmgr: str, network: Network) -> str:

@@ -123,9 +123,9 @@ def evidence_files(
         InputError: a path does not exist, or a file exceeds a limit.
     """
     files = [path for path in paths if str(path) != STANDARD_INPUT]
-    missing = next((file for file in files if not file.exists()), None)
-    if missing:
-        raise InputError(f"no such file or folder: {missing}")
+    for file in files:
+        if not file.exists():
+            raise InputError(f"no such file or folder: {file}")
     with TemporaryDirectory(prefix="clwl-diagnose-") as folder:
         sorter = _Sorter(EvidenceFiles(encoding=encoding), Path(folder), observer, encoding)
         if files:
@@ -206,11 +206,8 @@ class _Sorter:
             if reading.error and reading.source in self.unnamed
         }
         for position, source in unnamed.items():
-            qmgr = (
-                min(qmgrs_in_logs)
-                if len(qmgrs_in_logs) == len(unnamed) == 1
-                else _qmgr_named_after(source)
-            )
+            is_sole = len(qmgrs_in_logs) == len(unnamed) == 1
+            qmgr = min(qmgrs_in_logs) if is_sole else _qmgr_named_after(source)
             found.readings[position] = _read_configuration(self.unnamed[source], source, qmgr)
             found.guessed.add(qmgr)
             problem = f"it names no queue manager, so it was read as {qmgr}; use --observer NAME"
@@ -246,7 +243,9 @@ class _Sorter:
         text = decode(head, self.encoding)
         is_evidence = log_entries.is_log(text) or browsed.is_browsed(text)
         if not is_evidence and path is None:  # It may be traffic, which is read from a file.
-            self._add_copy(head, rest, name)
+            copy = self._copy_to_temporary_file(head, rest)
+            with copy.open("rb") as file:
+                self._add_stream(file.read(_BLOCK), file, name, copy)
             return
         self.found.count += 1
         if not text.strip():  # MQ creates AMQERR02.LOG and AMQERR03.LOG empty.
@@ -283,16 +282,6 @@ class _Sorter:
             self.found.not_recognized(name)
             return True
         return False
-
-    def _add_copy(self, head: bytes, rest: IO[bytes], name: str) -> None:
-        """Read a stream from a temporary copy, because traffic can be read only from a real file.
-
-        `head` is the part of the stream that was already read. The evidence is reported under
-        `name`.
-        """
-        copy = self._copy_to_temporary_file(head, rest)
-        with copy.open("rb") as file:
-            self._add_stream(file.read(_BLOCK), file, name, copy)
 
     def _add_without_evidence(self, name: str, path: Path | None) -> None:
         """List a text without logs or definitions as possible traffic, or else as unrecognized."""
@@ -482,24 +471,16 @@ def _split_export(blocks: Iterator[str], name: str) -> Iterator[str]:
         if size <= limits.EXPORT_BYTES or is_in_cell:
             continue
         if is_document:  # It cannot be cut. Without logs, it is probably puts, which have no limit.
-            _reject_document_of_logs(parts, name)
+            if any(map(log_entries.is_log, parts)):
+                raise limits.LimitError(
+                    f"{name} exceeds the limit of {limits.format_limit(limits.EXPORT_BYTES)} for "
+                    "one JSON document of logs; export it as CSV or JSON Lines"
+                )
             return
         yield "".join(parts)
         parts = []
         size = 0
     yield "".join(parts)
-
-
-def _reject_document_of_logs(parts: Sequence[str], name: str) -> None:
-    """Raise LimitError if an oversized JSON document has log entries, which would go unread.
-
-    Any other document is no error, because it may be traffic, which has no such limit.
-    """
-    if any(map(log_entries.is_log, parts)):
-        raise limits.LimitError(
-            f"{name} exceeds the limit of {limits.format_limit(limits.EXPORT_BYTES)} for one "
-            "JSON document of logs; export it as CSV or JSON Lines"
-        )
 
 
 def _qmgr_named_after(file: str) -> str:
@@ -520,9 +501,8 @@ def _is_traffic(name: str, head: bytes, text: str) -> bool:
     is_binary_table = head.startswith(_TABLE_STARTS) and is_binary(text)
     is_table = name.lower().endswith(_TABLES) or is_binary_table
     # DISPLAY CHSTATUS output has message counters, but is read as status and not as traffic.
-    is_records = has_mq_records(
-        text.encode(errors="replace")
-    ) and not counters.CHSTATUS_SIGN.search(text)
+    has_records = has_mq_records(text.encode(errors="replace"))
+    is_records = has_records and not counters.CHSTATUS_SIGN.search(text)
     return (is_table and not _is_csv_export(text)) or is_records
 
 
@@ -552,7 +532,5 @@ def _reads_as_configuration(text: str, name: str) -> bool:
 def _read_configuration(text: str, name: str, observer: str | None) -> FileReading:
     """Parse MQ definitions from a text, ignoring any error log entries mixed in with them."""
     reading = parse_file(text, name, observer)
-    return replace(
-        reading,
-        rejects=tuple(reject for reject in reading.rejects if not log_entries.is_log(reject.text)),
-    )
+    rejects = (reject for reject in reading.rejects if not log_entries.is_log(reject.text))
+    return replace(reading, rejects=tuple(rejects))

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.evidence.catalog import errno_text, fill_template, reason_code
@@ -241,7 +242,9 @@ def _latest_errors(events: Sequence[LogEvent]) -> list[LogEvent]:
     last_error = _latest(events, *_DEPTHS)
     earlier_events = [event for event in events if event.order < last_error]
     started = _latest(earlier_events, "start")
-    errors = _errors_since(events, _latest(earlier_events, "end"))
+    worked = _latest(earlier_events, "end")
+    errors = [event for event in events if event.meaning.role in _DEPTHS and event.order > worked]
+    errors.sort(key=attrgetter("order"), reverse=True)
 
     def is_of_last_attempt(error: LogEvent) -> bool:
         return error.order > started and _elapsed(_time(error.order), _time(last_error)) <= _ATTEMPT
@@ -253,12 +256,6 @@ def _latest_errors(events: Sequence[LogEvent]) -> list[LogEvent]:
         last_attempt += causes[:1]
     roles = list(_DEPTHS)
     return sorted(last_attempt, key=lambda error: roles.index(error.meaning.role))
-
-
-def _errors_since(events: Sequence[LogEvent], since: Order) -> list[LogEvent]:
-    """Return the errors that were logged after `since`, the newest first."""
-    errors = [event for event in events if event.meaning.role in _DEPTHS and event.order > since]
-    return sorted(errors, key=lambda error: error.order, reverse=True)
 
 
 def _can_explain(error: LogEvent, failed_at: str) -> bool:
@@ -505,7 +502,13 @@ def _error_finding(errors: Sequence[LogEvent]) -> Finding:
     """Build one finding from related error log entries, of which the first is the cause."""
     cause = errors[0]
     meaning = cause.meaning
-    hosts = _hosts_of_cause(errors)
+    hosts = sorted(
+        {
+            each.values["host"]
+            for each in errors
+            if each.meaning is meaning and "host" in each.values
+        }
+    )
     values = _with_codes_explained(_merged_values(errors, hosts))
     channel = values.get("channel", "")
     return Finding(
@@ -523,17 +526,6 @@ def _error_finding(errors: Sequence[LogEvent]) -> Finding:
         depth=_DEPTHS.get(meaning.role, Depth.SYMPTOM),
         subjects=_error_subjects(cause, channel, hosts),
     )
-
-
-def _hosts_of_cause(errors: Sequence[LogEvent]) -> list[str]:
-    """Return the hosts that are named by the first error, or by others with the same meaning."""
-    meaning = errors[0].meaning
-    hosts = {
-        error.values["host"]
-        for error in errors
-        if error.meaning is meaning and "host" in error.values
-    }
-    return sorted(hosts)
 
 
 def _merged_values(errors: Sequence[LogEvent], hosts: Sequence[str]) -> dict[str, str]:

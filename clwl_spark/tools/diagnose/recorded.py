@@ -170,9 +170,8 @@ def _periods_of(context: Context, snapshot_id: str) -> tuple[TimeSpan, TimeSpan]
         return None
     last_day_start = to_epoch_micros(last_put) - DAY
     since = min(last_day_start, starts[catalog.with_same_definitions(snapshot_id)[0]])
-    return TimeSpan(from_epoch_micros(since), until), TimeSpan(
-        from_epoch_micros(last_day_start), until
-    )
+    last_day = TimeSpan(from_epoch_micros(last_day_start), until)
+    return TimeSpan(from_epoch_micros(since), until), last_day
 
 
 def _as_finding(doubt: Doubt, *, is_current: bool) -> Finding:

@@ -1,8 +1,8 @@
 """The result of a diagnosis: the verdict, the ranked causes, and what was examined."""
 
-from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.lakehouse.summary.doubt import Doubt, assess
@@ -10,6 +10,7 @@ from clwl_spark.mq.evidence.passages import Damage
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.findings import MAX_LISTED, Finding, Impact
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
+from clwl_spark.rows import group_by
 
 if TYPE_CHECKING:  # A diagnosis of logs needs no engine.
     from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
@@ -96,13 +97,8 @@ class Diagnosis:
     @property
     def folded(self) -> dict[Impact, list[Finding]]:
         """The minor findings, grouped by impact, which the report counts but does not list."""
-        impacts = Counter(
-            finding.impact for finding in self.findings if not finding.impact.is_cause
-        )
-        return {
-            impact: [finding for finding in self.findings if finding.impact == impact]
-            for impact in impacts
-        }
+        minor = (finding for finding in self.findings if not finding.impact.is_cause)
+        return group_by(minor, attrgetter("impact"))
 
     @property
     def minor_in_logs(self) -> list[Finding]:
@@ -183,9 +179,9 @@ def _describe_harm(harms: Sequence[Finding]) -> str:
 
 def _describe_harmless(causes: Sequence[Finding]) -> str:
     """Return the reason for the verdict "ok", with anything that still needs a look."""
-    unread = next((cause for cause in causes if cause.impact == Impact.UNREAD), None)
-    if unread:
-        return f"messages arrive, but nothing reads {unread.object} on {unread.qmgr}."
+    for cause in causes:
+        if cause.impact == Impact.UNREAD:
+            return f"messages arrive, but nothing reads {cause.object} on {cause.qmgr}."
     text = "nothing in this evidence keeps messages from arriving"
     if not causes:
         return f"{text}."

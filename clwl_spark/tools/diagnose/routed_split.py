@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import count
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -35,7 +36,7 @@ from clwl_spark.checks.splits import (
 from clwl_spark.errors import ClwlError
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq import commands
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.lists import and_more, join_names
 from clwl_spark.mq.vocabulary import DAILY_HOPS, PlanKind
 from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.options import RouteOptions
@@ -256,7 +257,7 @@ def is_put(put: Put) -> Column:
 def is_at(row: Row, hop: Hop) -> bool:
     """Return whether a counted row is the put that a hop makes."""
     place = hop.place
-    return [row[column] for column in _PLACE] == [place.qmgr, place.object_name, place.object_qmgr]
+    return bool(itemgetter(*_PLACE)(row) == (place.qmgr, place.object_name, place.object_qmgr))
 
 
 def _compared_with_records(split: PutSplit, ends: Split) -> PutSplit:
@@ -289,19 +290,15 @@ def _with_shared_channels(
     loses_nothing = sum(map(_arrives, after)) >= sum(map(_arrives, rows))
     if not (after and loses_nothing) or _hop_split(hop, after).is_skewed:
         return split, _shared_channel_finding(hop, chosen, rows, after={})
-    split = replace(split, fix_commands=fix, after_fix=_routed_shares(after))
+    total = _own_messages(after)
+    shares = {qmgr: messages / total for qmgr, messages in _arrivals(after).items()}
+    split = replace(split, fix_commands=fix, after_fix=shares)
     return split, _shared_channel_finding(hop, chosen, rows, split.after_fix)
 
 
 def _own_messages(rows: Sequence[Row]) -> int:
     """Count the put's own messages. Only a message's last hop has a disposition."""
     return sum(row[COUNT] for row in rows if row[IS_OWN] and row[hop_columns.DISPOSITION])
-
-
-def _routed_shares(rows: Sequence[Row]) -> dict[str, float]:
-    """Return the share of the put's own messages that arrives on each queue manager."""
-    total = _own_messages(rows)
-    return {qmgr: messages / total for qmgr, messages in _arrivals(rows).items()}
 
 
 def _has_bound(rows: Sequence[Row]) -> bool:
@@ -415,7 +412,7 @@ def _own_channel_commands(network: Network, hop: Hop) -> Iterator[str]:
     The queue stays in its clusters, so other senders still reach it. A higher CLWLPRTY makes this
     sender use the new channels.
     """
-    routes = _routes_by_host(hop)
+    routes = {row[c.DEST_QMGR]: row for row in hop.candidates if row[c.ELIMINATED_BY] is None}
     priority = max(route[c.CHANNEL_PRTY] for route in routes.values()) + 1
     # This works only for a cluster queue, and only if a higher CLWLPRTY is still available.
     if hop.plan[c.KIND] != PlanKind.QUEUE or priority > _HIGHEST_PRIORITY:
@@ -426,7 +423,7 @@ def _own_channel_commands(network: Network, hop: Hop) -> Iterator[str]:
     # The first two hosts become the full repositories. Each member gets a CLUSSDR to one of them.
     repositories = [*routes][:2]
     for qmgr, member in members.items():
-        partner = _other_repository(repositories, qmgr)
+        partner = repositories[1] if qmgr == repositories[0] else repositories[0]
         lines = []
         if qmgr in repositories:
             lines += _repository_commands(member.receivers, cluster)
@@ -435,11 +432,6 @@ def _own_channel_commands(network: Network, hop: Hop) -> Iterator[str]:
         if qmgr in routes:
             lines += _sharing_commands(network, qmgr, routes[qmgr][c.DEST_OBJECT], cluster)
         yield from (f"{line} ON '{qmgr}'" for line in lines)
-
-
-def _routes_by_host(hop: Hop) -> dict[str, Row]:
-    """Return one candidate for each host that a hop's rules have not eliminated."""
-    return {row[c.DEST_QMGR]: row for row in hop.candidates if row[c.ELIMINATED_BY] is None}
 
 
 def _new_members(
@@ -455,10 +447,6 @@ def _new_members(
         channel = f"{cluster}.{number}.{qmgr}"[:_MAX_CHANNEL_NAME]
         members[qmgr] = _NewMember(qmgr, receivers, model, channel)
     return members
-
-
-def _other_repository(repositories: Sequence[str], qmgr: str) -> str:
-    return next(repository for repository in repositories if repository != qmgr)
 
 
 def _define_receiver(member: _NewMember, cluster: str, priority: int) -> str:
@@ -529,7 +517,9 @@ def _shared_channel_finding(
 
     # These are the choices that puts to other targets made on the same channels.
     sharers = _sharers(hop, rows)
-    listed = _list_targets(qmgr, sharers)
+    every_target = (Put(qmgr, row[c.OBJECT_NAME], row[c.OBJECT_QMGR]).target for row in sharers)
+    targets = list(dict.fromkeys(every_target))
+    listed = ", ".join(targets[:_MAX_NAMED]) + and_more(len(targets) - _MAX_NAMED)
     channels = join_names({row[c.CHANNEL] for row in sharers})
     routed = dict.fromkeys(split.weights, 0.0) | as_shares(split.routed)
     fix = (
@@ -549,15 +539,6 @@ def _shared_channel_finding(
         fix,
         Impact.DIVERTED,
     )
-
-
-def _list_targets(qmgr: str, rows: Sequence[Row]) -> str:
-    """Name the first few distinct targets of some counted hops, and count the rest."""
-    puts = (Put(qmgr, row[c.OBJECT_NAME], row[c.OBJECT_QMGR]) for row in rows)
-    targets = list(dict.fromkeys(put.target for put in puts))
-    listed = ", ".join(targets[:_MAX_NAMED])
-    unlisted = len(targets) - _MAX_NAMED
-    return f"{listed} and {unlisted:,} more" if unlisted > 0 else listed
 
 
 def _recorded_split_finding(ends: Split) -> Finding:

@@ -3,12 +3,13 @@
 A finding with the impact DIVERTED is about a setting that moves messages, but loses none.
 """
 
-from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 from itertools import chain, count
-from typing import Final, NamedTuple
+from operator import attrgetter, itemgetter
+from typing import Final
 
 from clwl_spark.checks.binding_notes import binding_notes
 from clwl_spark.checks.bound_channels import bound_channel_finding, bound_hops, defbind_fix
@@ -20,14 +21,7 @@ from clwl_spark.errors import ClwlError
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import RECENTLY_USED, rule_numbers_in_order
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import (
-    DEFAULT_MRUC,
-    DEFAULT_WEIGHT,
-    Algorithm,
-    Bind,
-    DefBind,
-    Via,
-)
+from clwl_spark.mq.vocabulary import DEFAULT_MRUC, DEFAULT_WEIGHT, Algorithm, Bind, DefBind, Via
 from clwl_spark.routing.paths.caches import stale_columns
 from clwl_spark.routing.paths.causes import Exclusion, excluded_instances
 from clwl_spark.routing.paths.engine import Paths
@@ -44,7 +38,7 @@ from clwl_spark.routing.paths.model import Hop, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PlannedPut, alter_queue
 from clwl_spark.routing.paths.subscription_scopes import excluded_subscriptions
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.diagnose.sources import PutSplit, SplitDestination
 from clwl_spark.tools.explain.wording import elimination_reasons
@@ -65,7 +59,11 @@ def predict_split(paths: Paths, flow: Flow, algorithm: Algorithm) -> PutSplit:
     for ending, share in flow.endings.items():
         if ending.has_arrived:
             shares[ending.qmgr, ending.queue] += share
-    left_out = _out_of_scope(paths, flow) | _not_chosen(paths.network, flow, algorithm)
+    left_out = {}
+    for excluded in excluded_subscriptions(paths, flow):
+        subscription = excluded.subscription
+        left_out[subscription.qmgr, subscription.dest or subscription.sub_name] = excluded.why
+    left_out |= _not_chosen(paths.network, flow, algorithm)
 
     destinations = [SplitDestination(*place, share) for place, share in shares.items()]
     destinations += [
@@ -76,40 +74,20 @@ def predict_split(paths: Paths, flow: Flow, algorithm: Algorithm) -> PutSplit:
     return PutSplit(flow.put, destinations, flow.is_publication, binding_notes=notes)
 
 
-def _out_of_scope(paths: Paths, flow: Flow) -> dict[tuple[str, str], str]:
-    """Return why subscriptions get no copy of a publication, by queue manager and destination."""
-    reasons = {}
-    for excluded in excluded_subscriptions(paths, flow):
-        subscription = excluded.subscription
-        reasons[subscription.qmgr, subscription.dest or subscription.sub_name] = excluded.why
-    return reasons
-
-
 def _not_chosen(network: Network, flow: Flow, algorithm: Algorithm) -> dict[tuple[str, str], str]:
     """Return why a put's candidates get none of its messages, by queue manager and queue."""
+    order = [*rule_numbers_in_order(algorithm), None]
     reasons = {}
     for hop, _ in _deciding_hops(network, flow):
         used = {route[c.DEST_QMGR] for route in _routes_in_use(hop)}
         whys = elimination_reasons(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
         # A host's reason is the rule that removed its last route, so that one is written last.
-        for candidate, why in _in_rule_order(hop.candidates, whys, algorithm):
+        pairs = zip(hop.candidates, whys, strict=True)
+        for candidate, why in sorted(pairs, key=lambda pair: order.index(pair[0][c.ELIMINATED_BY])):
             if candidate[c.DEST_QMGR] not in used:
                 place = (candidate[c.DEST_QMGR], candidate[c.DEST_OBJECT])
                 reasons[place] = why or "CLWLMRUC leaves it out"
     return reasons
-
-
-def _in_rule_order(
-    candidates: Sequence[Row], whys: Sequence[str | None], algorithm: Algorithm
-) -> list[tuple[Row, str | None]]:
-    """Pair candidates with their reasons, in the order in which the rules eliminate them."""
-    order = [*rule_numbers_in_order(algorithm), None]
-
-    def position(pair: tuple[Row, str | None]) -> int:
-        candidate, _ = pair
-        return order.index(candidate[c.ELIMINATED_BY])
-
-    return sorted(zip(candidates, whys, strict=True), key=position)
 
 
 def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iterator[Finding]:
@@ -175,9 +153,7 @@ def _qmgrs_considered(flow: Flow) -> set[str]:
 
 def _scope_findings(paths: Paths, flow: Flow) -> Iterator[Finding]:
     """Yield a finding for each PUBSCOPE or SUBSCOPE that keeps a publication from subscribers."""
-    by_reason = defaultdict(list)
-    for exclusion in excluded_subscriptions(paths, flow):
-        by_reason[exclusion.why].append(exclusion)
+    by_reason = group_by(excluded_subscriptions(paths, flow), attrgetter("why"))
     for why, excluded in by_reason.items():
         row = excluded[0].row
         fix = excluded[0].fix
@@ -194,7 +170,13 @@ def with_simulated_fixes(paths: Paths, put: Put, findings: Sequence[Finding]) ->
     A fix that does not help by itself is tried together with the others. If that does not help
     either, the advice is withdrawn.
     """
-    fixes = _fixes_by_index(paths.network, put, findings)
+    fixes = {
+        index: fix
+        for index, finding in enumerate(findings)
+        if finding.impact == Impact.DIVERTED
+        and finding.concerns(put)
+        and (fix := tuple(extract_commands(paths.network, finding.fix)))
+    }
     all_fixes = tuple(dict.fromkeys(chain.from_iterable(fixes.values())))
     effect = _fix_simulator(paths, put)
     checked = [*findings]
@@ -211,19 +193,6 @@ def with_simulated_fixes(paths: Paths, put: Put, findings: Sequence[Finding]) ->
             )
         checked[index] = replace(findings[index], fix=text)
     return checked
-
-
-def _fixes_by_index(
-    network: Network, put: Put, findings: Sequence[Finding]
-) -> dict[int, tuple[str, ...]]:
-    """Return the MQSC commands of each finding that diverts a put, by the finding's index."""
-    fixes = {}
-    for index, finding in enumerate(findings):
-        if finding.impact == Impact.DIVERTED and finding.concerns(put):
-            fix = tuple(extract_commands(network, finding.fix))
-            if fix:
-                fixes[index] = fix
-    return fixes
 
 
 def _fix_simulator(paths: Paths, put: Put) -> Callable[[tuple[str, ...]], str]:
@@ -347,33 +316,20 @@ def _channel_status_findings(hop: Hop) -> Iterator[Finding]:
 def _uneven_channel_findings(network: Network, hop: Hop) -> Iterator[Finding]:
     """Yield findings for hosts whose CLWLWGHT or extra CLUSRCVRs unbalance a put's messages."""
     routes = _routes_in_use(hop)
-    weights_by_host: Counter[str] = Counter()
-    routes_by_host: Counter[str] = Counter()
-    for route in routes:
-        weights_by_host[route[c.DEST_QMGR]] += route[c.CLWLWGHT]
-        routes_by_host[route[c.DEST_QMGR]] += 1
-    is_even = len(set(weights_by_host.values())) <= 1
-    if is_even:
+    by_host = group_by(routes, itemgetter(c.DEST_QMGR))
+    totals = [sum(route[c.CLWLWGHT] for route in own) for own in by_host.values()]
+    if len(set(totals)) <= 1:
         return
-    for route in _routes_with_odd_weights(routes, len(routes_by_host)):
-        yield _weight_finding(network, hop, route, weights_by_host.total())
-    yield from _several_receivers_findings(network, routes, routes_by_host)
 
-
-def _routes_with_odd_weights(routes: Sequence[Row], host_count: int) -> Iterator[Row]:
-    """Yield the routes to report for an uneven split: those without the default CLWLWGHT.
-
-    None is yielded if all weights are equal. `host_count` is the number of hosts that the routes
-    lead to.
-    """
     weights = {route[c.CLWLWGHT] for route in routes}
     for route in routes:
         weight = route[c.CLWLWGHT]
         # If each host has one route, the checks of the whole snapshot already report a weight that
         # is tiny compared with the highest.
-        is_reported = host_count == len(routes) and is_lopsided(weight, max(weights))
+        is_reported = len(by_host) == len(routes) and is_lopsided(weight, max(weights))
         if len(weights) > 1 and weight != DEFAULT_WEIGHT and not is_reported:
-            yield route
+            yield _weight_finding(network, hop, route, sum(totals))
+    yield from _several_receivers_findings(network, by_host)
 
 
 def _weight_finding(network: Network, hop: Hop, route: Row, total_weight: int) -> Finding:
@@ -394,16 +350,16 @@ def _weight_finding(network: Network, hop: Hop, route: Row, total_weight: int) -
 
 
 def _several_receivers_findings(
-    network: Network, routes: Sequence[Row], counts: Counter[str]
+    network: Network, by_host: Mapping[str, Sequence[Row]]
 ) -> Iterator[Finding]:
-    """Yield a finding for each host that has more routes than another. `counts` is by host."""
-    fewest = min(counts.values())
-    for host, number in counts.items():
-        if number == fewest:
+    """Yield a finding for each host that has more routes than another."""
+    fewest = min(map(len, by_host.values()))
+    for host, routes in by_host.items():
+        if len(routes) == fewest:
             continue
-        channels = sorted(route[c.CHANNEL] for route in routes if route[c.DEST_QMGR] == host)
+        channels = sorted(route[c.CHANNEL] for route in routes)
         first = channels[0]
-        fact = f"{host} has {number} CLUSRCVRs in use ({join_names(channels)})"
+        fact = f"{host} has {len(routes)} CLUSRCVRs in use ({join_names(channels)})"
         effect = "it gets a share for each: MQ balances over channels, not queue managers"
         row = network.channel(host, first)
         # A higher NETPRTY makes senders prefer this channel. The highest value is 9.
@@ -454,22 +410,18 @@ def _excluded_instance_findings(
             hosts = [host for host in exclusion.hosts if needs_finding(host, name)]
             if hosts:
                 seen.update(hosts)
-                yield _exclusion_finding(network, flow, planned, _Excluded(name, hosts, exclusion))
-
-
-class _Excluded(NamedTuple):
-    """The instances of a queue that one `exclusion` keeps from being candidates."""
-
-    name: str
-    hosts: Sequence[str]
-    exclusion: Exclusion
+                yield _exclusion_finding(network, flow, planned, name, hosts, exclusion)
 
 
 def _exclusion_finding(
-    network: Network, flow: Flow, planned: PlannedPut, excluded: _Excluded
+    network: Network,
+    flow: Flow,
+    planned: PlannedPut,
+    name: str,
+    hosts: Sequence[str],
+    exclusion: Exclusion,
 ) -> Finding:
     """Build the finding for excluded instances, about the definition that is responsible."""
-    name, hosts, exclusion = excluded
     kind = "not-a-candidate"
     owner = hosts[0]
     row = planned.index.queue(owner, name) or {}
@@ -503,12 +455,12 @@ def _naming_remote(network: Network, flow: Flow, planned: PlannedPut, name: str)
     The result is empty if there is none. `name` is the queue, and `planned` is the put at this hop.
     """
     on_whole_path = (
-        definition for _, other in _deciding_hops(network, flow) for definition in other.definitions
+        row
+        for _, other in _deciding_hops(network, flow)
+        for row in other.definitions
+        if row[c.RQMNAME] == planned.named_qmgr
     )
-    rows = (
-        *planned.definitions,
-        *(row for row in on_whole_path if row[c.RQMNAME] == planned.named_qmgr),
-    )
+    rows = (*planned.definitions, *on_whole_path)
     return next((row for row in rows if row[c.RNAME] == name and row[c.RQMNAME]), {})
 
 
@@ -524,33 +476,24 @@ def _alias_fix(network: Network, remote: Row, qmgr: str) -> str:
     # This QREMOTE hides the cluster queue of the same name, so deleting it is enough.
     if owner == qmgr and remote[c.QUEUE] == name:
         return f"Run {commands.command('DELETE', 'QREMOTE', name)} on {qmgr}."
-    alias = _unused_alias_name(network, qmgr)
-    xmitq = "" if owner == qmgr else _xmitq_of(network, remote)
+    aliases = (f"ANY.HOST{number or ''}" for number in count())
+    alias = next(each for each in aliases if not network.queue(qmgr, each))
+    xmitq: str | None = ""
+    if owner != qmgr:
+        # Without an XMITQ of its own, the QREMOTE uses the one that its RQMNAME selects.
+        named = network.queue(owner, remote[c.RQMNAME])
+        xmitq = remote[c.XMITQ] or named.get(c.XMITQ) or named.get(c.QUEUE)
     define = commands.define("QREMOTE", alias, RNAME="", RQMNAME="", DEFBIND="NOTFIXED")
     alter = commands.alter("QREMOTE", remote[c.QUEUE], RQMNAME=alias, XMITQ=xmitq)
     return f"Name a queue manager alias instead: run {define} on {qmgr}, then {alter} on {owner}."
 
 
-def _unused_alias_name(network: Network, qmgr: str) -> str:
-    """Return the first of ANY.HOST, ANY.HOST1 and so on that a queue manager does not define."""
-    names = (f"ANY.HOST{number or ''}" for number in count())
-    return next(name for name in names if not network.queue(qmgr, name))
-
-
-def _xmitq_of(network: Network, remote: Row) -> str | None:
-    """Return a QREMOTE's XMITQ, or else the transmission queue that its RQMNAME selects."""
-    named = network.queue(remote[c.QMGR], remote[c.RQMNAME])
-    xmitq: str | None = remote[c.XMITQ] or named.get(c.XMITQ) or named.get(c.QUEUE)
-    return xmitq
-
-
 def _bind_on_open_findings(network: Network, hop: Hop, planned: PlannedPut) -> Iterator[Finding]:
     """Yield a finding if DEFBIND(OPEN) sends all messages of a handle to one of several hosts."""
     hosts = sorted({route[c.DEST_QMGR] for route in _routes_in_use(hop)})
-    if hop.place.bind == Bind.NOT_FIXED:
-        return
+    binds = hop.place.bind != Bind.NOT_FIXED and hop.plan[c.BIND_DEFAULT] == DefBind.OPEN
     # Over a cluster channel, the binding is the one that the sender chose.
-    if len(hosts) <= 1 or planned.is_from_cluster or hop.plan[c.BIND_DEFAULT] != DefBind.OPEN:
+    if len(hosts) <= 1 or planned.is_from_cluster or not binds:
         return
     fix, evidence = defbind_fix(network, hop, hosts)
     yield Finding(

@@ -117,7 +117,8 @@ def stored_split(
     They are those from the time since which all `choosing` hops have had their current routes and
     DEFBIND. The result is None if one of these hops has no such messages.
     """
-    defbinds = _defbinds(lake, shares)
+    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, shares.plan_ids).to_pylist()
+    defbinds = {plan[c.PLAN_ID]: plan[c.BIND_DEFAULT] for plan in plans}
     starts = [_alike_since(shares, hop, defbinds) for hop in choosing]
     if None in starts:
         return None
@@ -125,7 +126,9 @@ def stored_split(
     # A row that began earlier also counts messages from before that time, so read the shares again
     # for only the later period. That is needless if the row forwarded all its messages, because
     # they are counted in the rows where they end.
-    if any(_spans(row, since) and row.forwarded < row.messages for row in shares.rows):
+    if any(
+        row.starts_at < since < row.ends_at and row.forwarded < row.messages for row in shares.rows
+    ):
         until = max(row.ends_at for row in shares.rows)
         shares = _read(lake.during(TimeSpan(since, until)), flow.put)
     return StoredSplit([row for row in shares.rows if row.starts_at >= since])
@@ -136,18 +139,6 @@ def first_hop_decides(flow: Flow, choosing: Sequence[Hop]) -> bool:
     if [hop.place for hop in choosing] != [flow.put]:
         return False
     return arrival_shares(flow).keys() == hop_weights(choosing[0]).keys()
-
-
-def _defbinds(lake: Lake, shares: HostShares) -> dict[int | None, str]:
-    """Return the default bind option of each plan in the shares, by plan_id."""
-    plan_ids = sorted({row.plan_id for row in shares.rows if row.plan_id is not None})
-    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids).to_pylist()
-    return {plan[c.PLAN_ID]: plan[c.BIND_DEFAULT] for plan in plans}
-
-
-def _spans(row: HostShare, time: datetime) -> bool:
-    """Return whether a row's period begins before a time, and ends after it."""
-    return row.starts_at < time < row.ends_at
 
 
 def _is_at(row: HostShare, hop: Hop) -> bool:

@@ -89,7 +89,16 @@ def _count_parts(
 
     `collect` brings the groups to the driver, and may merge the names of one class.
     """
-    groups = _read_groups(messages, collect, by_persistence=by_persistence)
+    length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
+    size = length_class(length).alias("size")
+    grouped = messages.groupBy(_PART, *REQUEST, c.BIND, c.PERSISTENT, size)
+    rows = collect(grouped.agg(F.max(length).alias(GREATEST), F.sum(WEIGHT).alias(COUNT)))
+    groups = []
+    for part, *request, bind, persistent, _, longest, count in as_tuples(rows):
+        put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
+        persistence = Persistence.of(persistent if by_persistence else None)
+        groups.append((replace(put, persistence=persistence), part, count))
+
     parts: dict[str, Counter[Put]] = defaultdict(Counter)
     # Engines return groups in any order, and a finding shows its first put as the example.
     for put, part, count in sorted(groups):
@@ -97,20 +106,6 @@ def _count_parts(
         if count > 0:
             parts[part][put] += count
     return parts
-
-
-def _read_groups(
-    messages: DataFrame, collect: Collect, *, by_persistence: bool
-) -> Iterator[tuple[Put, str, int]]:
-    """Group messages by put and size class, and yield each group's put, part and count."""
-    length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
-    size = length_class(length).alias("size")
-    groups = messages.groupBy(_PART, *REQUEST, c.BIND, c.PERSISTENT, size)
-    rows = collect(groups.agg(F.max(length).alias(GREATEST), F.sum(WEIGHT).alias(COUNT)))
-    for part, *request, bind, persistent, _, longest, count in as_tuples(rows):
-        put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
-        persistence = Persistence.of(persistent if by_persistence else None)
-        yield replace(put, persistence=persistence), part, count
 
 
 def is_under(source: TableSource, snapshot_id: str) -> Column:
@@ -139,12 +134,9 @@ def _with_earlier_patches(source: TableSource, snapshot_id: str) -> list[str]:
     They differ only by channel events. Such an event repairs no definition, so the traffic before
     it is still evidence.
     """
-    has_catalog = source.exists(SNAPSHOTS.name)
-    return (
-        snapshot_catalog(source).with_same_definitions(snapshot_id)
-        if has_catalog
-        else [snapshot_id]
-    )
+    if not source.exists(SNAPSHOTS.name):
+        return [snapshot_id]
+    return snapshot_catalog(source).with_same_definitions(snapshot_id)
 
 
 def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Counter[Put], History]:

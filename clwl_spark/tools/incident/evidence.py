@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
@@ -26,6 +27,7 @@ from clwl_spark.routing.paths.compare import FlowComparison
 from clwl_spark.routing.paths.model import Hop, Put
 from clwl_spark.routing.paths.put_plans import PutPlan, topic_string
 from clwl_spark.routing.planning.topic_strings import PATTERN, join_subscriptions
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.diff import KEY, TABLE
 from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.conf import broadcast
@@ -68,6 +70,17 @@ class RequestKey(NamedTuple):
     via: str
 
 
+class RouteKey(NamedTuple):
+    dest_qmgr: str
+    channel: str
+
+
+def route_key(row: Mapping[str, Any]) -> RouteKey:
+    """Return a candidate's destination queue manager and channel, which is blank if local."""
+    channel = "" if row[c.IS_LOCAL] else row[c.CHANNEL]
+    return RouteKey(row[c.DEST_QMGR] or "", channel or "")
+
+
 class ChannelState(NamedTuple):
     status: str
     backlog: int
@@ -82,6 +95,7 @@ class _BindUse(NamedTuple):
 
 
 REQUEST_KEY_COLUMNS: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
+_request_of: Final = itemgetter(*REQUEST_KEY_COLUMNS)
 _IS_AFTER: Final = "is_after"
 
 
@@ -200,11 +214,7 @@ def in_period(lake: Lake, requests: Collection[RequestKey], span: IncidentPeriod
     plans = lake.in_memory(
         ROUTE_PLANS.name, c.OBJECT_NAME, names, names=(c.PLAN_ID, *REQUEST_KEY_COLUMNS)
     )
-    ids = [
-        plan[c.PLAN_ID]
-        for plan in plans.to_pylist()
-        if tuple(plan[column] for column in REQUEST_KEY_COLUMNS) in requests
-    ]
+    ids = [plan[c.PLAN_ID] for plan in plans.to_pylist() if _request_of(plan) in requests]
     # The filter is for rows of hops, whose FIRST_PLAN_ID is the plan of the application's put.
     is_then = F.unix_micros(c.PUT_TIME).between(span.since, span.last)
     return is_then & F.col(FIRST_PLAN_ID).isin(ids) if ids else F.lit(False)
@@ -230,7 +240,7 @@ def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[Ro
     grouped = rows.groupBy(*keys, plan, (put_at >= span.since).alias(_IS_AFTER)).count()
     return [
         RouteCount(
-            RequestKey(*(row[column] for column in REQUEST_KEY_COLUMNS)),
+            RequestKey(*_request_of(row)),
             row[c.DEST_QMGR] or "",
             row[c.CHANNEL] or "",
             row[c.REASON],
@@ -254,7 +264,7 @@ def bound_off_route(lake: Lake, counts: Sequence[RouteCount]) -> list[RouteCount
     names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL, c.ELIMINATED_BY)
     candidates = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids, names=names)
     routes = {
-        (row[c.PLAN_ID], row[c.DEST_QMGR], "" if row[c.IS_LOCAL] else row[c.CHANNEL])
+        (row[c.PLAN_ID], *route_key(row))
         for row in candidates.to_pylist()
         if row[c.ELIMINATED_BY] is None
     }
@@ -305,24 +315,16 @@ def down_channels(
         .where(F.col(c.QMGR).isin(qmgrs))
         .select(c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG)
     )
-    by_sender: dict[tuple[str, str], list[ChannelState]] = defaultdict(list)
-    for qmgr, channel, status, backlog in rows.collect():
-        by_sender[qmgr, channel].append(ChannelState(status or DEFAULT_STATUS, backlog or 0))
-    combined = {
-        key: _combine_statuses(statuses) for key, statuses in by_sender.items() if key in selected
-    }
-    return {
-        key: state
-        for key, state in combined.items()
-        if STATUS_TIERS[state.status] != UP or state.backlog
-    }
-
-
-def _combine_statuses(channels: Sequence[ChannelState]) -> ChannelState:
-    """Return the best status and the total backlog of channels that share a name."""
-    # The lowest tier is the best.
-    best = min(channels, key=lambda channel: (STATUS_TIERS[channel.status], channel.status))
-    return ChannelState(best.status, sum(channel.backlog for channel in channels))
+    down = {}
+    for sender, channels in group_by(rows.collect(), itemgetter(c.QMGR, c.CHANNEL)).items():
+        if sender in selected:
+            statuses = (channel[c.STATUS] or DEFAULT_STATUS for channel in channels)
+            # The lowest tier is the best.
+            best = min(statuses, key=lambda status: (STATUS_TIERS[status], status))
+            backlog = sum(channel[c.BACKLOG] or 0 for channel in channels)
+            if STATUS_TIERS[best] != UP or backlog:
+                down[sender] = ChannelState(best, backlog)
+    return down
 
 
 def waiting_by_channel(
@@ -344,7 +346,10 @@ def waiting_by_channel(
         stored = [backlog for backlog in stored if (backlog.qmgr, backlog.channel) not in waits]
     unstored = {sender: waiting for sender, waiting in waits.items() if not waiting.is_stored}
     inferred = _inferred_backlogs(lake, down, unstored, puts, until)
-    return sorted([*stored, *inferred], key=_largest_backlog_first)
+    return sorted(
+        [*stored, *inferred],
+        key=lambda backlog: (-backlog.messages, backlog.qmgr, backlog.channel, backlog.xmitq or ""),
+    )
 
 
 def _known_waits(
@@ -358,10 +363,6 @@ def _known_waits(
     events = [ChannelEvent(*sender, state.status, until) for sender, state in down.items()]
     filters = zip(down, waiting_filters(lake, events), strict=True)
     return {sender: waiting for sender, waiting in filters if waiting.is_known}
-
-
-def _largest_backlog_first(backlog: WaitingMessages) -> tuple[int, str, str, str]:
-    return -backlog.messages, backlog.qmgr, backlog.channel, backlog.xmitq or ""
 
 
 def _stored_backlogs(
@@ -468,69 +469,43 @@ def objects_on_paths(
     puts: Sequence[IncidentPut],
     flows: FlowComparison,
     changes: Sequence[Change],
-    other_routes: Collection[tuple[str, str]] = (),
+    other_routes: Collection[tuple[str, str]],
 ) -> PathObjects:
     """Collect the MQ objects that an incident's puts pass through, before or after it.
 
     Subscriptions are matched only if `changes` includes one. `other_routes` are the (queue
     manager, channel) pairs that were candidates in between.
     """
-    hops, links = _hops_and_links(flows)
-    routes = {*other_routes, *_routes_taken(puts, links)}
+    hops: list[Hop] = []
+    links: list[Link] = []
+    for compared in flows.changes:
+        for flow in (compared.before, compared.after):
+            hops += flow.hops
+            links += [crossing.link for crossing in flow.crossings]
+
+    routes = {(way.dest_qmgr, way.channel) for put in puts for way in put.ways}
+    routes |= {*other_routes, *((link.dest, link.channel) for link in links)}
     subscriptions: frozenset[tuple[str, str]] = frozenset()
     if any(change[TABLE] == SUBSCRIPTIONS.name for change in changes):
-        subscriptions = _matching_subscriptions(topology, _published_strings(hops))
+        strings = {string for hop in hops if (string := topic_string(hop.plan)) is not None}
+        subscriptions = _matching_subscriptions(topology, strings)
+    xmitqs = {link.xmitq for link in links}
     return PathObjects(
         qmgrs=frozenset({hop.place.qmgr for hop in hops} | {qmgr for qmgr, _ in routes}),
         channels=frozenset(channel for _, channel in routes),
-        queues=frozenset({object_name, *_queue_names(hops, links)}),
-        topics=_topic_objects(hops),
+        queues=frozenset({object_name, *xmitqs}).union(*map(_resolved_names, hops)),
+        topics=frozenset(
+            hop.plan[c.RESOLVED_OBJECT] for hop in hops if hop.plan[c.KIND] == PlanKind.TOPIC.value
+        ),
         subscriptions=subscriptions,
-    )
-
-
-def _hops_and_links(flows: FlowComparison) -> tuple[list[Hop], list[Link]]:
-    """Return the hops of the puts before and after an incident, and the channels between them."""
-    hops = []
-    links = []
-    for change in flows.changes:
-        for flow_hop in (*change.before.flow_hops, *change.after.flow_hops):
-            hops.append(flow_hop.hop)
-            links += [
-                transfer.crossing.link for transfer in flow_hop.transfers if transfer.crossing
-            ]
-    return hops, links
-
-
-def _routes_taken(puts: Sequence[IncidentPut], links: Sequence[Link]) -> set[tuple[str, str]]:
-    """Return the (destination, channel) of the puts' first hops, and of the links they cross."""
-    first_hops = {(way.dest_qmgr, way.channel) for put in puts for way in put.ways}
-    return first_hops | {(link.dest, link.channel) for link in links}
-
-
-def _queue_names(hops: Sequence[Hop], links: Sequence[Link]) -> set[str]:
-    """Return the names that the hops resolve through, and the links' transmission queues."""
-    xmitqs = {link.xmitq for link in links}
-    return xmitqs.union(*map(_resolved_names, hops))
-
-
-def _published_strings(hops: Sequence[Hop]) -> set[str]:
-    strings = (topic_string(hop.plan) for hop in hops)
-    return {string for string in strings if string is not None}
-
-
-def _topic_objects(hops: Sequence[Hop]) -> frozenset[str]:
-    return frozenset(
-        hop.plan[c.RESOLVED_OBJECT] for hop in hops if hop.plan[c.KIND] == PlanKind.TOPIC.value
     )
 
 
 def candidate_routes(lake: Lake, shares: HostShares) -> set[tuple[str, str]]:
     """Return the (queue manager, channel) pairs that were candidates at any time in the shares."""
-    plan_ids = sorted({row.plan_id for row in shares.rows if row.plan_id is not None})
     names = (c.DEST_QMGR, c.CHANNEL)
-    rows = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids, names=names).to_pylist()
-    return {(row[c.DEST_QMGR], row[c.CHANNEL]) for row in rows}
+    rows = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, shares.plan_ids, names=names)
+    return {(row[c.DEST_QMGR], row[c.CHANNEL]) for row in rows.to_pylist()}
 
 
 def shares_in_period(
@@ -600,15 +575,13 @@ def put_disabled_queue_types(
 
 
 def enable_command(
-    side: PutPlan, row: Mapping[str, Any] | None, types: Mapping[tuple[str, str], str]
+    side: PutPlan, row: Mapping[str, Any], types: Mapping[tuple[str, str], str]
 ) -> str:
     """Return the ALTER that enables puts to a destination queue or topic; "" if type is unknown.
 
-    `row` is the eliminated candidate in the plan `side`, or None if there is none. `types` is the
-    result of `put_disabled_queue_types`.
+    `row` is the eliminated candidate in the plan `side`. `types` is the result of
+    `put_disabled_queue_types`.
     """
-    if row is None:
-        return ""
     name = _candidate_object(side, row)
     if row[c.KIND] == PlanKind.TOPIC.value:
         return commands.alter("TOPIC", name, PUB=True)

@@ -54,9 +54,12 @@ def change_history(
     if not between:
         return ChangeHistory()
     *earlier, last = between
-    relevant = _without_unrelated_patches(lake, earlier, channels)
+    patches = [ref.snapshot_id for ref in earlier if ref.continues]
+    touching = _patches_touching(lake, patches, channels)
+    relevant = [ref for ref in earlier if not ref.continues or ref.snapshot_id in touching]
     # The last snapshot is always compared. A skipped one's changes appear under the next that is.
-    selected = _at_most(relevant, _MAX_COMPARISONS - 1, preferred)
+    by_preference = sorted(relevant, key=lambda ref: ref.snapshot_id not in preferred)
+    selected = sorted(by_preference[: _MAX_COMPARISONS - 1], key=relevant.index)
     compared = [*selected, last]
 
     changes: list[Change] = []
@@ -69,24 +72,6 @@ def change_history(
         when = format_timestamp(from_epoch_micros(new.valid_from))
         changes += [{**row, c.SNAPSHOT_ID: new.snapshot_id, CHANGED_AT: when} for row in kept]
     return ChangeHistory(changes, routine, len(relevant) - len(selected))
-
-
-def _without_unrelated_patches(
-    lake: Lake, refs: Sequence[SnapshotRef], channels: Collection[str]
-) -> list[SnapshotRef]:
-    """Leave out the patches that change the status of none of these channels."""
-    patches = [ref.snapshot_id for ref in refs if ref.continues]
-    touching = _patches_touching(lake, patches, channels)
-    return [ref for ref in refs if not ref.continues or ref.snapshot_id in touching]
-
-
-def _at_most(
-    refs: Sequence[SnapshotRef], limit: int, preferred: Collection[str]
-) -> list[SnapshotRef]:
-    """Keep up to `limit` snapshots in their order, choosing the `preferred` ones first."""
-    by_preference = sorted(refs, key=lambda ref: ref.snapshot_id not in preferred)
-    selected = set(by_preference[:limit])
-    return [ref for ref in refs if ref in selected]
 
 
 def _patches_touching(lake: Lake, patches: Sequence[str], channels: Collection[str]) -> set[str]:
@@ -107,11 +92,10 @@ def _without_routine(rows: Sequence[Change]) -> list[Change]:
     `rows` are those of `clwl diff`. A channel is up if it is RUNNING or INACTIVE, or has no status.
     All rows with its key are dropped, whichever attribute they are about.
     """
-    staying_up = [
-        row[KEY]
+    staying_up = {
+        tuple(row[KEY].items())
         for row in rows
         if (row[TABLE], row[ATTRIBUTE]) == (CHANNEL_STATUS.name, c.STATUS)
         and all(STATUS_TIERS[row[side] or DEFAULT_STATUS] == UP for side in (OLD, NEW))
-    ]
-    keys = {tuple(key.items()) for key in staying_up}
-    return [row for row in rows if tuple(row[KEY].items()) not in keys]
+    }
+    return [row for row in rows if tuple(row[KEY].items()) not in staying_up]

@@ -16,6 +16,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.errors import ClwlError, InputError, UsageError
@@ -37,6 +38,7 @@ from clwl_spark.routing.paths.model import MAX_HOPS, Ending, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PlannedPut, PutPlan
 from clwl_spark.routing.paths.readers import (
+    InstanceReaders,
     ReaderState,
     instances_text,
     reader_warnings,
@@ -46,6 +48,7 @@ from clwl_spark.routing.paths.readers import (
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.routing.paths.visits import walk_hops
 from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.catalog import (
     MissingSnapshotError,
     SnapshotCatalog,
@@ -66,6 +69,7 @@ from clwl_spark.tools.incident.evidence import (
     PutFilter,
     RequestKey,
     RouteCount,
+    RouteKey,
     bound_off_route,
     candidate_routes,
     count_by_route,
@@ -76,6 +80,7 @@ from clwl_spark.tools.incident.evidence import (
     objects_on_paths,
     put_disabled_queue_types,
     puts_by_bind_option,
+    route_key,
     shares_in_period,
     waiting_by_channel,
     with_aliases,
@@ -220,10 +225,14 @@ def simulate_advice(
     commands.
     """
     network = paths.network
-    restorable = [(put, way) for put, way in _lost_ways(puts) if _remedy_commands(network, way)]
     advised = {command for fix in fixes for command in extract_commands(network, fix)}
-    for _, way in restorable:
-        advised.update(_remedy_commands(network, way))
+    restorable = []
+    for put, way in _lost_ways(puts):
+        # A remedy has the form `on QM1: COMMAND`, but `extract_commands` expects `COMMAND on QM1`.
+        where, _, remedy = way.remedy.partition(": ")
+        if complete := extract_commands(network, f"{remedy} {where}"):
+            restorable.append((put, way))
+            advised.update(complete)
     mqsc = sorted(advised)
     if not mqsc:
         return None, []
@@ -250,22 +259,13 @@ def _still_lost_warnings(
     for put, way in lost:
         names = (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via)
         (plan,) = fixed.plans_of([Request(snapshot_id, *names)]).values()
-        routes = {
-            (row[c.DEST_QMGR], "" if row[c.IS_LOCAL] else row[c.CHANNEL]) for row in plan.routes
-        }
+        routes = {route_key(row) for row in plan.routes}
         if (way.dest_qmgr, way.channel) not in routes:
             warnings.append(
                 f"the suggested MQSC is not enough to restore the route from {put.qmgr} to "
                 f"{way.dest_qmgr}: another rule eliminates it too. See what changed on it"
             )
     return list(dict.fromkeys(warnings))
-
-
-def _remedy_commands(network: Network, route: IncidentWay) -> list[str]:
-    """Return the complete MQSC commands in the remedy for a lost route."""
-    # A remedy has the form `on QM1: COMMAND`, but `extract_commands` expects `COMMAND on QM1`.
-    where, _, command = route.remedy.partition(": ")
-    return extract_commands(network, f"{command} {where}")
 
 
 _STATUS_RULES: Final = range(8, 12)
@@ -367,6 +367,13 @@ def recovery_steps(
     return list(dict.fromkeys(steps))
 
 
+def _reopen_step(binding: BoundMessages) -> str:
+    return (
+        f"close and reopen {binding.object_name} in the applications on {binding.qmgr}: "
+        f"{binding.messages:,} messages were bound to {binding.dest_qmgr} via {binding.channel}"
+    )
+
+
 def _restore_steps(puts: Sequence[IncidentPut]) -> list[str]:
     """List the remedies of the lost routes, and advise a review if one of them has none."""
     remedies = [way.remedy for _, way in _lost_ways(puts)]
@@ -402,18 +409,6 @@ def _reallocation_steps(
         arguments += ["--status", backlog.status, "--at", at]
         command = shlex.join(["clwl", "reallocate", *arguments])
         yield f"see where the {backlog.messages:,} messages for {backlog.channel} can go: {command}"
-
-
-def _reopen_step(binding: BoundMessages) -> str:
-    return (
-        f"close and reopen {binding.object_name} in the applications on {binding.qmgr}: "
-        f"{binding.messages:,} messages were bound to {binding.dest_qmgr} via {binding.channel}"
-    )
-
-
-class _RouteKey(NamedTuple):
-    dest_qmgr: str
-    channel: str
 
 
 class _Plans(NamedTuple):
@@ -470,7 +465,10 @@ def investigate_incident(lake: Lake, question: IncidentQuestion, rules: RuleSet)
 
     # Compare the puts' whole paths in the two snapshots, and then their routes at the first hop.
     traffic = inquiry.traffic()
-    flows = inquiry.compare_paths(traffic)
+    # `all_matter` reports a path whose end is unknown even if it did not change.
+    flows = compare_flows(
+        inquiry.paths_before.flows(traffic), paths.flows(traffic), traffic, all_matter=True
+    )
     puts = inquiry.compare_first_hops()
 
     # Find the changes that can be at fault, and what became of the messages.
@@ -560,13 +558,6 @@ class _Investigation:
         }
         return puts_by_bind_option(self.lake, messages, self.span)
 
-    def compare_paths(self, traffic: Mapping[Put, float]) -> FlowComparison:
-        """Compare the whole paths of the puts before the period with those at its end."""
-        before = self.paths_before.flows(traffic)
-        after = self.paths_after.flows(traffic)
-        # `all_matter` reports a path whose end is unknown even if it did not change.
-        return compare_flows(before, after, traffic, all_matter=True)
-
     def compare_first_hops(self) -> list[IncidentPut]:
         """Compare each put's routes from its own queue manager, and add who reads its queues."""
         plans = {
@@ -580,7 +571,11 @@ class _Investigation:
         puts = []
         for request, counts in self.by_request.items():
             put = _compare_routes(request, plans[request], counts, disabled_types, self.rules)
-            puts.append(_with_readers(put, plans[request].after, self.paths_after.network.snapshot))
+            now = plans[request].after
+            planned = PlannedPut(
+                self.paths_after.network.snapshot, now.plan, now.candidates, now.routes
+            )
+            puts.append(replace(put, readers=readers_for_put(planned)))
         return puts
 
     def waiting_messages(self, puts: Sequence[IncidentPut]) -> list[WaitingMessages]:
@@ -632,7 +627,14 @@ def _incident_period(
 ) -> IncidentPeriod:
     """Return the period to examine. A snapshot that begins exactly at --until is left out."""
     ends_with_snapshot = any(ref.valid_from == question.until for ref in catalog.refs)
-    until = _period_end(lake, question)
+    until = question.until
+    if until is None:
+        last = last_put_time(lake, question.puts)
+        until = (
+            last
+            if last is not None and last > question.since
+            else to_epoch_micros(datetime.now(UTC))
+        )
     if until <= question.since:
         raise UsageError("--until must be later than --since")
     return IncidentPeriod(question.since, until, includes_until=not ends_with_snapshot)
@@ -649,21 +651,14 @@ def _skipped_warnings(skipped: int) -> list[str]:
     return [warning]
 
 
-def _with_readers(put: IncidentPut, now: PutPlan, snapshot: Snapshot) -> IncidentPut:
-    """Add to an incident's put whether applications read the queues to which it now goes."""
-    return replace(
-        put, readers=readers_for_put(PlannedPut(snapshot, now.plan, now.candidates, now.routes))
-    )
-
-
 def _reader_warnings(puts: Sequence[IncidentPut], snapshot: Snapshot) -> list[str]:
     """Return warnings about destination queues without a reader, and about suspect applications."""
-    unread = [
-        warning
-        for put in puts
-        for warning in reader_warnings(put.readers, f"the puts on {put.qmgr}")
-    ]
-    findings = suspect_applications(snapshot, [reader for put in puts for reader in put.readers])
+    unread: list[str] = []
+    readers: list[InstanceReaders] = []
+    for put in puts:
+        unread += reader_warnings(put.readers, f"the puts on {put.qmgr}")
+        readers += put.readers
+    findings = suspect_applications(snapshot, readers)
     return [
         *dict.fromkeys(unread),
         *(f"application {finding.applname}: {finding.detail}" for finding in findings),
@@ -672,15 +667,6 @@ def _reader_warnings(puts: Sequence[IncidentPut], snapshot: Snapshot) -> list[st
 
 def _timestamp_text(at: int) -> str:
     return format_timestamp(from_epoch_micros(at))
-
-
-def _period_end(lake: Lake, question: IncidentQuestion) -> int:
-    """Return when an incident ends: `until`, else the object's last put after `since`, else now."""
-    if question.until is not None:
-        return question.until
-    now = to_epoch_micros(datetime.now(UTC))
-    last = last_put_time(lake, question.puts)
-    return now if last is None or last <= question.since else last
 
 
 def _snapshots_around(
@@ -711,16 +697,14 @@ def _counts_by_request(
 
     Without messages, the selected queue manager gets an empty group, or InputError is raised.
     """
-    by_request: dict[RequestKey, list[RouteCount]] = {}
-    for count in put_counts:
-        by_request.setdefault(count.asked, []).append(count)
+    by_request = group_by(put_counts, attrgetter("asked"))
+
+    def busiest_first(item: tuple[RequestKey, list[RouteCount]]) -> tuple[int, RequestKey]:
+        request, counts = item
+        return -sum(count.messages for count in counts), request
+
     if by_request:
-        totals = {
-            request: sum(count.messages for count in counts)
-            for request, counts in by_request.items()
-        }
-        busiest_first = sorted(by_request, key=lambda request: (-totals[request], request))
-        return {request: by_request[request] for request in busiest_first}
+        return dict(sorted(by_request.items(), key=busiest_first))
     if puts.qmgr is None:
         raise InputError(
             f"no message to {puts.object_name} was routed around the time of the incident. Run "
@@ -739,11 +723,9 @@ def _without_unrelated_aliases(
     `puts.aliases` come from the definitions of all snapshots. An alias may lead elsewhere both
     before the incident (`old`) and at its end (`new`).
     """
-    requests_by_put = (
-        {Put.of(Request("", *count.asked)): count.asked for count in put_counts}
-        if puts.aliases
-        else {}
-    )
+    if not puts.aliases:
+        return put_counts
+    requests_by_put = {Put.of(Request("", *count.asked)): count.asked for count in put_counts}
     # This computes the hops that `leads_to_object` reads.
     old.explore(requests_by_put)
     new.explore(requests_by_put)
@@ -775,11 +757,11 @@ class _RoutesAtTime(NamedTuple):
         why_no_candidate: the reason for a route that is not even a candidate.
     """
 
-    shares: Mapping[_RouteKey, float]
-    verdicts: Mapping[_RouteKey, str]
+    shares: Mapping[RouteKey, float]
+    verdicts: Mapping[RouteKey, str]
     why_no_candidate: str
 
-    def why_unused(self, route: _RouteKey) -> str:
+    def why_unused(self, route: RouteKey) -> str:
         """Return why the put cannot take a route at this time; "" if it can.
 
         It is also "" for the blank route, which stands for failed puts.
@@ -822,12 +804,14 @@ def _compare_routes(
     before = _routes_at_time(plans.before, plans.after, qmgr, rules, is_now=False)
     after = _routes_at_time(plans.after, plans.before, qmgr, rules, is_now=True)
     messages_before, messages_after = _messages_by_route(put_counts)
-    eliminated = _eliminated_candidates(plans.after)
+    eliminated = {
+        route_key(row): row for row in plans.after.candidates if row[c.ELIMINATED_BY] is not None
+    }
 
-    def remedy(route: _RouteKey) -> str:
-        if route in after.shares:
-            return ""
+    def remedy(route: RouteKey) -> str:
         candidate = eliminated.get(route)
+        if route in after.shares or candidate is None:
+            return ""
         enable = enable_command(plans.after, candidate, types)
         return advice_to_restore_route(candidate, route, qmgr, enable)
 
@@ -859,13 +843,13 @@ def _compare_routes(
 
 def _messages_by_route(
     put_counts: Sequence[RouteCount],
-) -> tuple[Counter[_RouteKey], Counter[_RouteKey]]:
+) -> tuple[Counter[RouteKey], Counter[RouteKey]]:
     """Count a put's messages by route: those before an incident, and those during it."""
-    before: Counter[_RouteKey] = Counter()
-    during: Counter[_RouteKey] = Counter()
+    before: Counter[RouteKey] = Counter()
+    during: Counter[RouteKey] = Counter()
     for count in put_counts:
         messages = during if count.is_after else before
-        messages[_RouteKey(count.dest_qmgr, count.channel)] += count.messages
+        messages[RouteKey(count.dest_qmgr, count.channel)] += count.messages
     return before, during
 
 
@@ -880,30 +864,24 @@ def _lost_routes_first(route: IncidentWay) -> tuple[bool, float, float, str, str
     )
 
 
-def _expected_shares(side: PutPlan, qmgr: str) -> dict[_RouteKey, float]:
+def _expected_shares(side: PutPlan, qmgr: str) -> dict[RouteKey, float]:
     """Return a put's long-run share by (dest_qmgr, channel). Only cluster channels are named."""
     plan = side.plan
     if plan[c.REASON] != 0:
         # The blank route stands for the messages whose put fails.
-        return {_RouteKey("", ""): 1.0}
+        return {RouteKey("", ""): 1.0}
     # Such a put has only one route, and involves no cluster channel.
     if plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
         to = qmgr if plan[c.KIND] == PlanKind.LOCAL else plan[c.RESOLVED_QMGR]
-        return {_RouteKey(to, ""): 1.0} if to else {}
-    shares: dict[_RouteKey, float] = {}
+        return {RouteKey(to, ""): 1.0} if to else {}
+    shares: dict[RouteKey, float] = {}
     for route in side.routes:
-        key = _route_key(route)
+        key = route_key(route)
         shares[key] = shares.get(key, 0.0) + route[EXPECTED_SHARE]
     return shares
 
 
-def _route_key(row: Mapping[str, Any]) -> _RouteKey:
-    """Return a candidate's destination queue manager and channel, which is blank if local."""
-    channel = "" if row[c.IS_LOCAL] else row[c.CHANNEL]
-    return _RouteKey(row[c.DEST_QMGR] or "", channel or "")
-
-
-def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[_RouteKey, str]:
+def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[RouteKey, str]:
     """Return the reason why a put does not use each eliminated (dest_qmgr, channel).
 
     Rule 15 (CLWLMRUC) is ignored, because it skips a route only temporarily. If several candidates
@@ -911,15 +889,10 @@ def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[_RouteK
     """
     whys = elimination_reasons(side.candidates, qmgr, side.plan[c.VIA], rules.algorithm)
     return {
-        _route_key(candidate): verdict_text(candidate, why)
+        route_key(candidate): verdict_text(candidate, why)
         for candidate, why in zip(side.candidates, whys, strict=True)
         if candidate[c.ELIMINATED_BY] not in (None, RECENTLY_USED)
     }
-
-
-def _eliminated_candidates(side: PutPlan) -> dict[_RouteKey, Mapping[str, Any]]:
-    """Return a put's eliminated candidate destinations by queue manager and channel."""
-    return {_route_key(row): row for row in side.candidates if row[c.ELIMINATED_BY] is not None}
 
 
 def _bound_to_lost_routes(
@@ -929,11 +902,11 @@ def _bound_to_lost_routes(
 
     Each item of `lost` is a sender, an object name, a destination and a channel.
     """
-    totals: dict[tuple[str, str, str, str], int] = {}
+    totals: Counter[tuple[str, str, str, str]] = Counter()
     for count in put_counts:
         key = (count.asked.qmgr, count.asked.object_name, count.dest_qmgr, count.channel)
         if key in lost:
-            totals[key] = totals.get(key, 0) + count.messages
+            totals[key] += count.messages
     return [
         BoundMessages(*key, totals[key])
         for key in sorted(totals, key=lambda key: (-totals[key], key))

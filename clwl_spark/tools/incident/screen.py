@@ -23,6 +23,7 @@ from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.rows import group_by
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.diagnose.screen import cause_lines
 from clwl_spark.tools.incident.history import CHANGED_AT
@@ -35,10 +36,9 @@ def render_incident(study: Incident, limit: int, diff_command: str) -> list[Rend
 
     `diff_command` is suggested for the configuration changes that are not listed.
     """
-    lost = sum(way.is_lost for put in study.puts for way in put.ways)
     return [
         *verdict_lines(study.assessment),
-        Text(_headline(study, lost)),
+        Text(_headline(study)),
         Text(_snapshots_note(study), style="dim"),
         *(Text(f"warning: {warning}", style="yellow") for warning in study.warnings[:limit]),
         *_choice_changes(study.choice_changes, limit),
@@ -108,12 +108,9 @@ def _advice_lines(study: Incident, limit: int) -> list[RenderableType]:
     return ["", *lines] if lines else []
 
 
-def _headline(study: Incident, lost: int) -> str:
-    """Return a sentence on the failing puts, the lost routes and the waiting messages.
-
-    `lost` is the number of routes that the puts have lost.
-    """
-    facts = _losses_and_waits(study, lost)
+def _headline(study: Incident) -> str:
+    """Return a sentence on the failing puts, the lost routes and the waiting messages."""
+    facts = _losses_and_waits(study)
     conclusion = ", and ".join(facts) or _conclusion_without_losses(study)
     return f"{study.object_name} since {study.since}: {_failure_clause(study)}{conclusion}"
 
@@ -127,12 +124,13 @@ def _failure_clause(study: Incident) -> str:
     return f"{subject} fail with {' or '.join(map(reason_text, sorted(reasons)))}; "
 
 
-def _losses_and_waits(study: Incident, lost: int) -> list[str]:
+def _losses_and_waits(study: Incident) -> list[str]:
     """Return the headline's phrases on what an incident changed, and on the messages that wait.
 
     If routed messages show changes in the choice of hosts, those are counted. Otherwise the phrase
-    gives `lost`, the number of routes that the puts can no longer take.
+    gives the number of routes that the puts can no longer take.
     """
+    lost = sum(way.is_lost for put in study.puts for way in put.ways)
     facts = []
     if study.choice_changes:
         facts.append(f"{counted(len(study.choice_changes), 'change')} in the choice of hosts")
@@ -148,18 +146,12 @@ def _conclusion_without_losses(study: Incident) -> str:
     """Say what can be concluded if no route was lost and no message waits."""
     if study.changes:
         return "the configuration changed, but no message shows another choice of hosts"
-    idle = _eliminated_hosts(study)
+    idle = {row.host for row in study.shares.rows if row.host and row.rule is not None}
     if idle:
         return f"the choice of hosts was steady, and the rules left out {join_names(idle)}"
     if study.assessment.verdict != Verdict.OK:
         return "no message shows a change in the choice of hosts"
     return "no routes were lost, and no messages are waiting for a channel that is down"
-
-
-def _eliminated_hosts(study: Incident) -> list[str]:
-    """Return the hosts that a workload rule eliminated at some time in the period."""
-    rows = study.shares.rows
-    return sorted({row.host for row in rows if row.host and row.rule is not None})
 
 
 def _choice_changes(changes: Sequence[IncidentChange], limit: int) -> Iterator[Text]:
@@ -215,7 +207,7 @@ def _changed_routes(
     them off if it also prints the hosts' shares, which could disagree with them.
     """
     changed = list(filter(_has_changed, puts))
-    groups = _group_alike_puts(changed)[:limit]
+    groups = list(group_by(changed, _without_sender).values())[:limit]
     for group in groups:
         yield from ("", _routes_table(group, with_counts=with_counts))
     if groups and with_counts:
@@ -229,14 +221,10 @@ def _changed_routes(
         yield Text(f"\nUse --json to see {' and '.join(counts)}", "dim")
 
 
-def _group_alike_puts(puts: Sequence[IncidentPut]) -> list[list[IncidentPut]]:
-    """Group the puts that differ only in their senders, counts and remedies."""
-    alike: dict[object, list[IncidentPut]] = {}
-    for put in puts:
-        routes = (replace(way, messages_before=0, messages_after=0, remedy="") for way in put.ways)
-        key = (_describe_target(put), *routes)
-        alike.setdefault(key, []).append(put)
-    return list(alike.values())
+def _without_sender(put: IncidentPut) -> tuple[object, ...]:
+    """Return a key that is equal for puts that differ only in senders, counts and remedies."""
+    routes = (replace(way, messages_before=0, messages_after=0, remedy="") for way in put.ways)
+    return _describe_target(put), *routes
 
 
 def _has_changed(put: IncidentPut) -> bool:
@@ -292,9 +280,7 @@ def _route_row(of_each_put: Sequence[IncidentWay], *, with_counts: bool) -> tupl
 def _route_change_text(route: IncidentWay) -> str:
     """Say why a route is unused after an incident, or that it is new; "" if always in use."""
     if route.verdict_after:
-        return (
-            route.verdict_after if not route.verdict_before else f"as before: {route.verdict_after}"
-        )
+        return f"as before: {route.verdict_after}" if route.verdict_before else route.verdict_after
     return f"new route; previously {route.verdict_before}" if route.verdict_before else ""
 
 

@@ -55,12 +55,8 @@ def _with_undo(
     undone_at = change.until
     for edit in edits:
         table, _, qmgr, name, column = edit.subject
-        is_same = (table, qmgr, name, column) == (
-            change.table,
-            change.qmgr,
-            change.name,
-            change.column,
-        )
+        changed = (change.table, change.qmgr, change.name, change.column)
+        is_same = (table, qmgr, name, column) == changed
         if not is_same or edit.end is None or edit.is_recovery:
             continue
         # Undoing a repair would bring the fault back.

@@ -19,8 +19,8 @@ from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import printable
 from clwl_spark.cli.screen.verdicts import verdict_lines
-from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.text.lists import and_more, join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.acceptance import opened_name
 from clwl_spark.routing.paths.findings import Cause, Finding
 from clwl_spark.routing.paths.verdicts import Verdict

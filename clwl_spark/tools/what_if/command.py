@@ -277,26 +277,21 @@ def _sweep_inputs(
 ) -> tuple[Paths, HourlyPuts | None, list[OutageKind], list[LoadLimit]]:
     from clwl_spark.routing.paths.engine import Paths
     from clwl_spark.routing.paths.network import open_network
-    from clwl_spark.tools.assertions.files import load_assertions
-    from clwl_spark.tools.assertions.intent import declared_limits
+    from clwl_spark.tools.assertions.intent import declared_limits, read_assertions
     from clwl_spark.tools.shared.loads.traffic import hourly_puts
     from clwl_spark.tools.what_if.sweep import SWEPT_KINDS
 
-    kinds = [kind for target in options.sweep for kind in SWEPT_KINDS[_parse_sweep_kind(target)]]
-    given = load_assertions(options.assertions) if options.assertions else ()
+    kinds: list[OutageKind] = []
+    for target in options.sweep:
+        if target not in tuple(SweepTarget):
+            hint = did_you_mean(target, list(map(str, SweepTarget)))
+            raise UsageError(f"unknown --sweep {target!r}: {hint}")
+        kinds += SWEPT_KINDS[SweepTarget(target)]
+    given = read_assertions(options.assertions)
     network = open_network(context.lake, context.snapshot(options.snapshot, options.at))
     paths = Paths(network, context.rule_set())
     traffic = hourly_puts(context.lake, paths, options.put_volumes(), context.settings.null_open_id)
     return paths, traffic, kinds, declared_limits(context.source, given)
-
-
-def _parse_sweep_kind(kind: str) -> SweepTarget:
-    """Parse a --sweep value: channels, queue-managers, clusters or all."""
-    if kind not in tuple(SweepTarget):
-        raise UsageError(
-            f"unknown --sweep {kind!r}: {did_you_mean(kind, [x.value for x in SweepTarget])}"
-        )
-    return SweepTarget(kind)
 
 
 def _show_sweep(_context: Context, options: WhatIfOptions, result: SweepResult) -> TextParts:

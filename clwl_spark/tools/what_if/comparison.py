@@ -16,9 +16,8 @@ import pyarrow.compute as pc
 from clwl_spark import tables
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.logs import OnProgress
-from clwl_spark.mq.vocabulary import (
-    PlanKind,
-)
+from clwl_spark.mq.vocabulary import PlanKind
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.compare import FlowChange
@@ -101,12 +100,10 @@ class Moves:
 def waits_for_sender(flow_hop: FlowHop) -> bool:
     """Return whether the messages of a hop wait for a sender channel that is down."""
     # A plan of kind XMITQ has a transmission queue that a definition names, and no cluster channel.
-    waits = (
-        transfer.wait
+    return flow_hop.hop.plan[c.KIND] == PlanKind.XMITQ and any(
+        transfer.wait and transfer.wait.cause in ("CHANNEL_DOWN", "QMGR_DOWN")
         for transfer in flow_hop.transfers
-        if flow_hop.hop.plan[c.KIND] == PlanKind.XMITQ
     )
-    return any(wait and wait.cause in ("CHANNEL_DOWN", "QMGR_DOWN") for wait in waits)
 
 
 def compare_by_replay(
@@ -162,17 +159,10 @@ def summarize_moves(
     # Each message reaches a queue once: by a local put, or over a channel to a host not ingested.
     defined = pa.array(networks[0].defined if networks else (), pa.string())
     arrivals = all_ends.filter(pc.field(c.IS_LOCAL) | ~pc.field(c.DEST_QMGR).isin(defined))
-    return _moves(
-        without_deliveries(ends), without_deliveries(all_ends), _unread_counts(arrivals, networks)
-    )
+    not_read = _unread_counts(arrivals, networks)
+    ends = without_deliveries(ends)
+    all_ends = without_deliveries(all_ends)
 
-
-def _moves(ends: pa.Table, all_ends: pa.Table, not_read: pa.Table) -> Moves:
-    """Build the `Moves` of a change from its message counts.
-
-    `all_ends` has the counts of all puts, and `ends` only those of the puts that may have changed.
-    `not_read` has the counts of the queues without a reader.
-    """
     succeeds = pc.field(c.REASON) == 0
     delivered = all_ends.filter(succeeds)
     failed = all_ends.filter(~succeeds)
@@ -216,11 +206,11 @@ def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
     if not waiting:
         return ends
 
-    put_columns = [ends[column].to_pylist() for column in PUT]
     # The row of a changed put counts on only one side, so a count in BEFORE shows which.
     is_before_column = pc.greater(ends[BEFORE], 0).to_pylist()
-    marks = [row in waiting for row in zip(*put_columns, is_before_column, strict=True)]
-    waits = pc.or_(ends[WAITS], pa.array(marks, pa.bool_()))
+    puts = zip(as_tuples(ends.select(list(PUT))), is_before_column, strict=True)
+    is_waiting = [(*put, is_before) in waiting for put, is_before in puts]
+    waits = pc.or_(ends[WAITS], pa.array(is_waiting, pa.bool_()))
     return ends.set_column(ends.column_names.index(WAITS), WAITS, waits)
 
 
@@ -234,7 +224,7 @@ def _sum_by(ends: pa.Table, keys: Sequence[str], counts: Sequence[str] = _SIDES)
     """Group a table by `keys`, and return the rounded sums of `counts`."""
     sums = ends.group_by(list(keys)).aggregate([(column, "sum") for column in counts])
     rounded = {column: pc.round(sums[f"{column}_sum"], _DIGITS) for column in counts}
-    return pa.table({**{column: sums[column] for column in keys}, **rounded})
+    return pa.table({column: sums[column] for column in keys} | rounded)
 
 
 def _largest_changes(ends: pa.Table, keys: Sequence[str]) -> list[Row]:

@@ -8,21 +8,23 @@ Positions and sizes are in pixels.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
+from itertools import chain
 from math import cos, radians, sin
 from typing import Final
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import format_amount
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.lists import and_more, join_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.changes.outages import Outage, OutageKind
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.network import open_network
 from clwl_spark.rows import Row
 from clwl_spark.tools.assertions.intent import declared_limits
+from clwl_spark.tools.shared.loads.scenarios import Gauge
 from clwl_spark.tools.shared.loads.traffic import hourly_puts
 from clwl_spark.tools.shared.svg import Element, bold, document, element, measure, text_at, wrapped
-from clwl_spark.tools.what_if.load_grid import Cell, Gauge, LoadGrid, compute_grid
+from clwl_spark.tools.what_if.load_grid import Cell, LoadGrid, compute_grid
 
 _USUAL_COLUMNS: Final = 12
 _MAX_COLUMNS: Final = 18
@@ -91,27 +93,20 @@ def _shown_failures(grid: LoadGrid) -> list[Outage]:
     """Return all failures that overload a host, and then those that raise a load the most."""
 
     def strain(failure: Outage) -> tuple[float, float]:
-        risen = [cell for cell in grid.cells(failure) if cell.rise > 0]
-        fullest = max((cell.utilization for cell in risen), default=0.0)
-        return fullest, max((cell.rise for cell in risen), default=0.0)
+        risen = grid.rising(failure)
+        return max(cell.utilization for cell in risen), max(cell.rise for cell in risen)
 
     overloading = grid.overloading[:_MAX_ROWS]
-    others = [failure for failure in grid.peaks if failure not in overloading]
-    raising = sorted(
-        (failure for failure in others if strain(failure)[1]), key=strain, reverse=True
-    )
+    others = [each for each in grid.peaks if each not in overloading and grid.rising(each)]
+    raising = sorted(others, key=strain, reverse=True)
     return [*overloading, *raising[: max(_USUAL_ROWS - len(overloading), 0)]]
 
 
 def _shown_gauges(grid: LoadGrid, failures: Sequence[Outage]) -> list[Gauge]:
     """Choose the overloaded gauges, then each row's worst, then the fullest and the busiest."""
     overloaded = [cell for failure in (None, *failures) for cell in grid.overloads(failure)]
-    risen = [[cell for cell in grid.cells(failure) if cell.rise > 0] for failure in failures]
-    cells = [
-        *overloaded,
-        *(row[0] for row in risen if row),
-        *(cell for row in risen for cell in row),
-    ]
+    risen = [grid.rising(failure) for failure in failures]
+    cells = [*overloaded, *(row[0] for row in risen if row), *chain.from_iterable(risen)]
     cells += sorted(grid.cells(None), key=lambda cell: (-cell.utilization, -cell.usual))
     count = min(max(len({cell.gauge for cell in overloaded}), _USUAL_COLUMNS), _MAX_COLUMNS)
     chosen = list(dict.fromkeys(cell.gauge for cell in cells))[:count]
@@ -146,8 +141,7 @@ def _overloads_text(cells: Sequence[Cell]) -> str:
         f"{cell.gauge} ({cell.utilization:.0%})" if cell.limit else str(cell.gauge)
         for cell in cells[:_NAMED_OVERLOADS]
     ]
-    more = f" and {len(cells) - len(named):,} more" if len(cells) > len(named) else ""
-    return ", ".join(named) + more
+    return ", ".join(named) + and_more(len(cells) - len(named))
 
 
 def _failure_text(failure: Outage | None) -> str:
@@ -172,7 +166,8 @@ class _Drawing:
             failure: _overloads_text(grid.overloads(failure)) for failure in self.rows
         }
 
-        cells = [cell for row in self.rows.values() for cell in row]
+        cells = list(chain.from_iterable(self.rows.values()))
+        self.has_estimates = any(cell.peak.estimates for cell in cells)
         texts = [
             *map(_peak_text, cells),
             *map(_margin_text, cells),
@@ -183,8 +178,9 @@ class _Drawing:
         self.right = self.left + self.cell_width * len(self.gauges)
         longest = max((measure(str(gauge)) for gauge in self.gauges), default=0.0) * 1.1
         self.is_slanted = longest > self.cell_width
-        self.heading_height = longest * sin(radians(_SLANT)) if self.is_slanted else 0
-        overhang = longest * cos(radians(_SLANT)) if self.is_slanted else 0
+        slanted = longest if self.is_slanted else 0
+        self.heading_height = slanted * sin(radians(_SLANT))
+        overhang = slanted * cos(radians(_SLANT))
         words = max(map(measure, self.overloads.values())) * 1.1 + 16
         least = _LEAST_WIDTH + (_RISK_KEY_WIDTH if grid.risk_text else 0)
         self.width = max(self.right + max(overhang, words), least)
@@ -192,17 +188,13 @@ class _Drawing:
 
     def draw(self) -> Element:
         grid = self.grid
-        traffic = f", with {grid.factor:g} times the traffic" if grid.factor != 1 else ""
-        title = f"Messages in each host's peak hour, under each single failure{traffic}"
-        verdict = (
-            grid.overload_text
-            or grid.risk_text
-            or (
-                "no failure exceeds a limit."
-                if grid.limits
-                else "no limit is declared for these hosts."
-            )
+        title = f"Messages in each host's peak hour, under each single failure{grid.traffic_text()}"
+        calm = (
+            "no failure exceeds a limit."
+            if grid.limits
+            else "no limit is declared for these hosts."
         )
+        verdict = grid.overload_text or grid.risk_text or calm
         verdict = verdict[0].upper() + verdict[1:]
         self.top = _LINE
         parts = [text_at(0, self.top, bold(title), font_size=13)]
@@ -314,7 +306,7 @@ class _Drawing:
             )
             yield text_at(left + 14, self.top, kind)
             left += measure(kind) + 26
-        if any(cell.peak.estimates for row in self.rows.values() for cell in row):
+        if self.has_estimates:
             yield text_at(left, self.top, "≈ estimate")
 
     def _scope(self) -> str:
@@ -324,7 +316,7 @@ class _Drawing:
         hidden = [failure for failure in grid.peaks if failure not in self.rows]
         if overloading := len(grid.overloading[_MAX_ROWS:]):
             text += f" Not shown: {overloading:,} more that exceed a limit by less."
-        elif any(cell.rise > 0 for failure in hidden for cell in grid.cells(failure)):
+        elif any(grid.rising(failure) for failure in hidden):
             text += f" The other {len(hidden):,} raise the load less, and overload no host."
         elif hidden:
             text += f" The other {len(hidden):,} raise no host's peak."

@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from itertools import chain
 from typing import Final, NamedTuple
 
 from clwl_spark.lakehouse.counts.dispositions import format_amount
@@ -16,43 +17,27 @@ from clwl_spark.routing.paths.changes.outages import Outage, OutageKind, list_co
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.rows import Row
 from clwl_spark.tools.assertions.intent import LoadLimit
+from clwl_spark.tools.assertions.intent_checks.targets import limited_gauge
 from clwl_spark.tools.assertions.model import (
     AnyDown,
     ChannelStopped,
     ClusterDown,
     Condition,
     DownClause,
-    LoadFact,
 )
 from clwl_spark.tools.shared.loads.scenarios import (
     ChannelFrom,
     Estimate,
-    Intake,
+    Gauge,
     Loaded,
     Loads,
     Peak,
-    QueueOn,
     Risk,
     loads_during,
 )
 from clwl_spark.tools.shared.loads.traffic import Expired, HourlyPuts
 
 _IDLE: Final = Peak(0.0, None)
-
-
-class Gauge(NamedTuple):
-    """The messages for a host: all of them, or those of some queues or over a channel."""
-
-    host: str
-    queue: str = ""
-    channel: str = ""
-    sender: str = ""
-
-    def __str__(self) -> str:
-        if self.channel:
-            sender = f" on {self.sender}" if self.sender else ""
-            return f"channel {self.channel} to {self.host}{sender}"
-        return f"{self.queue} on {self.host}" if self.queue else self.host
 
 
 class Cell(NamedTuple):
@@ -161,6 +146,14 @@ class LoadGrid:
             ]
         return {failure: sorted(cells, key=_worst_first) for failure, cells in by_failure.items()}
 
+    def rising(self, failure: Outage) -> list[Cell]:
+        """Return the cells whose peak a failure raises, the worst first."""
+        return [cell for cell in self.cells(failure) if cell.rise > 0]
+
+    def traffic_text(self, separator: str = ", ") -> str:
+        """Return the words to append to a clause if the traffic was multiplied, or else ""."""
+        return f"{separator}with {self.factor:g} times the traffic" if self.factor != 1 else ""
+
     def overloads(self, failure: Outage | None) -> list[Cell]:
         """Return the overloads that a failure causes or makes worse; for None, the usual ones."""
         return [
@@ -179,14 +172,14 @@ class LoadGrid:
     @property
     def overload_text(self) -> str:
         """A sentence on the worst overload; blank if there is none."""
-        traffic = f" with {self.factor:g} times the traffic" if self.factor != 1 else ""
         if usual := self.overloads(None):
-            return f"even without a failure, {usual[0].text}{traffic and ',' + traffic}."
+            return f"even without a failure, {usual[0].text}{self.traffic_text()}."
         if not self.overloading:
             return ""
         worst = self.overloading[0]
         count = len(self.overloading)
         subject = "1 failure exceeds" if count == 1 else f"{count:,} failures exceed"
+        traffic = self.traffic_text(" ")
         return f"{subject} a limit{traffic}. With {worst}, {self.overloads(worst)[0].text}."
 
     @property
@@ -264,7 +257,7 @@ def compute_grid(
         }
     # A standby has a gauge only since a failure has sent it messages.
     usual = {gauge: usual.get(gauge, _IDLE) for gauge in sorted(gauges.keys)}
-    used = {limit.text for of_gauge in gauges.limits.values() for limit in of_gauge}
+    used = {limit.text for limit in chain.from_iterable(gauges.limits.values())}
     idle = [limit.text for limit in limits if limit.text not in used]
     snapshot_id = paths.network.snapshot_id
     return LoadGrid(snapshot_id, factor, usual, peaks, gauges.limits, risks, idle, traffic.expired)
@@ -286,19 +279,19 @@ class _Gauges:
 
     def risks(self, loads: Loads, gauges: Iterable[Gauge]) -> dict[Gauge, Risk]:
         """Return the worst cases of the gauges that can exceed one of their limits."""
-        risks = {
-            gauge: loads.risk(self.keys[gauge], min(limit.fact.most for limit in limits))
-            for gauge in gauges
-            if (limits := self.limits.get(gauge))
-        }
-        return {gauge: risk for gauge, risk in risks.items() if risk}
+        risks = {}
+        for gauge in self.limits.keys() & gauges:
+            lowest = min(limit.fact.most for limit in self.limits[gauge])
+            if risk := loads.risk(self.keys[gauge], lowest):
+                risks[gauge] = risk
+        return risks
 
     def _of(self, key: Loaded) -> set[Gauge]:
         if key in self._gauges_of:
             return self._gauges_of[key]
         gauges = set() if isinstance(key, ChannelFrom) else {Gauge(key.host)}
         for limit in self._declared:
-            if gauge := _limited_gauge(limit.fact, key):
+            if gauge := limited_gauge(limit.fact, key):
                 gauges.add(gauge)
                 if limit not in self.limits.setdefault(gauge, []):
                     self.limits[gauge].append(limit)
@@ -308,27 +301,16 @@ class _Gauges:
         return gauges
 
 
-def _limited_gauge(fact: LoadFact, key: Loaded) -> Gauge | None:
-    """Return the gauge in which a limit counts a queue or channel; None if it does not."""
-    if isinstance(key, Intake):
-        return Gauge(key.host) if not fact.queue and fact.covers_queue("", key.host) else None
-    if isinstance(key, QueueOn):
-        return Gauge(key.host, fact.queue or "") if fact.covers_queue(key.queue, key.host) else None
-    if fact.covers_channel(key.channel, key.sender, key.dest):
-        return Gauge(key.dest, channel=key.channel, sender=fact.sender or "")
-    return None
-
-
 def _limit_during(limits: Sequence[LoadLimit], failure: Outage | None, factor: float) -> int | None:
     """Return the most messages per hour that a gauge's limits allow during a failure.
 
     A host may be allowed more in a failure than usual, so only the limits that fit best apply.
     """
-    ranked = []
-    for limit in limits:
-        fit = _fit(limit.statement.conditions, failure)
-        if fit is not None:
-            ranked.append((fit, limit.statement.traffic_factor != factor, limit.fact.most))
+    ranked = [
+        (fit, limit.statement.traffic_factor != factor, limit.fact.most)
+        for limit in limits
+        if (fit := _fit(limit.statement.conditions, failure)) is not None
+    ]
     return min(ranked)[-1] if ranked else None
 
 
@@ -352,7 +334,5 @@ def _describes(condition: Condition, failure: Outage) -> bool:
             return failure == Outage(OutageKind.CLUSTER, condition.cluster)
         case ChannelStopped():
             has_ends = condition.to in (None, failure.to) and condition.on in (None, failure.on)
-            return (failure.part, failure.name) == (
-                OutageKind.CHANNEL,
-                condition.channel,
-            ) and has_ends
+            is_same = (failure.part, failure.name) == (OutageKind.CHANNEL, condition.channel)
+            return is_same and has_ends

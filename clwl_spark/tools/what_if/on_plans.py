@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import Any, Final
 
 import pyarrow as pa
@@ -31,7 +31,6 @@ from clwl_spark.routing.plans.class_counts import Collect
 from clwl_spark.routing.plans.classes import COUNT, GREATEST
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.expected_shares import routable_messages
 from clwl_spark.tools.shared.route_counts import PUT, expected_routes, later_requests, request_keys
@@ -87,7 +86,7 @@ class Workload:
 
 
 def count_lake_puts(
-    lake: TableSource, snapshot_id: str, limits: Sequence[int], collect: Collect = to_arrow
+    lake: TableSource, snapshot_id: str, limits: Sequence[int], collect: Collect
 ) -> dict[Put, float]:
     """Count the lake's routable messages by put, bind option, persistence and range of length.
 
@@ -110,7 +109,7 @@ def count_lake_puts(
         longest[row["range"]] = max(longest[row["range"]], row[GREATEST])
     puts: dict[Put, float] = defaultdict(float)
     for row in rows:
-        request = Request(*(row[column] for column in REQUEST))
+        request = Request(*itemgetter(*REQUEST)(row))
         put = Put.of(request, row[c.BIND], longest[row["range"]])
         puts[replace(put, persistence=Persistence.of(row[c.PERSISTENT]))] += row[COUNT]
     return dict(sorted(puts.items()))
@@ -166,14 +165,22 @@ def compare_plans(
     It uses each route's long-run share, and does not route the messages one by one.
     """
     first_hops = workload.requests
-    later_before, later_after = _later_hops(workload, flows)
+    snapshot_id = workload.paths.network.snapshot_id
+    counted = [change for change in flows if change.put.request(snapshot_id) in first_hops]
+    later_before = later_requests(((each.before, each.messages) for each in counted), snapshot_id)
+    later_after = later_requests(((each.after, each.messages) for each in counted), snapshot_id)
     replanned = list(filter(effect.affects, first_hops))
-    touched = {*replanned, *_touched_later_hops(effect, later_before, later_after)}
+    touched = set(replanned) | {
+        request
+        for request in later_before | later_after
+        if later_before.get(request) != later_after.get(request) or effect.affects(request)
+    }
 
     # A request is touched if its routes or its number of messages can change. Those get separate
     # rows for each side. All others get one row for both.
     old_routes = _routes_before(workload, later_before)
-    is_touched = _is_one_of(old_routes, touched)
+    touched_keys = set(map(attrgetter(*PUT, c.VIA), touched))
+    is_touched = pa.array([key in touched_keys for key in request_keys(old_routes)], pa.bool_())
     touched_routes = [
         on_sides(old_routes.filter(is_touched), BEFORE),
         _routes_after(effect, first_hops, touched, is_first=True),
@@ -187,36 +194,12 @@ def compare_plans(
     return moves, PlanDetails(workload.basis, len(first_hops), len(replanned), changed_rows)
 
 
-def _later_hops(workload: Workload, flows: Sequence[FlowChange]) -> tuple[_Counts, _Counts]:
-    """Count the messages of each request after the first hop, before and after the change."""
-    snapshot_id = workload.paths.network.snapshot_id
-    counted = [change for change in flows if change.put.request(snapshot_id) in workload.requests]
-    before = later_requests(((change.before, change.messages) for change in counted), snapshot_id)
-    after = later_requests(((change.after, change.messages) for change in counted), snapshot_id)
-    return before, after
-
-
-def _touched_later_hops(effect: Effect, before: _Counts, after: _Counts) -> set[Request]:
-    """Return the later hops whose number of messages changes, or whose routes can change."""
-    return {
-        request
-        for request in {**before, **after}
-        if before.get(request) != after.get(request) or effect.affects(request)
-    }
-
-
 def _routes_before(workload: Workload, later: _Counts) -> pa.Table:
     """Return the expected messages on each route before the change, at the first and later hops."""
     first_hops = workload.memo.get(
         "routes", lambda: expected_routes(workload.paths, workload.requests, is_first=True)
     )
     return pa.concat_tables([first_hops, expected_routes(workload.paths, later, is_first=False)])
-
-
-def _is_one_of(routes: pa.Table, requests: Iterable[Request]) -> pa.BooleanArray:
-    """Return, for each row of `routes`, whether it belongs to one of the requests."""
-    keys = set(map(attrgetter(*PUT, c.VIA), requests))
-    return pa.array([key in keys for key in request_keys(routes)], pa.bool_())
 
 
 def _routes_after(

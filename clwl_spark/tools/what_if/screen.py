@@ -16,19 +16,20 @@ from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.verdicts import verdict_lines
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.mq.commands import script
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.lists import and_more, join_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.paths.compare import EndingImpact, FlowComparison
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.advise.screen import new_host_lines
 from clwl_spark.tools.assertions.screen import assertions_table
+from clwl_spark.tools.shared.loads.scenarios import Gauge
 from clwl_spark.tools.what_if.comparison import AFTER, BEFORE, Moves
-from clwl_spark.tools.what_if.load_grid import Cell, Gauge, LoadGrid
+from clwl_spark.tools.what_if.load_grid import Cell, LoadGrid
 from clwl_spark.tools.what_if.on_plans import Basis
 from clwl_spark.tools.what_if.result import MAX_NEW_HOSTS, OUTAGE_HINT, WhatIf
 from clwl_spark.tools.what_if.sweep import SweepCase, SweepResult
@@ -70,11 +71,8 @@ def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
     if answer.plans is not None:
         parts += _mqsc_lines(answer, limit)
     for host in answer.new_hosts:
-        parts += [
-            "",
-            f"{host.new} as another host of {host.place.object_name}:",
-            *new_host_lines(host),
-        ]
+        parts += ["", f"{host.new} as another host of {host.place.object_name}:"]
+        parts += new_host_lines(host)
     if len(answer.new_hosts) == MAX_NEW_HOSTS:
         parts.append(
             f"At most {MAX_NEW_HOSTS} new hosts are shown; for others, use clwl advise --add-host"
@@ -135,8 +133,7 @@ def _scope_lines(answer: WhatIf) -> Iterator[RenderableType]:
 def _other_findings(
     answer: WhatIf, findings: Sequence[Finding], limit: int
 ) -> Iterator[RenderableType]:
-    if findings:
-        yield _heading("Other findings", len(findings), limit)
+    yield from _list_heading("Other findings", findings, limit)
     for finding in findings[:limit]:
         yield f"  {finding.summary}"
         yield from (f"  {line}" for line in _finding_details(answer, finding))
@@ -177,8 +174,7 @@ def _impact_lines(
     `verdict` is the sentence that was printed above. A single problem's detail is not repeated if
     that sentence has it.
     """
-    if groups:
-        yield _heading(title, len(groups), limit)
+    yield from _list_heading(title, groups, limit)
     for impact in groups[:limit]:
         first, *others = dict.fromkeys(
             f"{change.put.qmgr} to {change.put.target}" for change in impact.changes
@@ -196,11 +192,7 @@ def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator
     if not problems:
         return
 
-    def severity(problem: tuple[Ending, float]) -> tuple[bool, float]:
-        ending, messages = problem
-        return ending.is_harm, messages
-
-    largest, messages = max(problems, key=severity)
+    largest, messages = max(problems, key=lambda problem: (problem[0].is_harm, problem[1]))
     harms = sum(ending.is_harm for ending, _ in problems)
     unconfirmed = len(problems) - harms
     doubts = f", and {unconfirmed:,} unconfirmed" if unconfirmed else ""
@@ -213,7 +205,7 @@ def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator
 def _route_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     """Yield terminal tables of how a simulated change alters the routes at every hop."""
     moves = answer.moves
-    yield from _moves_heading(answer, moves)
+    yield from _moves_heading(answer)
     destinations = _destination_rows(answer, limit)
     if destinations:
         yield _comparison_table(("to", "cluster channel"), destinations, has_total=True)
@@ -227,14 +219,12 @@ def _route_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     yield from _stranded_lines(moves.stranded, limit)
 
 
-def _moves_heading(answer: WhatIf, moves: Moves) -> Iterator[Text]:
-    """Yield how many puts go elsewhere, and notes on how they were counted."""
+def _moves_heading(answer: WhatIf) -> Iterator[Text]:
+    """Yield how many puts go elsewhere, and a note on how they were counted."""
+    moves = answer.moves
     moved = f"{_count_text(moves.moved)} of {_count_text(moves.before)} puts"
     share = moves.moved / (moves.before or 1)
     yield _heading(f"{moved} ({share:.1%}) go elsewhere")
-    has_forwarded = (moves.before, moves.after) != (answer.moves.before, answer.moves.after)
-    if has_forwarded:
-        yield Text("A forwarded message counts on each queue manager that routes it.", "dim")
     if answer.plans is not None:
         yield Text("Counts are expected values from long-run shares.", "dim")
     else:
@@ -257,8 +247,7 @@ def _changed_count_tables(moves: Moves, limit: int) -> Iterator[RenderableType]:
 
 
 def _stranded_lines(puts: Sequence[Row], limit: int) -> Iterator[RenderableType]:
-    if puts:
-        yield _heading("Puts that lose their last route", len(puts), limit)
+    yield from _list_heading("Puts that lose their last route", puts, limit)
     for put in puts[:limit]:
         via = " (received over a cluster channel)" if put[c.VIA] == Via.CLUSTER else ""
         yield f"  - {put[c.QMGR]} to {put[c.OBJECT_NAME]}{via}: {_messages_text(put[AFTER])}"
@@ -311,12 +300,10 @@ def _not_put_row(answer: WhatIf) -> _TableLine:
 
 def _mqsc_lines(answer: WhatIf, limit: int) -> list[str]:
     """List a change's MQSC, once for all queue managers that run the same commands."""
-    groups: dict[tuple[str, ...], list[str]] = {}
-    for qmgr, mqsc in sorted(answer.commands.items()):
-        groups.setdefault(tuple(mqsc), []).append(qmgr)
+    groups = group_by(sorted(answer.commands), lambda qmgr: tuple(answer.commands[qmgr]))
     lines = ["", "MQSC for this change"] if groups else []
     for mqsc, qmgrs in groups.items():
-        more = f" and {len(qmgrs) - limit:,} more" if len(qmgrs) > limit else ""
+        more = and_more(len(qmgrs) - limit)
         lines += script([f"* on {', '.join(qmgrs[:limit])}{more}", *mqsc]).splitlines()
     return lines
 
@@ -351,6 +338,11 @@ def _heading(text: str, count: int = 0, limit: int = 0) -> Text:
     return Text(f"\n{text}{more}", "bold")
 
 
+def _list_heading(text: str, items: Sequence[object], limit: int) -> list[Text]:
+    """Return the heading of a list, unless the list is empty."""
+    return [_heading(text, len(items), limit)] if items else []
+
+
 def _messages_text(count: float) -> str:
     """Format a count, which may be fractional, as "1 message" or "2.5 messages"."""
     return f"{_count_text(count)} {'message' if count == 1 else 'messages'}"
@@ -381,11 +373,10 @@ _HEADINGS: Final = {
 
 def _comparison_rows(found: Iterable[Mapping[str, Any]], keys: Sequence[str]) -> list[_TableLine]:
     """Convert dicts of message counts before and after a change to rows labelled by `keys`."""
-    lines = []
-    for row in found:
-        names = tuple(str(row[key] or _NONE) for key in keys)
-        lines.append(_TableLine(names, row[BEFORE], row[AFTER]))
-    return lines
+    return [
+        _TableLine(tuple(str(row[key] or _NONE) for key in keys), row[BEFORE], row[AFTER])
+        for row in found
+    ]
 
 
 def _column_totals(rows: Iterable[_TableLine]) -> _Totals:
@@ -555,8 +546,9 @@ def _host_peaks(grid: LoadGrid, limit: int) -> Iterator[RenderableType]:
         figures = [format_amount(cell.usual), format_amount(cell.peak.messages), *limits]
         rows.append((str(cell.gauge), *figures[: len(numbers)], cause))
     if rows:
-        traffic = f", with {grid.factor:g} times the traffic" if grid.factor != 1 else ""
-        yield _heading(f"Messages in each host's peak hour{traffic}", len(ranked), limit)
+        yield _heading(
+            f"Messages in each host's peak hour{grid.traffic_text()}", len(ranked), limit
+        )
         yield Listing(("host", *numbers, "when"), rows, numbers)
     yield from grid.notes
 

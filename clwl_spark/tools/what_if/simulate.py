@@ -108,7 +108,7 @@ def simulate_change(
     proposal: Proposal,
     puts: Sequence[PutVolume],
     method: str,
-    check_assertions: Callable[[Paths], AssertionReport] | None = None,
+    check_assertions: Callable[[Paths], AssertionReport] | None,
 ) -> WhatIf:
     """Predict how an MQ configuration change affects the paths of puts. The lake is not changed.
 
@@ -143,8 +143,8 @@ def simulate_change(
 
     moves, details = _count_moves(context, effect, workload, flows, method)
     snapshot_id = sides.original.snapshot_id
-    by_object = moves.by_object
-    new_hosts = advise_added_hosts(lake, snapshot_id, sides, by_object, effect.before.rule_set)
+    rule_set = effect.before.rule_set
+    new_hosts = advise_added_hosts(lake, snapshot_id, sides, moves.by_object, rule_set)
     if new_hosts:
         # The advice would make a standby an equal host.
         given = [result.assertion for result in assertions.results] if assertions else ()
@@ -174,7 +174,12 @@ def _judge(
 ) -> tuple[FlowComparison, list[Finding], Assessment]:
     """Compare a workload's flows and review the change. Return the flows, findings and verdict."""
     sides, effect, run = applied
-    messages = _judged_messages(workload, sides)
+    # A stopped queue manager can make no puts. That is harm only if it is known to have traffic.
+    messages = {
+        put: count
+        for put, count in workload.messages.items()
+        if workload.basis.is_traffic or put.qmgr not in sides.down
+    }
     has_chosen_puts = workload.basis == Basis.PUTS
 
     def compare() -> FlowComparison:
@@ -193,24 +198,12 @@ def _judge(
     review = _review_proposal(context, proposal, run, effect, traffic, only)
     flows = only or compare()  # The review has planned these puts among all the others.
     assessment = _assessment(review, flows, counts_flows=only is not None)
-    return flows, _reported_findings(review), assessment
-
-
-def _judged_messages(workload: Workload, sides: Sides) -> dict[Put, float]:
-    """Return a workload's messages, without the merely possible puts of an ended queue manager."""
-    # A stopped queue manager can make no puts. That is harm only if it is known to have traffic.
-    if workload.basis.is_traffic:
-        return dict(workload.messages)
-    return {put: count for put, count in workload.messages.items() if put.qmgr not in sides.down}
-
-
-def _reported_findings(review: Review) -> list[Finding]:
-    """Return a review's problems, and its harmless findings about delays and rejected commands."""
-    return [
+    findings = [
         finding
         for finding in review.concerns
         if finding.verdict != Verdict.OK or finding.kind in (Kind.STOPPED, Kind.REJECTED)
     ]
+    return flows, findings, assessment
 
 
 def _not_simulated(findings: Sequence[Finding], sides: Sides, workload: Workload) -> list[str]:
@@ -283,9 +276,8 @@ def _assessment(review: Review, flows: FlowComparison, *, counts_flows: bool) ->
     reviewed = review.assessment
     worst_first = list(Verdict)
     is_as_bad = worst_first.index(compared.verdict) <= worst_first.index(reviewed.verdict)
-    if counts_flows and is_as_bad:
-        return compared
-    return compared if compared.verdict == reviewed.verdict else reviewed
+    is_decisive = compared.verdict == reviewed.verdict or (counts_flows and is_as_bad)
+    return compared if is_decisive else reviewed
 
 
 def lake_version(context: Context) -> LakeVersion:
@@ -347,10 +339,6 @@ def _require_effect(context: Context, proposal: Proposal, applied: _Applied) -> 
         raise NothingHitError(NO_EFFECT + hint)
 
 
-def _has_messages(lake: Lake) -> bool:
-    return lake.exists(MESSAGES.name) and lake.count(MESSAGES.name) > 0
-
-
 def traffic_workload(
     lake: Lake, paths: Paths, puts: Sequence[PutVolume], changed: Snapshot
 ) -> Workload | None:
@@ -367,10 +355,16 @@ def traffic_workload(
         counts[Put.of(put.request(snapshot_id))] += put.messages
     if counts:
         return Workload(Basis.PUTS, counts, paths)
-    workload = _lake_workload(lake, paths, changed) if _has_messages(lake) else None
+    has_messages = lake.exists(MESSAGES.name) and lake.count(MESSAGES.name) > 0
+    workload = _lake_workload(lake, paths, changed) if has_messages else None
     if workload is None or not any(put.persistence for put in workload.messages):
         return workload
-    return _merged_by_persistence(workload, paths, changed)
+
+    # Keep persistent and nonpersistent messages apart only where that matters to their paths. The
+    # workload is cached, with its flows, by the puts that still have a persistence.
+    merged = paths.merged_by_persistence(workload.messages, Network(changed))
+    apart = frozenset(put for put in merged if put.persistence)
+    return workload.memo.get(("merged", apart), lambda: Workload(Basis.MESSAGES, merged, paths))
 
 
 def _lake_workload(lake: Lake, paths: Paths, changed: Snapshot) -> Workload | None:
@@ -394,11 +388,3 @@ def _lake_workload(lake: Lake, paths: Paths, changed: Snapshot) -> Workload | No
         return read()
     names = frozenset((table, *row) for table, rows in added.items() for row in as_tuples(rows))
     return latest.get((versions, lake.span, limits, names, id(paths)), read)
-
-
-def _merged_by_persistence(workload: Workload, paths: Paths, changed: Snapshot) -> Workload:
-    """Keep persistent and nonpersistent messages apart only where that matters to their paths."""
-    merged = paths.merged_by_persistence(workload.messages, Network(changed))
-    # The workload is cached, with its flows, by the puts that still have a persistence.
-    apart = frozenset(put for put in merged if put.persistence)
-    return workload.memo.get(("merged", apart), lambda: Workload(workload.basis, merged, paths))

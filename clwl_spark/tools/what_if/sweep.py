@@ -11,11 +11,13 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from itertools import islice
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.text.lists import and_more
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.changes.outages import (
     Components,
     OutageCase,
@@ -29,7 +31,7 @@ from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.entry_points import entry_points
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.flows import Endings, Flow, flow_of_stopped_sender
-from clwl_spark.routing.paths.model import Ending, Put, StatusOverride, rank_endings
+from clwl_spark.routing.paths.model import Ending, Put, rank_endings
 from clwl_spark.routing.paths.put_plans import PutPlan, Statuses, replan_with_statuses
 from clwl_spark.routing.paths.verdicts import (
     Assessment,
@@ -37,7 +39,7 @@ from clwl_spark.routing.paths.verdicts import (
     describe_assumptions,
     verdict_on_endings,
 )
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.intent import LoadLimit
@@ -199,7 +201,9 @@ class FirstHopCosts:
             if paths.rule_set.exit_function or not plan.candidates:
                 key = request
             else:
-                key = _candidates_key(plan, request.qmgr if is_per_sender else "")
+                candidates = tuple(map(_candidate, plan.candidates))
+                sender = request.qmgr if is_per_sender else ""
+                key = (candidates, plan.plan["choices"], plan.clwlmruc, sender)
             if key not in groups:
                 groups[key] = _RequestGroup(plan, first_hops(plan))
             group = groups[key]
@@ -232,10 +236,13 @@ class FirstHopCosts:
             affected = set()
             for hit in hits:
                 channel = (hit.dest_qmgr, hit.channel)
-                for use in _worsened_uses(hit, uses.get(channel, ()), groups):
-                    statuses[use.group][channel] = hit.status
-                    if use.matters:
-                        affected.add(use.group)
+                for use in uses.get(channel, ()):
+                    # `hit.on` names the only sender that is hit, if any.
+                    has_hit_sender = not hit.on or hit.on in groups[use.group].messages
+                    if has_hit_sender and hit.tier > use.tier:
+                        statuses[use.group][channel] = hit.status
+                        if use.matters:
+                            affected.add(use.group)
             for index in sorted(affected):
                 yield case, groups[index], statuses[index]
 
@@ -263,15 +270,6 @@ class FirstHopCosts:
         cost.requests_stranded += requests * is_stranded
 
 
-def _candidates_key(plan: PutPlan, sender: str) -> Hashable:
-    """Return a key that is equal for puts on which every outage has the same effect.
-
-    They have the same candidates, number of copies and CLWLMRUC. `sender` keeps the puts of
-    different queue managers apart, and is blank if that is not needed.
-    """
-    return tuple(map(_candidate, plan.candidates)), plan.plan["choices"], plan.clwlmruc, sender
-
-
 def _uses_by_channel(
     groups: Sequence[_RequestGroup], *, has_exit: bool
 ) -> dict[tuple[str, str], list[_ChannelUse]]:
@@ -289,20 +287,6 @@ def _uses_by_channel(
                 use = _ChannelUse(index, row[c.STATUS_TIER], matters)
                 uses[row[c.DEST_QMGR], row[c.CHANNEL]].append(use)
     return uses
-
-
-def _worsened_uses(
-    hit: StatusOverride, uses: Iterable[_ChannelUse], groups: Sequence[_RequestGroup]
-) -> Iterator[_ChannelUse]:
-    """Yield those `uses` of a channel for which an outage (`hit`) makes its status worse.
-
-    A use is skipped if the status is already as bad, or if the outage affects only another sender.
-    """
-    for use in uses:
-        # `hit.on` names the only sender that is hit, if any.
-        has_hit_sender = not hit.on or hit.on in groups[use.group].messages
-        if has_hit_sender and hit.tier > use.tier:
-            yield use
 
 
 def _changed_shares(
@@ -327,22 +311,15 @@ def _shares_by_choice(hops: Mapping[FirstHop, float]) -> dict[int, _ChoiceShares
 
     There is one entry per copy of a publication, and a single one for a put to a queue.
     """
-    by_choice: dict[int, dict[FirstHop, float]] = defaultdict(dict)
-    for hop, share in hops.items():
-        by_choice[hop.choice][hop] = share
-    return {number: _choice_shares(shares) for number, shares in by_choice.items()}
-
-
-def _choice_shares(shares: Mapping[FirstHop, float]) -> _ChoiceShares:
-    sent = {
-        hop: share for hop, share in shares.items() if not (hop.waits or hop.reason or hop.is_local)
+    return {
+        number: _ChoiceShares(
+            waiting=sum(hops[hop] for hop in own if hop.waits),
+            failing=sum(hops[hop] for hop in own if hop.reason),
+            local=sum(hops[hop] for hop in own if hop.is_local),
+            sent={hop: hops[hop] for hop in own if not (hop.waits or hop.reason or hop.is_local)},
+        )
+        for number, own in group_by(hops, attrgetter("choice")).items()
     }
-    return _ChoiceShares(
-        waiting=sum(share for hop, share in shares.items() if hop.waits),
-        failing=sum(share for hop, share in shares.items() if hop.reason),
-        local=sum(share for hop, share in shares.items() if hop.is_local),
-        sent=sent,
-    )
 
 
 def _all_wait(choices: Iterable[_ChoiceShares]) -> bool:
@@ -549,14 +526,17 @@ class SweepResult:
         names = [case.name for case in self.cases if case.flows_harmed]
         overload = self.grid.overload_text if self.grid else ""
         if names:
+            listed = ", ".join(names[:_MAX_EXAMPLES]) + and_more(len(names) - _MAX_EXAMPLES)
             also = f" Also, {overload}" if overload else ""
-            return Assessment(Verdict.HARM, _describe_single_points(names) + also)
+            text = f"{counted(len(names), 'single point')} of failure: {listed}.{also}"
+            return Assessment(Verdict.HARM, text)
         if overload:
             return Assessment(Verdict.HARM, overload)
-        gap = self._first_unknown_ending()
-        if gap:
-            text = f"cannot rule out single points of failure: {gap.detail}."
-            return Assessment(Verdict.UNKNOWN, text)
+        for tally in (self.old_problems, *(case.unknowns for case in self.cases)):
+            for ending in tally.messages:
+                if ending.is_unknown:
+                    text = f"cannot rule out single points of failure: {ending.detail}."
+                    return Assessment(Verdict.UNKNOWN, text)
         if self.has_limits and self._doubt_about_limits:
             return Assessment(Verdict.UNKNOWN, self._doubt_about_limits)
         fits = ", and no failure exceeds a limit" if self.grid and self.grid.limits else ""
@@ -571,12 +551,6 @@ class SweepResult:
         if expired and expired.is_asked_for:
             return f"cannot check the limits in the whole period: {expired}. Use a later --since."
         return self.grid.risk_text
-
-    def _first_unknown_ending(self) -> Ending | None:
-        """Return an ending that is unknown, before any failure or during one; None if none is."""
-        tallies = (self.old_problems, *(case.unknowns for case in self.cases))
-        unknown = (ending for tally in tallies for ending in tally.messages if ending.is_unknown)
-        return next(unknown, None)
 
     def to_json(self) -> Row:
         """Return the document of `clwl what-if --sweep --json`."""
@@ -600,23 +574,14 @@ class SweepResult:
         }
 
 
-def _describe_single_points(names: Sequence[str]) -> str:
-    """Return a sentence that counts the single points of failure, and names the first few."""
-    noun = "points" if len(names) > 1 else "point"
-    listed = ", ".join(names[:_MAX_EXAMPLES])
-    if len(names) > _MAX_EXAMPLES:
-        listed += f" and {len(names) - _MAX_EXAMPLES:,} more"
-    return f"{len(names):,} single {noun} of failure: {listed}."
-
-
 def run_sweep(
     paths: Paths,
     traffic: HourlyPuts | None,
     kinds: Collection[OutageKind],
     progress: OnProgress,
     *,
-    limits: Sequence[LoadLimit] = (),
-    factor: float = 1.0,
+    limits: Sequence[LoadLimit],
+    factor: float,
 ) -> SweepResult:
     """Simulate the outage of each queue manager, channel or cluster in turn; rank them by harm.
 
@@ -629,7 +594,6 @@ def run_sweep(
     for start in range(0, len(puts), _PUTS_AT_ONCE):
         progress("flows", start, len(puts))
         sweep.add(puts[start : start + _PUTS_AT_ONCE])
-    sweep.finish()
     progress("flows", len(puts), len(puts))
     grid = compute_grid(paths, traffic, kinds, limits, factor) if traffic else None
     return sweep.result(grid, has_limits=bool(limits))
@@ -674,15 +638,12 @@ class _Sweep:
         self._add_changed_flows(paths, flows, loads)
         self._add_stopped_senders(flows)
 
-    def finish(self) -> None:
-        """Complete each case's costs, after the last batch."""
-        self._first.finish()
-        for case, result in self._cases.items():
-            result.all_hops = self._later.with_first_hops(case, self._first)
-
     def result(self, grid: LoadGrid | None, *, has_limits: bool) -> SweepResult:
-        if grid:
-            for (failure,), case in self._cases.items():
+        """Complete each case's costs and loads, after the last batch."""
+        self._first.finish()
+        for (failure,), case in self._cases.items():
+            case.all_hops = self._later.with_first_hops((failure,), self._first)
+            if grid:
                 case.loads = grid.cells(failure)
                 case.overloads = grid.overloads(failure)
         return SweepResult(
@@ -707,7 +668,6 @@ class _Sweep:
         """
         requests = {}
         for put in puts:
-            # Several puts share a request, which must be counted only once.
             request = put.request(self._network.snapshot_id)
             if request in self._uncounted:
                 requests[request] = self._uncounted.pop(request)
@@ -728,7 +688,11 @@ class _Sweep:
         """Add to each case the messages that it stops or delays. `flows` are those without it."""
         # A forwarded put is compared even if an outage only moves its messages, because that
         # changes the messages that reach its later hops.
-        forwarded = {put for put, flow in flows.items() if loads[put] and _is_forwarded(flow)}
+        forwarded = {
+            put
+            for put, flow in flows.items()
+            if loads[put] and any(flow_hop.crossings for flow_hop in flow.flow_hops[1:])
+        }
         for case, changes in flow_changes_during(paths, flows, list(self._cases), forwarded):
             for change in changes:
                 self._cases[case].add(change, self._workload.messages[change.put])
@@ -762,11 +726,6 @@ class _Sweep:
             if case := outage_of.get(put.qmgr):
                 stopped = FlowChange(flow, flow_of_stopped_sender(put))
                 self._cases[case].new_harm.add(put, stopped.new_harm, self._workload.messages[put])
-
-
-def _is_forwarded(flow: Flow) -> bool:
-    """Return whether a flow crosses a channel on a hop after the first."""
-    return any(flow_hop.crossings for flow_hop in flow.flow_hops[1:])
 
 
 def _worst_first(case: SweepCase) -> tuple[Any, ...]:

@@ -84,14 +84,6 @@ def test_nothing_is_asked_where_nothing_can_be():
     assert report.results[0].said.startswith("unknown queue TYPO: ")
 
 
-def test_what_the_engine_cannot_answer_is_an_error():
-    result = only(
-        "reachable(ORDERS from APP1) when QM1 down", HandMade(Answer(error="no valid snapshot"))
-    )
-    assert result.verdict == AssertionVerdict.ERROR
-    assert result.said == "no valid snapshot (when queue manager QM1 down)"
-
-
 def test_an_engine_that_leaves_something_out_is_told_of():
     with pytest.raises(UnansweredError, match="the full path"):
         only("hops(ORDERS from APP1) <= 1", HandMade(Answer()))

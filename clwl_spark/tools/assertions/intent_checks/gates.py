@@ -4,7 +4,8 @@ An assertion never quarantines a snapshot: the configuration is real, however wr
 """
 
 import time
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from pathlib import Path
@@ -32,7 +33,7 @@ from clwl_spark.tools.assertions.intent import declared_standbys, read_assertion
 from clwl_spark.tools.assertions.intent_checks.hourly import BadHour, HourlyCheck, is_hourly
 from clwl_spark.tools.assertions.intent_checks.proposed import (
     check_assertions,
-    expiry_gap,
+    expiry_problem,
     hour_text,
 )
 from clwl_spark.tools.assertions.intent_checks.targets import NotEvaluatedError, Targets
@@ -73,7 +74,7 @@ class AssertionGates:
         assertions = [each for each in self._assertions if not self._waits_for_outcomes(each)]
         if not (is_valid and assertions):
             why = "the snapshot has failed other gates, so its paths are not reliable"
-            return _as_gates({each: [_not_evaluated(why)] for each in assertions}, started)
+            return _as_gates(dict.fromkeys(assertions, (_not_evaluated(why),)), started)
         context = self._context
         paths = Paths(open_network(context.source, snapshot_id), context.routed_rule_set())
         report = check_assertions(assertions, paths, context, self._puts)
@@ -95,7 +96,7 @@ class AssertionGates:
         try:
             paths = Paths(open_network(context.source, context.snapshot()), rule_set)
         except MissingSnapshotError as error:
-            return _as_gates({each: [_not_evaluated(str(error))] for each in assertions}, started)
+            return _as_gates(dict.fromkeys(assertions, (_not_evaluated(str(error)),)), started)
 
         hourly = [each for each in assertions if is_hourly(each.statement)]
         assumed = [each for each in assertions if each not in hourly]
@@ -108,12 +109,12 @@ class AssertionGates:
             paths.network.snapshot, SnapshotAnswers(paths.network, rule_set).network()
         )
         causes = _Causes(context)
-        gap = expiry_gap(context.lake) if hourly else ""
+        expiry = expiry_problem(context.lake) if hourly else ""
         for assertion in hourly:
             try:
                 bad_hours = check.bad_hours(assertion.statement, targets)
                 rows[assertion] = [*causes.rows_of([*filter(self._is_judged, bad_hours)])]
-                rows[assertion] += [_not_evaluated(gap)] if gap else []
+                rows[assertion] += [_not_evaluated(expiry)] if expiry else []
             except NotEvaluatedError as error:
                 rows[assertion] = [_not_evaluated(str(error))]
         return _as_gates({assertion: rows[assertion] for assertion in assertions}, started)
@@ -200,9 +201,9 @@ def _cause_among(changes: Sequence[ChoiceChange], bad: BadHour) -> ChoiceChange 
         for change in changes
         if change.at < end and any(matches(bad.queue, name) for name in change.queues)
     ]
-    if not bad.is_by_design and bad.reason:
-        return None
     if not bad.is_by_design:
+        if bad.reason:
+            return None
         # A host that has missed its turns catches up once it is back in use.
         ended = [each for each in earlier if each.is_recovery or _last_time(each, end) > each.at]
         return max(ended, key=lambda change: _last_time(change, end), default=None)
@@ -236,13 +237,13 @@ def _not_evaluated(why: str) -> Row:
     return {"detail": f"cannot be evaluated: {why}"}
 
 
-def _as_gates(failing_rows: dict[Assertion, list[Row]], started: float) -> list[GateResult]:
+def _as_gates(failing_rows: Mapping[Assertion, Sequence[Row]], started: float) -> list[GateResult]:
     seconds = round((time.monotonic() - started) / max(len(failing_rows), 1), 4)
-    names = [assertion.name for assertion in failing_rows]
+    names = Counter(assertion.name for assertion in failing_rows)
     results = []
     for assertion, rows in failing_rows.items():
         # Two files can use the same name, but a gate's ID is a key of its stored results.
-        where = f" ({assertion.file}:{assertion.line})" if names.count(assertion.name) > 1 else ""
+        where = f" ({assertion.file}:{assertion.line})" if names[assertion.name] > 1 else ""
         result = GateResult(
             gate=assertion.name + where,
             suite=ASSERTION_SUITE,

@@ -378,12 +378,12 @@ class HourlyCheck:
         # Each queue manager has its own rotation, and all of them can be off the same way.
         for rotation, passing in self._rotations(groups, target).items():
             expected = sum(route.share * route.reach for route in rotation.routes)
-            gaps = [route.reach - expected for route in rotation.routes]
+            offsets = [route.reach - expected for route in rotation.routes]
             # An hour can begin and end anywhere in a rotation. With equal weights and single
             # messages, it is whole rotations and one part of another.
             parts = 2 if rotation.is_weighted or is_rounded_whole else 1
-            farthest = passing * max(gaps if deviation > 0 else [-gap for gap in gaps]) / size
-            rounding += min(parts * sum(map(abs, gaps)) / 2, farthest)
+            farthest = passing * (max(offsets) if deviation > 0 else -min(offsets)) / size
+            rounding += min(parts * sum(map(abs, offsets)) / 2, farthest)
 
             keys = {route.key for route in rotation.routes}
             turns = sum(self._turns[groups[0].hour, key] for key in keys)
@@ -488,8 +488,8 @@ class HourlyCheck:
 
     @cached_property
     def _channel_loads(self) -> list[Row]:
-        limits = [fact for fact in self._facts if isinstance(fact, LoadFact)]
-        is_limited = _matches_any("channel", [fact.channel for fact in limits if fact.channel])
+        channels = [fact.channel for fact in self._facts if fact.kind == "load" and fact.channel]
+        is_limited = _matches_any("channel", channels)
         columns = ("hour", "channel", "qmgr", "dest_qmgr", "messages", "forwarded")
 
         def select(view: DataFrame) -> list[DataFrame]:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property
-from itertools import repeat
+from itertools import chain, repeat
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
@@ -46,7 +46,12 @@ from clwl_spark.tools.assertions.intent_checks.flows import (
     portion_of,
     reach_by_route,
 )
-from clwl_spark.tools.assertions.intent_checks.targets import NotEvaluatedError, Target, Targets
+from clwl_spark.tools.assertions.intent_checks.targets import (
+    NotEvaluatedError,
+    Target,
+    Targets,
+    limited_gauge,
+)
 from clwl_spark.tools.assertions.model import (
     AnyDown,
     Assertion,
@@ -63,12 +68,10 @@ from clwl_spark.tools.assertions.results import AssertionReport, AssertionResult
 from clwl_spark.tools.shared.loads.handles import Handles, channel_reason
 from clwl_spark.tools.shared.loads.scenarios import (
     ORDER_REASON,
-    ChannelFrom,
     Estimate,
-    Intake,
+    Gauge,
     Loaded,
     Loads,
-    QueueOn,
     Stake,
     loads_during,
 )
@@ -114,16 +117,18 @@ def check_assertions(
         targets = Targets(paths.network.snapshot, answers.network())
         standbys = standbys or declared_standbys(None, assertions)
         check = _TrafficCheck(paths, targets, standbys, read_traffic, lake_zone(context.lake))
-        gap = "" if puts else expiry_gap(context.lake)
+        expiry = "" if puts else expiry_problem(context.lake)
         for assertion in of_traffic:
             results[assertion] = check.result_of(assertion)
-            if gap and results[assertion].verdict != AssertionVerdict.FAILED:
-                results[assertion] = AssertionResult(assertion, AssertionVerdict.ERROR, error=gap)
+            if expiry and results[assertion].verdict != AssertionVerdict.FAILED:
+                results[assertion] = AssertionResult(
+                    assertion, AssertionVerdict.ERROR, error=expiry
+                )
     in_order = tuple(results[assertion] for assertion in assertions)
     return AssertionReport(in_order, datetime.now(UTC), round(time.monotonic() - started, 3))
 
 
-def expiry_gap(lake: Lake) -> str:
+def expiry_problem(lake: Lake) -> str:
     """Explain why the stored messages cannot clear the user's period; blank if they can."""
     expired = expired_part(lake) if lake.span.since or lake.span.until else None
     return f"{expired}. Choose a later period" if expired and expired.is_asked_for else ""
@@ -205,7 +210,7 @@ class _TrafficCheck:
             targets = self._targets.of_standby(fact, self._standbys)
         queues = {target.queue for target in targets}
         mixes = {queue: self._mixes_for(queue, fact) for queue in queues}
-        puts = {put for of_queue in mixes.values() for mix in of_queue for put in mix}
+        puts = {put for mix in chain.from_iterable(mixes.values()) for put in mix}
         outages = {case: outage_case(case) for case in cases}
         during = paths_during(self._paths, dict.fromkeys(outages.values(), puts))
         loads: Iterator[Loads | None] = repeat(None)
@@ -228,8 +233,10 @@ class _TrafficCheck:
 
     def _mixes_for(self, queue: str, fact: ShareFact | StandbyFact) -> list[_Mix]:
         """Return a queue's traffic as one mix. Without any, each possible sender is its own."""
-        sender = fact.request.sender if isinstance(fact, ShareFact) else ""
-        object_qmgr = fact.request.object_qmgr if isinstance(fact, ShareFact) else ""
+        sender = object_qmgr = ""
+        if isinstance(fact, ShareFact):
+            sender = fact.request.sender
+            object_qmgr = fact.request.object_qmgr
         traffic = {
             put: float(by_hour.sum())
             for put, by_hour in (self._traffic.messages if self._traffic else {}).items()
@@ -306,22 +313,15 @@ def _outcome(values: Sequence[Measurement], required: Requirement, case: str) ->
 
 def load_name(fact: LoadFact, host: str, channel: str = "") -> str:
     """Name one of the hosts or channels that a limit covers."""
-    if channel:
-        return f"channel {channel} to {host}"
-    return f"{fact.queue} on {host}" if fact.queue else host
+    return str(Gauge(host, fact.queue or "", channel))
 
 
 def loaded_groups(fact: LoadFact, loads: Loads) -> dict[str, list[Loaded]]:
     """Return what counts for each host or channel of a limit, by its `load_name`."""
     groups: dict[str, list[Loaded]] = defaultdict(list)
     for key in loads.messages:
-        match key:
-            case QueueOn(queue, host) if fact.covers_queue(queue, host):
-                groups[load_name(fact, host)].append(key)
-            case Intake(host) if not fact.queue and fact.covers_queue("", host):
-                groups[load_name(fact, host)].append(key)
-            case ChannelFrom(channel, sender, dest) if fact.covers_channel(channel, sender, dest):
-                groups[load_name(fact, dest, channel)].append(key)
+        if gauge := limited_gauge(fact, key):
+            groups[load_name(fact, gauge.host, gauge.channel)].append(key)
     return groups
 
 
@@ -459,7 +459,7 @@ def _is_idle(paths: Paths, mix: _Mix, standby: Target, standbys: Standbys) -> Me
     reached = sum(mix[put] * portion_of(paths, put, standby, frozenset()).reached for put in wrong)
     share = reached / sum(mix.values())
     senders = first_names(sorted({put.qmgr for put in wrong}))
-    hosts = first_names(sorted({host for put in wrong for host in bypassed[put]}))
+    hosts = first_names(sorted(set(chain.from_iterable(bypassed.values()))))
     text = f"{name} gets {precise_percent(share)} of the messages (from {senders})"
     text += f", although {hosts} can be used"
     if all(put.qmgr == standby.host for put in wrong):

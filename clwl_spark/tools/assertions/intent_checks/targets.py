@@ -2,11 +2,14 @@
 
 from collections import defaultdict
 from collections.abc import Collection
+from itertools import product
+from operator import attrgetter
 from typing import NamedTuple
 
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import InputError, did_you_mean, first_names
 from clwl_spark.mq.vocabulary import QueueType
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import QUEUES
 from clwl_spark.tables import columns as c
@@ -17,6 +20,7 @@ from clwl_spark.tools.assertions.model import (
     StandbyFact,
     matches,
 )
+from clwl_spark.tools.shared.loads.scenarios import ChannelFrom, Gauge, Intake, Loaded, QueueOn
 
 
 class NotEvaluatedError(InputError):
@@ -73,7 +77,7 @@ class Targets:
         if fact.over:
             return self._over_channels(fact, queues)
 
-        targets = [self._target(queue, host) for queue in queues for host in hosts]
+        targets = [self._target(queue, host) for queue, host in product(queues, hosts)]
         if "*" not in f"{put.object_name}{fact.to}":
             return targets
         # A wildcard stands for the instances that exist, and not for every pair of names.
@@ -138,12 +142,12 @@ class Targets:
 
     def _check_channel(self, fact: LoadFact) -> None:
         ends = {(sender.channel, sender.on or "", sender.to or "") for sender in self.names.senders}
-        members = defaultdict(set)
-        for known in self.names.channels:
-            members[known.cluster].add(known.qmgr)
-        for known in self.names.channels:
-            senders = members[known.cluster] - {known.qmgr}
-            ends |= {(known.channel, sender, known.qmgr) for sender in senders}
+        for members in group_by(self.names.channels, attrgetter("cluster")).values():
+            ends |= {
+                (receiver.channel, sender.qmgr, receiver.qmgr)
+                for receiver, sender in product(members, members)
+                if sender.qmgr != receiver.qmgr
+            }
         _matching("channel", fact.channel or "", {channel for channel, _, _ in ends})
         if not any(fact.covers_channel(*end) for end in ends):
             raise NotEvaluatedError(
@@ -153,6 +157,18 @@ class Targets:
 
     def _target(self, queue: str, host: str | None) -> Target:
         return Target(queue, host, is_final=(queue, host) in self._local)
+
+
+def limited_gauge(fact: LoadFact, key: Loaded) -> Gauge | None:
+    """Return the gauge in which a limit counts a queue or channel; None if it does not."""
+    match key:
+        case QueueOn(queue, host) if fact.covers_queue(queue, host):
+            return Gauge(host, fact.queue or "")
+        case Intake(host) if not fact.queue and fact.covers_queue("", host):
+            return Gauge(host)
+        case ChannelFrom(channel, sender, dest) if fact.covers_channel(channel, sender, dest):
+            return Gauge(dest, channel=channel, sender=fact.sender or "")
+    return None
 
 
 def _matching(kind: str, pattern: str, names: Collection[str]) -> list[str]:

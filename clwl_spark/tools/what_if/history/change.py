@@ -6,6 +6,7 @@ would accept its commands there.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from operator import attrgetter
 from typing import Final
 
 import pyarrow as pa
@@ -19,6 +20,7 @@ from clwl_spark.routing.paths.changes.restart import after_restart
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.routing.plans.snapshot_paths import StatusChange, with_changes
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.tables import CHANNEL_STATUS, STATUS_TABLES
@@ -27,7 +29,7 @@ from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.tools.shared.mqsc.changes import run_changes
 from clwl_spark.tools.shared.mqsc.findings import Kind
 from clwl_spark.tools.shared.mqsc.scripts import ScriptRun
-from clwl_spark.tools.what_if.history.series import Stage
+from clwl_spark.tools.what_if.history.series import Stage, count_started
 
 _SELECTS_XMITQ: Final = frozenset({"CLCHNAME", "DEFCLXQ"})
 _STARTED: Final = {c.STATUS: "RUNNING", c.BACKLOG: None}
@@ -96,18 +98,13 @@ class TimedChange:
 
         tables = _edited_tables(original, sides.changed, run)
         changed = replace(stage.with_tables(tables), ended=sides.down)
-        if self._involves_status(tables, run):
-            return changed, None
-        return changed, tables
-
-    def _involves_status(self, tables: Mapping[str, pa.Table], run: ScriptRun) -> bool:
-        """Return whether the change edits channel status, or stops or starts anything."""
         # An Operation stops or starts a channel or a queue manager.
-        return (
-            any(table in tables for table in STATUS_TABLES)
+        involves_status = (
+            not tables.keys().isdisjoint(STATUS_TABLES)
             or any(isinstance(command, Operation) for command in self.commands)
             or any(statement.operates_channel for statement in run.statements)
         )
+        return changed, None if involves_status else tables
 
 
 def _edited_tables(original: Snapshot, changed: Snapshot, run: ScriptRun) -> dict[str, pa.Table]:
@@ -146,7 +143,7 @@ def _split_at(stages: Sequence[Stage], time: int) -> Sequence[Stage]:
 
     Nothing is added if a stage already starts then, if none is in force yet, or if `time` is END.
     """
-    earlier = [stage for stage in stages if stage.start <= time]
+    earlier = stages[: count_started(stages, time)]
     if not earlier or time in (earlier[-1].start, END):
         return stages
     current = earlier[-1]
@@ -198,9 +195,6 @@ def _down_channels(stage: Stage) -> list[StatusChange]:
 
 def _with_statuses(stage: Stage, statuses: Sequence[StatusChange]) -> Stage:
     """Return a stage in which some rows replace the status of the same channels."""
-    for table in {status.table for status in statuses}:
-        table_statuses = [status for status in statuses if status.table == table]
-        stage = stage.with_tables(
-            {table: with_changes(stage.tables[table], table_statuses, stage.name)}
-        )
+    for table, of_table in group_by(statuses, attrgetter("table")).items():
+        stage = stage.with_tables({table: with_changes(stage.tables[table], of_table, stage.name)})
     return stage

@@ -39,7 +39,7 @@ from clwl_spark.tools.what_if.history.depths import measure_queues, with_shifted
 from clwl_spark.tools.what_if.history.doubts import hidden_effects, replay_doubts, unknown_limits
 from clwl_spark.tools.what_if.history.extent import change_times, find_extent
 from clwl_spark.tools.what_if.history.result import Outcome, ReplayedHistory
-from clwl_spark.tools.what_if.history.series import Stage, read_stages
+from clwl_spark.tools.what_if.history.series import Stage, read_stages, stage_in_force
 from clwl_spark.tools.what_if.history.side import Reality, Side
 from clwl_spark.tools.what_if.simulate import Proposal
 
@@ -72,21 +72,13 @@ def replay_history(
         scripts=read_script_files(list(map(Path, proposal.scripts))),
         times=change_times(lake, first_put, last_put, start, end),
     )
-    result = _replay_period(context, change, first_put, last_put)
-    return replace(result, changes=proposal.described, seconds=round(time.monotonic() - started, 3))
-
-
-def _replay_period(
-    context: Context, change: TimedChange, first_put: int, last_put: int
-) -> ReplayedHistory:
-    """Find what must be replayed and compare both sides, then free the frames that they kept."""
-    lake = context.lake
     with queries_released(lake.spark), releasing():
         extent = find_extent(lake, first_put, last_put, change.times)
         whole_lake = context.for_all_time().lake
         reality = Reality(whole_lake, extent, context.rule_set(), _options(context))
         with sized_for(lake, [MESSAGES], extent.replayed):
-            return _compare(context, reality, change, last_put)
+            result = _compare(context, reality, change, last_put)
+    return replace(result, changes=proposal.described, seconds=round(time.monotonic() - started, 3))
 
 
 def _options(context: Context) -> RouteOptions:
@@ -177,8 +169,7 @@ def _paths_on_both_sides(
     def paths_of(stage: Stage) -> Paths:
         return Paths(open_network(stage.open(reality.lake), stage.name), reality.rule_set)
 
-    started = [stage for stage in real if stage.start <= changed.start]
-    return paths_of(started[-1]), paths_of(changed)
+    return paths_of(stage_in_force(real, changed.start)), paths_of(changed)
 
 
 def _outcome(reality: Reality, side: Side, stages: Sequence[Stage], before: Side) -> Outcome:

@@ -139,8 +139,12 @@ def _first_full(stays: Sequence[Stay], backlog: Sequence[Stay]) -> int | None:
     """
     start = min(stay.since for stay in backlog)
     end = max(stay.until for stay in backlog)
-    excess = [stay for stay in stays if stay.is_refused or stay.is_over_limit]
-    return min((stay.since for stay in excess if start <= stay.since <= end), default=None)
+    full = (
+        stay.since
+        for stay in stays
+        if (stay.is_refused or stay.is_over_limit) and start <= stay.since <= end
+    )
+    return min(full, default=None)
 
 
 def _measure_queue(
@@ -149,8 +153,7 @@ def _measure_queue(
     """Return the greatest depth that a backlog gives a queue, and the queue's MAXDEPTH."""
     # A queue is deepest just before some messages leave it.
     departures = {stay.until for stay in backlog}
-    depths = [(_total_depth(history, queue, backlog, time), time) for time in departures]
-    needed, deepest_at = max(depths)
+    needed, deepest_at = max((_total_depth(history, queue, backlog, at), at) for at in departures)
 
     # MAXDEPTH can change, so report the one in force when the queue fills, or else when it
     # reaches its greatest depth.

@@ -6,6 +6,7 @@ is a group of messages that wait together on a transmission queue.
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from itertools import chain
 
 from clwl_spark.lakehouse.backlogs.corrections.records import has_records
 from clwl_spark.lakehouse.context import Context
@@ -36,7 +37,7 @@ from clwl_spark.tools.shared.mqsc.findings import Kind
 from clwl_spark.tools.what_if.history.change import TimedChange
 from clwl_spark.tools.what_if.history.depths import QueueDepth
 from clwl_spark.tools.what_if.history.extent import EARLIER
-from clwl_spark.tools.what_if.history.series import Stage
+from clwl_spark.tools.what_if.history.series import Stage, stage_in_force
 from clwl_spark.tools.what_if.history.side import Side
 from clwl_spark.tools.what_if.simulate import traffic_workload
 
@@ -58,7 +59,8 @@ def replay_doubts(
     # Add the doubts that the changed replay meets, unless the real period already has them. The
     # first three parts of a key are the kind, queue manager and subject, without the time.
     known = {doubt.key[:3] for doubt in doubts}
-    met = [*gaps_met_by(inquiry, lambda: after.hops(grain=BUCKET)), *_unproven_outages(after)]
+    met = list(gaps_met_by(inquiry, lambda: after.hops(grain=BUCKET)))
+    met += [*_possible_overflows(after), *_undated_stops(after)]
     return doubts + [
         doubt for doubt in met if doubt.key[:3] not in known and doubt.span.overlaps(inquiry.span)
     ]
@@ -128,12 +130,6 @@ def _earlier_messages(before: Side, after: Side) -> Iterator[Doubt]:
             "Use an earlier --since to count them",
             size=harmed,
         )
-
-
-def _unproven_outages(side: Side) -> Iterator[Doubt]:
-    """Yield doubts about outages of unknown length."""
-    yield from _possible_overflows(side)
-    yield from _undated_stops(side)
 
 
 def _possible_overflows(side: Side) -> Iterator[Doubt]:
@@ -207,7 +203,7 @@ def _review_findings(
     if not (commands or change.scripts):
         return []
 
-    snapshot = _stage_in_force(real, change.times.start).open(context.lake)
+    snapshot = stage_in_force(real, change.times.start).open(context.lake)
     paths = Paths(open_network(snapshot, snapshot.snapshot_id), context.rule_set())
     sides, run = run_changes(snapshot, commands, change.scripts)
     workload = traffic_workload(context.lake.during(change.times.hull), paths, (), sides.changed)
@@ -222,17 +218,11 @@ def _review_findings(
     return review_change(reviewed, criteria, effect, effect.comparison(affected)).concerns
 
 
-def _stage_in_force(stages: Sequence[Stage], time: int) -> Stage:
-    """Return the last stage that has started at a time, or else the first one."""
-    started = [stage for stage in stages if stage.start <= time]
-    return started[-1] if started else stages[0]
-
-
 def _is_replayed(finding: Finding, side: Side) -> bool:
     """Return whether a review's finding is about a backlog that the replay has followed."""
     # The replay covers the MAXDEPTH of a queue on which messages wait, and a stopped object that
     # makes them wait.
     if finding.kind in (Kind.LIMIT, Kind.NOT_CHECKED):
         return (finding.qmgr, finding.object) in side.stays and "MAXDEPTH" in finding.summary
-    causes = {stay.cause for stays in side.stays.values() for stay in stays}
+    causes = {stay.cause for stay in chain.from_iterable(side.stays.values())}
     return finding.kind == Kind.STOPPED and finding.object in causes

@@ -4,9 +4,11 @@ A stage is one of these snapshots. CONTENT names the tables whose rows belong to
 its queues, channels and status. Every stage has all of them.
 """
 
+from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from operator import attrgetter
 from typing import Self
 
 import pyarrow as pa
@@ -68,6 +70,16 @@ class Stage:
         """Return the stage as a `Snapshot`. Tables outside CONTENT come from `lake`."""
         tables = {table: self.rows(table) for table in CONTENT}
         return Snapshot.of(MemoryTables.over(lake, tables), self.name)
+
+
+def count_started(stages: Sequence[Stage], time: int) -> int:
+    """Count the stages that have started at a time."""
+    return bisect_right(stages, time, key=attrgetter("start"))
+
+
+def stage_in_force(stages: Sequence[Stage], time: int) -> Stage:
+    """Return the last stage that has started at a time, or else the first one."""
+    return stages[max(count_started(stages, time) - 1, 0)]
 
 
 def read_stages(lake: TableSource, heads: Sequence[SnapshotHead]) -> list[Stage]:

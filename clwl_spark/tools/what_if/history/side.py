@@ -11,6 +11,7 @@ that wait together on a transmission queue.
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
@@ -84,20 +85,6 @@ class Reality:
         """The times at which MQ's records show a channel sending, when it cannot have been down."""
         return recorded_crossings(self.lake, self.extent.replayed.start)
 
-    def replayer(self, series: Series) -> Replayer:
-        """Return a replayer for some snapshots, which starts from the lake's routing state."""
-        replayer = Replayer.over_time(series, self.rule_set, self.options)
-        return replayer.like(self.lake, self.extent.replayed.start)
-
-
-def _tables_of_later_hops(replayer: Replayer) -> MemoryTables:
-    """Return the tables of a replay's in-memory lake, which start with the later hops' plans.
-
-    They are laid over the router's cache of those plans, so a table that is added does not change
-    the router's.
-    """
-    return MemoryTables.over(replayer.router.plans(2).tables, {})
-
 
 class _Held(NamedTuple):
     """Rows of `held_paths` and `held_counts`."""
@@ -116,10 +103,12 @@ class Side:
         self._reality = reality
 
         series = Series.of(reality.lake, stages)
-        replayer = reality.replayer(series)
+        replayer = Replayer.over_time(series, reality.rule_set, reality.options)
+        replayer = replayer.like(reality.lake, reality.extent.replayed.start)
         self._rule_set = replayer.router.plans().rule_set
         # The code that releases a real lake's messages runs on this lake in memory.
-        self._memory = _tables_of_later_hops(replayer)
+        # It starts with the router's plans of later hops, but a table that is added leaves those.
+        self._memory = MemoryTables.over(replayer.router.plans(2).tables, {})
         self._lake = Lake.of(self._memory)
         self.channels = ChannelHistory(series, self._rule_set)
 
@@ -178,7 +167,7 @@ class Side:
 
         They show the MAXDEPTH that each queue would need.
         """
-        has_refusals = any(stay.is_refused for stays in self.stays.values() for stay in stays)
+        has_refusals = any(stay.is_refused for stay in chain.from_iterable(self.stays.values()))
         if not (self._planned and has_refusals):
             return self.stays
         # A backlog makes a queue refuse messages only while its outage is proven to last. An empty
