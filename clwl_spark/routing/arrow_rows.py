@@ -1,6 +1,6 @@
-"""Convert Arrow tables to and from tuples, and find their distinct rows and values."""
+"""Convert Arrow tables to and from tuples and columns, and find their distinct rows and values."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 import numpy as np
@@ -19,12 +19,32 @@ def table_from_tuples(rows: Sequence[tuple[Any, ...]], schema: pa.Schema) -> pa.
     return pa.Table.from_arrays(arrays, schema=schema)
 
 
-def compact_dictionary(column: pa.DictionaryArray) -> pa.DictionaryArray:
-    """Remove the unused values from a dictionary, and order the others by their first use."""
-    if len(column.dictionary) == 1 and column.null_count < len(column):
-        return column
-    used = column.indices.dictionary_encode()
-    return pa.DictionaryArray.from_arrays(used.indices, column.dictionary.take(used.dictionary))
+def columns_of(rows: pa.Table) -> dict[str, pa.ChunkedArray]:
+    return dict(zip(rows.column_names, rows.columns, strict=True))
+
+
+def names_in(rows: pa.Table, names: Iterable[str]) -> list[str]:
+    """Return those of some column names that a table has."""
+    present = rows.column_names
+    return [name for name in names if name in present]
+
+
+def compact_dictionaries(rows: pa.Table) -> pa.Table:
+    """Remove the unused values from each dictionary, and order the others by their first use."""
+    columns = []
+    for column in rows.columns:
+        cells = column.combine_chunks()
+        if pa.types.is_dictionary(cells.type) and not _is_compact(cells):
+            used = cells.indices.dictionary_encode()
+            values = cells.dictionary.take(used.dictionary)
+            cells = pa.DictionaryArray.from_arrays(used.indices, values)
+        columns.append(cells)
+    return pa.table(columns, schema=rows.schema)
+
+
+def _is_compact(cells: pa.DictionaryArray) -> bool:
+    """Return whether a dictionary has one value, which is in use. That takes no scan."""
+    return bool(len(cells.dictionary) == 1 and cells.null_count < len(cells))
 
 
 def factorize_rows(rows: pa.Table) -> tuple[NDArray[np.int64], pa.Table]:

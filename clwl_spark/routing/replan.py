@@ -48,22 +48,17 @@ def plan_again(router: Router, results: DataFrame) -> Replanned:
     used = _used_requests(router, results)
     counted = used.groupBy(*REQUEST, PLANNED_IN, HOP).count()
     puts = collect_puts(counted, router.snapshots.source, router.plans().rule_set)
-    first_requests = _plan_hop(router, puts.rows, hop=1)
-    _plan_hop(router, puts.rows, hop=2)
+    by_hop = {}
+    for hop in (1, 2):
+        rows = puts.rows.filter(puts.rows[HOP].to_numpy() == hop)
+        in_heads = index_requests(requests_in(rows))
+        by_hop[hop] = in_heads | index_requests(_in_own_snapshot(requests_in(rows), rows))
+        # Planning a timeline's head also plans most of its other snapshots, and much faster.
+        for requests in (in_heads, by_hop[hop]):
+            unplanned = router.plans(hop).unplanned(requests.values())
+            router.make_plans(hop, index_requests(unplanned))
     members = _members(used, puts.classes) if puts.classes else None
-    return Replanned(first_requests, members)
-
-
-def _plan_hop(router: Router, puts: pa.Table, hop: int) -> dict[int, Request]:
-    """Create the missing plans for one hop's puts, and return all its requests by plan ID."""
-    rows = puts.filter(puts[HOP].to_numpy() == hop)
-    in_heads = index_requests(requests_in(rows))
-    all_requests = in_heads | index_requests(_in_own_snapshot(requests_in(rows), rows))
-    # Planning a timeline's head also plans most of its steps, and much faster. So it goes first.
-    for requests in (in_heads, all_requests):
-        unplanned = router.plans(hop).unplanned(requests.values())
-        router.make_plans(hop, index_requests(unplanned))
-    return all_requests
+    return Replanned(by_hop[1], members)
 
 
 def plan_rows(router: Router, table: str) -> pa.Table:
@@ -89,18 +84,23 @@ def with_members(
     return with_copies(rows, rows, plans, new_members(members, plan_ids))
 
 
+def require_routed_batch(results: DataFrame, columns: Iterable[str], what: str) -> None:
+    """Raise unless a user's stored results, such as "hops", are a batch with these columns."""
+    missing = [name for name in columns if name not in results.columns]
+    if missing:
+        raise UsageError(f"the {what} have no column {missing[0]!r}; pass what route() returned")
+    if results.isStreaming:
+        raise UsageError(f"the {what} are a stream; pass a batch, such as the stream's sink table")
+
+
 def _used_requests(router: Router, results: DataFrame) -> DataFrame:
     """Return the distinct requests, with their timeline's head as snapshot, and hop 1 or 2.
 
-    The results lack `via`, `scope` and the step of the timeline that they were PLANNED_IN, so each
+    The results lack `via`, `scope` and the snapshot that they were PLANNED_IN, so each
     combination is tried, and the one whose hash is the `plan_id` is kept.
     """
     put_columns = [c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, c.OBJECT_TYPE, *NAMES]
-    missing = [name for name in put_columns if name not in results.columns]
-    if missing:
-        raise UsageError(f"the outcomes have no column {missing[0]!r}; pass what route() returned")
-    if results.isStreaming:
-        raise UsageError("the outcomes are a stream; pass a batch, such as the stream's sink table")
+    require_routed_batch(results, put_columns, "outcomes")
 
     hop = F.lit(1)
     if AT_QMGR in results.columns:  # These are hops. All after the first share their plans.
@@ -116,8 +116,8 @@ def _used_requests(router: Router, results: DataFrame) -> DataFrame:
     used = used.drop(PLANNED_IN).distinct()
 
     combinations = [
-        (step, head, via.value, scope)
-        for (step, head), via, scope in product(heads.items(), Via, (None, Reach.QMGR.value))
+        (own, head, via.value, scope)
+        for (own, head), via, scope in product(heads.items(), Via, (None, Reach.QMGR.value))
     ]
     candidates = frame_from_rows(spark, combinations, f"{schema}, {c.VIA} string, {c.SCOPE} string")
     tried = used.join(broadcast(candidates), c.SNAPSHOT_ID)

@@ -28,10 +28,7 @@ import xxhash
 from numpy.typing import NDArray
 
 from clwl_spark.errors import DamagedMemoryError, LakeStateError
-from clwl_spark.routing.arrow_rows import (
-    as_tuples,
-    table_from_tuples,
-)
+from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.routing.stored_bindings import BindingKey, Route, StoredBindings
 from clwl_spark.routing.transport.blocks import BLOCK_BYTES, from_ipc, to_ipc
 from clwl_spark.snapshots.catalog import SnapshotRef
@@ -181,8 +178,28 @@ def merge_hop_states(qmgr: str, by_hop: Mapping[int, bytes]) -> bytes:
     for hop in sorted(hop for hop in by_hop if hop > 1):
         later = parse_state(by_hop[hop], qmgr)
         shares_channels |= not merged.balance.keys().isdisjoint(later.balance)
-        _append_history(merged, later)
-        _count_as_forwarded(merged, later, own_newest)
+        # Resets matter only to a history that has factors. Among equals, the newer state decides.
+        if (bool(later.balance), later.span.newest) > (bool(merged.balance), merged.span.newest):
+            merged.brought = later.brought
+            merged.available = later.available
+        for channel, (number, factor) in later.balance.items():
+            merged.balance[channel] = (merged.counter + number, factor)
+        merged.counter += later.counter
+
+        # The later hop's puts count as puts that channels have made.
+        before = merged.forwarded
+        newest = max(before.newest, later.span.newest)
+        last_choice = later.span.newest if later.balance else FIRST
+        oldest = merged.span.oldest if merged.is_used else later.span.oldest
+        merged.forwarded = Forwarded(
+            arrivals=max(before.arrivals, later.highest_put_seq),
+            last_turn=newest,
+            last_choice=max(before.last_choice, last_choice),
+            newest=newest,
+            own_newest=own_newest,
+        )
+        merged.span = Span(merged.span.after, oldest, max(own_newest, newest))
+
         for key, (route, put_time) in later.bindings.items():
             _, known_time = bindings.get(key, (route, put_time))
             if put_time >= known_time:
@@ -192,33 +209,6 @@ def merge_hop_states(qmgr: str, by_hop: Mapping[int, bytes]) -> bytes:
         merged.reset_factors()
     merged.bindings = bindings
     return serialize_state(merged)
-
-
-def _append_history(merged: RoutingState, later: RoutingState) -> None:
-    """Add a later hop's choices to a balancing history, as its most recent ones."""
-    # Resets matter only to a history that has factors. Among equals, the newer state decides.
-    if (bool(later.balance), later.span.newest) > (bool(merged.balance), merged.span.newest):
-        merged.brought = later.brought
-        merged.available = later.available
-    for channel, (number, factor) in later.balance.items():
-        merged.balance[channel] = (merged.counter + number, factor)
-    merged.counter += later.counter
-
-
-def _count_as_forwarded(merged: RoutingState, later: RoutingState, own_newest: int) -> None:
-    """Record the puts of a later hop's state as puts that channels have made."""
-    before = merged.forwarded
-    newest = max(before.newest, later.span.newest)
-    last_choice = later.span.newest if later.balance else FIRST
-    oldest = merged.span.oldest if merged.is_used else later.span.oldest
-    merged.forwarded = Forwarded(
-        arrivals=max(before.arrivals, later.highest_put_seq),
-        last_turn=newest,
-        last_choice=max(before.last_choice, last_choice),
-        newest=newest,
-        own_newest=own_newest,
-    )
-    merged.span = Span(merged.span.after, oldest, max(own_newest, newest))
 
 
 def in_bounded_groups(rows: Iterable[tuple[Any, ...]]) -> Iterator[list[tuple[Any, ...]]]:
@@ -275,7 +265,7 @@ def serialize_state(state: RoutingState, chosen: pa.Table | None = None) -> byte
     history = to_ipc(channels.replace_schema_metadata(_history_metadata(state)))
     bindings = StoredBindings.of(state.bindings).to_bytes()
     body = len(history).to_bytes(_LENGTH_BYTES, "little") + history + bindings
-    return body + _seal(body)
+    return body + _SEAL + xxhash.xxh64_digest(body)
 
 
 def _history_metadata(state: RoutingState) -> dict[bytes, str | bytes]:
@@ -301,19 +291,12 @@ def _history_metadata(state: RoutingState) -> dict[bytes, str | bytes]:
 # Most queue managers have passed the same snapshots, so they share this work and its result.
 @lru_cache(maxsize=4)
 def _compress_names(names: frozenset[str]) -> bytes:
-    """Serialize a set of strings as zlib-compressed JSON."""
     return zlib.compress(json.dumps(sorted(names)).encode(), level=1)
 
 
 @lru_cache(maxsize=4)
 def _decompress_names(data: bytes) -> frozenset[str]:
-    """Read a set of strings from zlib-compressed JSON."""
     return frozenset(json.loads(zlib.decompress(data)))
-
-
-def _seal(body: bytes) -> bytes:
-    """Return the checksum that is appended to a serialized state."""
-    return _SEAL + xxhash.xxh64_digest(body)
 
 
 def _strip_seal(payload: bytes) -> bytes:
@@ -322,7 +305,7 @@ def _strip_seal(payload: bytes) -> bytes:
     seal = payload[-_SEAL_BYTES:]
     if not seal.startswith(_SEAL):
         return payload
-    if seal != _seal(body):
+    if seal != _SEAL + xxhash.xxh64_digest(body):
         raise ValueError(seal)
     return body
 
@@ -379,7 +362,6 @@ def _reporting_damage(qmgr: str) -> Iterator[None]:
 
 
 def _parse_unsealed(payload: bytes) -> RoutingState:
-    """Parse a serialized routing state whose checksum was already removed."""
     history_end = _LENGTH_BYTES + int.from_bytes(payload[:_LENGTH_BYTES], "little")
     history = from_ipc(payload[_LENGTH_BYTES:history_end])
     history.validate(full=True)

@@ -94,8 +94,15 @@ class StateFrame:
 
     def update(self, blocks: DataFrame) -> None:
         """Keep the queue managers' new balancing states from a batch's routed blocks."""
+
+        def unpack(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+            for batch in batches:
+                for packed in batch[DATA].to_pylist():
+                    states = unpack_bucket_state("", VERSION, packed)
+                    yield pa.record_batch({c.QMGR: list(states), _PAYLOAD: list(states.values())})
+
         data = blocks.where(F.col(KIND) == KIND_STATE).select(DATA)
-        changed = data.mapInArrow(_unpack_state_blocks, f"{c.QMGR} string, {_PAYLOAD} binary")
+        changed = data.mapInArrow(unpack, f"{c.QMGR} string, {_PAYLOAD} binary")
         self._changes.append(changed.withColumn(HOP, F.lit(1)))
 
     def after(self) -> DataFrame:
@@ -122,42 +129,33 @@ def collect_bound_routes(states: DataFrame) -> pa.Table:
 
 def last_put_seqs(states: DataFrame) -> DataFrame:
     """Turn rows of (qmgr, serialized state) into (qmgr, LAST_PUT_SEQ)."""
-    return states.mapInArrow(_read_last_put_seqs, f"{c.QMGR} string, {LAST_PUT_SEQ} bigint")
 
+    def read(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        for batch in batches:
+            last = [read_state_position(state, qmgr)[0] for qmgr, state in as_tuples(batch)]
+            yield batch.select([c.QMGR]).append_column(LAST_PUT_SEQ, pa.array(last, pa.int64()))
 
-def _read_last_put_seqs(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Replace each serialized state by its highest put_seq; runs in `mapInArrow`."""
-    for batch in batches:
-        last = [read_state_position(state, qmgr)[0] for qmgr, state in as_tuples(batch)]
-        yield batch.select([c.QMGR]).append_column(LAST_PUT_SEQ, pa.array(last, pa.int64()))
+    return states.mapInArrow(read, f"{c.QMGR} string, {LAST_PUT_SEQ} bigint")
 
 
 def _merge_hops(rows: DataFrame) -> DataFrame:
     """Give each queue manager of an earlier release's state one row instead of one per hop."""
+
+    def merge(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        for batch in batches:
+            merged = [
+                merge_hop_states(qmgr, {state[HOP]: state[_PAYLOAD] for state in hop_states})
+                for qmgr, hop_states in as_tuples(batch.select([c.QMGR, _PAYLOAD]))
+            ]
+            payloads = pa.array(merged, pa.binary())
+            yield batch.drop_columns(_PAYLOAD).append_column(_PAYLOAD, payloads)
+
     by_qmgr = rows.groupBy(c.QMGR).agg(
         F.max(BATCH_ID).alias(BATCH_ID),
         F.max(_VERSION).alias(_VERSION),
         F.collect_list(F.struct(HOP, _PAYLOAD)).alias(_PAYLOAD),
     )
-    return by_qmgr.select(F.lit(1).alias(HOP), "*").mapInArrow(_merge_payloads, _SCHEMA)
-
-
-def _merge_payloads(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Replace each row's list of (hop, payload) by the merged state; runs in `mapInArrow`."""
-    for batch in batches:
-        merged = []
-        for qmgr, hop_states in as_tuples(batch.select([c.QMGR, _PAYLOAD])):
-            by_hop = {state[HOP]: state[_PAYLOAD] for state in hop_states}
-            merged.append(merge_hop_states(qmgr, by_hop))
-        yield batch.drop_columns(_PAYLOAD).append_column(_PAYLOAD, pa.array(merged, pa.binary()))
-
-
-def _unpack_state_blocks(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Split packed routing states into a (qmgr, payload) row per sender; runs in `mapInArrow`."""
-    for batch in batches:
-        for data in batch.column(0).to_pylist():
-            states = unpack_bucket_state("", VERSION, data)
-            yield pa.record_batch({c.QMGR: list(states), _PAYLOAD: list(states.values())})
+    return by_qmgr.select(F.lit(1).alias(HOP), "*").mapInArrow(merge, _SCHEMA)
 
 
 def _validate_state(state: object) -> DataFrame:

@@ -14,7 +14,12 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.routing.arrow_rows import as_tuples, compact_dictionary, factorize_rows
+from clwl_spark.routing.arrow_rows import (
+    as_tuples,
+    compact_dictionaries,
+    factorize_rows,
+    table_from_tuples,
+)
 from clwl_spark.routing.transport.blocks import from_ipc, to_ipc
 from clwl_spark.tables import columns as c
 
@@ -89,15 +94,11 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
         """Convert a mapping of open or group -> (route, time) to this class, unless it is one."""
         if isinstance(bindings, StoredBindings):
             return bindings
-        if not bindings:
-            return cls()
         rows = []
         for (by_group, key_id, object_name, object_qmgr), (route, put_time) in bindings.items():
-            open_id = None if by_group else key_id
-            group_id = key_id if by_group else None
-            cells = (open_id, group_id, object_name, object_qmgr, *route, put_time)
-            rows.append(dict(zip(BINDINGS.names, cells, strict=True)))
-        return cls(cut_into_parts([pa.Table.from_pylist(rows, CODED_BINDINGS)]))
+            ids = (None, key_id) if by_group else (key_id, None)
+            rows.append((*ids, object_name, object_qmgr, *route, put_time))
+        return cls(cut_into_parts([table_from_tuples(rows, CODED_BINDINGS)]))
 
     @classmethod
     def from_bytes(cls, data: pa.Buffer) -> "StoredBindings":
@@ -139,8 +140,9 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
         """Return the oldest and the newest put_time; None if there are no bindings."""
         if not self.parts:
             return None
-        ranges = [pc.min_max(part.rows()[c.PUT_TIME]).as_py() for part in self.parts]
-        return min(times["min"] for times in ranges), max(times["max"] for times in ranges)
+        ranges = (pc.min_max(part.rows()[c.PUT_TIME]).as_py().values() for part in self.parts)
+        oldest, newest = zip(*ranges, strict=True)
+        return min(oldest), max(newest)
 
     def __len__(self) -> int:
         return sum(part.count for part in self.parts)
@@ -153,7 +155,6 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
 
     @cached_property
     def _by_key(self) -> dict[BindingKey, tuple[Route, int]]:
-        """Each bound open or message group -> its route and last put time."""
         by_key: dict[BindingKey, tuple[Route, int]] = {}
         for part in self.parts:
             for row in as_tuples(part.rows().cast(BINDINGS)):
@@ -181,11 +182,7 @@ def cut_into_parts(tables: Iterable[pa.Table]) -> Iterator[BindingsPart]:
 
 def coded_bindings(columns: Sequence[pa.ChunkedArray]) -> pa.Table:
     """Build a table of CODED_BINDINGS whose dictionaries have only the values in use."""
-    arrays = []
-    for column, data_type in zip(columns, CODED_BINDINGS.types, strict=True):
-        array = column.cast(data_type).combine_chunks()
-        arrays.append(compact_dictionary(array) if pa.types.is_dictionary(data_type) else array)
-    return pa.table(arrays, schema=CODED_BINDINGS)
+    return compact_dictionaries(pa.table(columns, CODED_BINDINGS.names).cast(CODED_BINDINGS))
 
 
 def _compress_bindings(rows: pa.Table) -> pa.Buffer:

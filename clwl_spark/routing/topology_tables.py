@@ -36,7 +36,7 @@ def plans_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
     """
     members = _make_plans(router, outcomes)
     plans = plan_rows(router, ROUTE_PLANS.name)
-    return _with_class_members(router, plans, members)
+    return with_members(router.snapshots.source.spark, plans, plans, members)
 
 
 def candidates_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
@@ -47,13 +47,8 @@ def candidates_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
     rule_names = pa.array([rule.name for rule in BY_NUMBER.values()])
     positions = pc.index_in(candidates[c.ELIMINATED_BY], rule_numbers)
     candidates = candidates.append_column("rule", rule_names.take(positions))
-    return _with_class_members(router, candidates, members)
-
-
-def _with_class_members(router: Router, rows: pa.Table, members: DataFrame | None) -> DataFrame:
-    """Repeat the rows of a class of names for each put that was routed by the class's plan."""
-    spark = router.snapshots.source.spark
-    return with_members(spark, rows, plan_rows(router, ROUTE_PLANS.name), members)
+    plans = plan_rows(router, ROUTE_PLANS.name)
+    return with_members(router.snapshots.source.spark, candidates, plans, members)
 
 
 def _make_plans(router: Router, outcomes: DataFrame | None) -> DataFrame | None:

@@ -10,13 +10,13 @@ A walk has one bucket. If it has several slices, tasks before and after that fun
 two of its `walk.stages`.
 """
 
-import os
+from collections import defaultdict
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
-from functools import partial
+from functools import cached_property, partial
 from itertools import chain
-from typing import IO, Any, Final, NamedTuple, cast
+from typing import Any, Final, NamedTuple, cast
 
 import pandas as pd
 import pyarrow as pa
@@ -66,7 +66,7 @@ from clwl_spark.routing.transport.blocks import (
     to_ipc,
 )
 from clwl_spark.routing.transport.bypass import WALK_BUCKET, bypass_bucket, spread_blocks
-from clwl_spark.routing.transport.scratch import scratch_file
+from clwl_spark.routing.transport.scratch import Extent, TableFile
 from clwl_spark.routing.transport.side_groups import bucket_of_side_key
 from clwl_spark.routing.transport.stateful_operators import StateFunction, apply_with_state
 from clwl_spark.routing.walk.slices import Slices
@@ -91,7 +91,7 @@ _ROUTED: Final = pa.schema(
         (SPLIT, pa.string()),
     ]
 )
-"""The columns of a `RoutedBlock`."""
+"""The columns of a `RoutedBlock`, in the order of its fields."""
 ROUTED_SCHEMA: Final = from_arrow_schema(_ROUTED)
 _INPUT_COLUMNS: Final = (c.QMGR, KIND, KEYS, PAYLOAD, MESSAGES, FACTS, SENDER_STATE, SPLIT)
 """The columns of an `_InputRow`, in the order of its fields."""
@@ -244,7 +244,14 @@ def route_blocks(
             blocks, facts, options, rows_per_byte, None if is_spread else unpacker
         )
     else:
-        routed = _route_stream(blocks, facts, options, output_rows_per_byte)
+        rows = blocks.join(broadcast(facts), c.QMGR, "left").select(BUCKET, *_INPUT_COLUMNS)
+        routed = apply_with_state(
+            rows.groupBy(BUCKET),
+            bucket_state_function(options, output_rows_per_byte),
+            operator=options.operator,
+            output_schema=ROUTED_SCHEMA,
+            state_schema=options.state_schema,
+        )
 
     if is_spread:
         join = partial(_join_partition, options, unpacker and unpacker.function)
@@ -310,19 +317,17 @@ def _sort_partition(
 
     # Unless Spark can partition by number, a partition can have several slices.
     slices: dict[int, TimeSlice] = {}
-    for batch in batches:
-        for row in batch.filter(batch[KIND].is_valid()).to_pylist():
-            number = row[BUCKET]
-            if row[KIND] == KIND_REJECTS:
-                yield from send(
-                    RoutedBlock(
-                        KIND_REJECTS, row[MESSAGES], payload=row[PAYLOAD], split=str(number)
-                    )
-                )
-            elif row[KIND] == KIND_MESSAGES:
-                if number not in slices:
-                    slices[number] = TimeSlice(number, options.memory_mib)
-                slices[number].add(row[KEYS], row[PAYLOAD])
+    for row in _without_padding(batches):
+        number = row[BUCKET]
+        if row[KIND] == KIND_REJECTS:
+            block = RoutedBlock(
+                KIND_REJECTS, row[MESSAGES], payload=row[PAYLOAD], split=str(number)
+            )
+            yield from send(block)
+        elif row[KIND] == KIND_MESSAGES:
+            if number not in slices:
+                slices[number] = TimeSlice(number, options.memory_mib)
+            slices[number].add(row[KEYS], row[PAYLOAD])
 
     if is_stream and slices:  # These rows fetch the states from which a new checkpoint starts.
         yield from block_rows(list(fact_requests(options.passed_qmgrs, 1, set())), rows_per_byte)
@@ -336,25 +341,11 @@ def _join_partition(
     options: BucketOptions, unpack: ArrowFunction | None, batches: Iterable[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
     """Give one partition's sorted blocks their steps, and unpack the results if asked."""
-    rows = (row for batch in batches for row in batch.filter(batch[KIND].is_valid()).to_pylist())
+    rows = _without_padding(batches)
     transitions = cast("Transitions", options.transitions)
     blocks = join_steps(transitions, (RoutedBlock(**row) for row in rows), compress=unpack is None)
     routed = map(_block_to_arrow, blocks)
     return routed if unpack is None else unpack(routed)
-
-
-def _route_stream(
-    blocks: DataFrame, facts: DataFrame, options: BucketOptions, rows_per_byte: float
-) -> DataFrame:
-    """Route each bucket of a stream in the stateful operator. The result has padding rows."""
-    rows = blocks.join(broadcast(facts), c.QMGR, "left").select(BUCKET, *_INPUT_COLUMNS)
-    return apply_with_state(
-        rows.groupBy(BUCKET),
-        bucket_state_function(options, rows_per_byte),
-        operator=cast("str", options.operator),
-        output_schema=ROUTED_SCHEMA,
-        state_schema=options.state_schema,
-    )
 
 
 def _route_batch(
@@ -387,7 +378,8 @@ def _route_partition(
     """Route the bucket in one partition of a batch, and unpack the results if asked."""
     # Results that are unpacked right here never travel, so compressing them would only cost time.
     form = BlockForm(compresses=unpack is None)
-    blocks = _route_rows(options, {}, _rows_from_arrow(batches), form)
+    rows = (_InputRow._make(row.values()) for row in _without_padding(batches))
+    blocks = _route_rows(options, {}, rows, form)
     routed = (_block_to_arrow(block, rows_per_byte) for block in blocks)
     return routed if unpack is None else unpack(routed)
 
@@ -430,7 +422,8 @@ def _route_first_hops(
     )
     yield from senders.sort_out(rows, bucket.add)
     if options.other_sender:
-        senders.fill_missing_facts(options.other_sender)
+        for qmgr in senders.names - senders.facts.keys():
+            senders.facts[qmgr] = facts_for_other_sender(options.other_sender, qmgr)
     yield from bucket.route(senders.facts, options.routed_keys(senders.names) or recent)
     return bucket.routed
 
@@ -492,13 +485,8 @@ class _Senders:
         if isinstance(row.state, bytes | bytearray):  # An empty state is damaged, not absent.
             self.states.setdefault(row.qmgr, bytes(row.state))
 
-    def fill_missing_facts(self, default_facts: str) -> None:
-        """Give the default facts to the senders that have none of their own."""
-        for qmgr in self.names - self.facts.keys():
-            self.facts[qmgr] = facts_for_other_sender(default_facts, qmgr)
 
-
-def bucket_state_function(options: BucketOptions, rows_per_byte: float = 0.0) -> StateFunction:
+def bucket_state_function(options: BucketOptions, rows_per_byte: float) -> StateFunction:
     """Build the function for `applyInPandasWithState` that routes one bucket of a stream.
 
     Spark calls it first for the bucket's `side_groups`, whose blocks it only keeps on disk, and
@@ -510,7 +498,12 @@ def bucket_state_function(options: BucketOptions, rows_per_byte: float = 0.0) ->
         key: tuple[Any, ...], frames: Iterator[pd.DataFrame], state: GroupState
     ) -> Iterator[pd.DataFrame]:
         group = key[0]
-        rows = _rows_from_pandas(frames)
+        rows = (
+            _InputRow._make(getattr(row, name) for name in _INPUT_COLUMNS)
+            for frame in frames
+            for row in frame.itertuples(index=False)
+            if isinstance(row.kind, str)  # Padding rows have no kind.
+        )
         owner = bucket_of_side_key(group)
         if owner is None:
             blocks = _route_with_state(options, group, rows, spilled, state)
@@ -530,7 +523,7 @@ def _route_with_state(
 ) -> Iterator[RoutedBlock]:
     """Route a stream's bucket with the blocks of its side groups, and update Spark's state."""
     states = unpack_bucket_state(bucket, *state.get) if state.exists else {}
-    spilled_messages = spilled.count_messages(bucket)
+    spilled_messages = sum(row.messages for row, _, _ in spilled.by_bucket[bucket])
     all_rows = chain(spilled.release(bucket), rows)
 
     is_stored = False
@@ -546,24 +539,19 @@ def _route_with_state(
         yield RoutedBlock(KIND_HELD, -spilled_messages)
 
 
-class _SpilledBlock(NamedTuple):
-    """Where a block is in the file of `_SpilledBlocks`. Its payload follows its keys.
+class _SpilledBlocks:
+    """The blocks of a task's side groups, on local disk until their bucket is routed.
 
-    `row` has its other columns.
+    Attributes:
+        by_bucket: each block without its keys and its payload, and where those are.
     """
 
-    offset: int
-    key_bytes: int
-    payload_bytes: int
-    row: _InputRow
-
-
-class _SpilledBlocks:
-    """The blocks of a task's side groups, on local disk until their bucket is routed."""
-
     def __init__(self) -> None:
-        self._file: IO[bytes] | None = None
-        self._by_bucket: dict[str, list[_SpilledBlock]] = {}
+        self.by_bucket: dict[str, list[tuple[_InputRow, Extent, Extent]]] = defaultdict(list)
+
+    @cached_property
+    def _file(self) -> TableFile:
+        return TableFile()
 
     def spill_side_group(self, bucket: str, rows: Iterable[_InputRow]) -> Iterator[RoutedBlock]:
         """Write blocks of messages to disk, and yield their counts. Rejects are passed on."""
@@ -571,55 +559,31 @@ class _SpilledBlocks:
             if row.kind == KIND_REJECTS:
                 yield row.passed_on()
             else:
-                self._write(bucket, row)
+                keys = self._file.write_bytes(row.keys)
+                payload = self._file.write_bytes(row.payload)
+                self.by_bucket[bucket].append((row._replace(keys=b"", payload=b""), keys, payload))
                 yield RoutedBlock(KIND_HELD, row.messages)
-
-    def count_messages(self, bucket: str) -> int:
-        return sum(block.row.messages for block in self._by_bucket.get(bucket, ()))
 
     def release(self, bucket: str) -> Iterator[_InputRow]:
         """Yield and forget a bucket's blocks. The file is deleted when no bucket has any left."""
-        if self._file is None:
-            return
-        for block in self._by_bucket.pop(bucket, ()):
-            self._file.seek(block.offset)
-            keys = self._file.read(block.key_bytes)
-            payload = self._file.read(block.payload_bytes)
-            yield block.row._replace(keys=keys, payload=payload)
-        if not self._by_bucket:
+        blocks = self.by_bucket.pop(bucket, ())
+        for row, keys, payload in blocks:
+            read = self._file.read_bytes
+            yield row._replace(keys=read(keys), payload=read(payload))
+        if blocks and not self.by_bucket:
             self._file.close()
-            self._file = None
-
-    def _write(self, bucket: str, row: _InputRow) -> None:
-        if self._file is None:
-            self._file = scratch_file()
-        offset = self._file.seek(0, os.SEEK_END)
-        key_bytes = self._file.write(row.keys)
-        payload_bytes = self._file.write(row.payload)
-        block = _SpilledBlock(offset, key_bytes, payload_bytes, row._replace(keys=b"", payload=b""))
-        self._by_bucket.setdefault(bucket, []).append(block)
+            del self._file
 
 
-def _rows_from_arrow(batches: Iterable[pa.RecordBatch]) -> Iterator[_InputRow]:
-    """Yield the rows of a batch's bucket, without the padding."""
+def _without_padding(batches: Iterable[pa.RecordBatch]) -> Iterator[BlockRow]:
     for batch in batches:
-        for row in batch.filter(batch[KIND].is_valid()).to_pylist():
-            yield _InputRow._make(row[name] for name in _INPUT_COLUMNS)
-
-
-def _rows_from_pandas(frames: Iterable[pd.DataFrame]) -> Iterator[_InputRow]:
-    """Yield the rows of a stream's group, without the padding."""
-    for frame in frames:
-        for row in frame.itertuples(index=False):
-            if isinstance(row.kind, str):
-                yield _InputRow._make(getattr(row, name) for name in _INPUT_COLUMNS)
+        yield from batch.filter(batch[KIND].is_valid()).to_pylist()
 
 
 def _padded_rows(block: RoutedBlock, rows_per_byte: float) -> list[tuple[object, ...]]:
     """Return a block as a row of ROUTED_SCHEMA, and its padding, which goes where it goes."""
-    cells = tuple(getattr(block, name) for name in _ROUTED.names)
-    empty_row = tuple(block.split if name == SPLIT else None for name in _ROUTED.names)
-    return [cells, *[empty_row] * padding_rows(block.size, rows_per_byte)]
+    empty_row = dict.fromkeys(_ROUTED.names) | {SPLIT: block.split}
+    return [block, *[tuple(empty_row.values())] * padding_rows(block.size, rows_per_byte)]
 
 
 def _block_to_arrow(block: RoutedBlock, rows_per_byte: float = 0.0) -> pa.RecordBatch:

@@ -183,9 +183,9 @@ def test_a_message_brings_the_reset_of_an_earlier_snapshot_unless_it_was_brought
 def test_a_put_seq_below_the_highest_is_late_in_whichever_window():
     memory = RoutingState(highest_put_seq=5)
     sender = sender_with(memory)
-    assert sender.late(np.array([1, 2])).tolist() == [True, True]
-    assert sender.late(np.array([5, 6, 6, 7])).tolist() == [False] * 4
-    assert sender.late(np.array([6, 7, 8])).tolist() == [True, False, False]
+    assert sender.advance(np.array([1, 2]), np.array([1, 2])).tolist() == [True, True]
+    assert sender.advance(np.array([5, 6, 6, 7]), np.array([5, 6, 6, 7])).tolist() == [False] * 4
+    assert sender.advance(np.array([6, 7, 8]), np.array([6, 7, 8])).tolist() == [True, False, False]
     assert memory.highest_put_seq == 8
 
 

@@ -11,13 +11,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from clwl_spark.routing.transport.blocks import WITH_IDS, to_ipc
+from clwl_spark.routing.transport.blocks import WITH_IDS, is_sorted_by_group, to_ipc
 from clwl_spark.routing.transport.window import (
     Payloads,
     Slice,
     Spool,
     Window,
-    is_ascending,
     sort_window,
 )
 
@@ -110,4 +109,4 @@ def test_messages_of_one_key_and_moment_have_one_order_whatever_blocks_they_came
 )
 def test_put_seq_has_to_ascend_within_each_queue_manager_alone(sender, put_seq, ascends):
     senders, numbers = np.array(sender, np.int32), np.array(put_seq, np.int64)
-    assert is_ascending(Window(senders, numbers, numbers, *[senders] * 4)) is ascends
+    assert is_sorted_by_group(senders, numbers) is ascends

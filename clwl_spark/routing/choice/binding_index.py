@@ -44,25 +44,21 @@ class BindingIndex:
     def slots(self, digests: Longs) -> Ints:
         """Return the slot of each of some `key_digests`. A new key gets one without a route."""
         old_count = self._count
-        self._reserve(old_count + len(digests))
-        slots = np.empty(len(digests), np.int32)
-        self._count = _find_or_add(
-            digests, slots, self._table.cells, self._digests.cells, old_count
-        )
-        self.entries[old_count : self._count] = (NOT_CHOSEN, 0, NO_ROW)
-        return slots
-
-    def _reserve(self, keys: int) -> None:
-        """Make room for this many keys, with a hash table that is at most half full."""
-        self._digests.reserve(keys)
-        self._entries.reserve(keys)
-        has_grown = self._table.reserve(2 * keys)
+        most_keys = old_count + len(digests)
+        self._digests.reserve(most_keys)
+        self._entries.reserve(most_keys)
+        known = self._digests.cells
+        has_grown = self._table.reserve(2 * most_keys)  # It is at most half full.
         if has_grown:
             # A key's cell depends on the table's size. Added in order, keys keep their slots.
-            known = self._digests.cells
-            unused_slots = np.empty(self._count, np.int32)
+            unused_slots = np.empty(old_count, np.int32)
             self._table.cells[:] = 0
-            _find_or_add(known[: self._count], unused_slots, self._table.cells, known, 0)
+            _find_or_add(known[:old_count], unused_slots, self._table.cells, known, 0)
+
+        slots = np.empty(len(digests), np.int32)
+        self._count = _find_or_add(digests, slots, self._table.cells, known, old_count)
+        self.entries[old_count : self._count] = (NOT_CHOSEN, 0, NO_ROW)
+        return slots
 
     def close(self) -> None:
         for array in (self._table, self._digests, self._entries):

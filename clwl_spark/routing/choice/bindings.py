@@ -21,7 +21,7 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN
-from clwl_spark.routing.arrow_rows import as_tuples, factorize_rows
+from clwl_spark.routing.arrow_rows import as_tuples, columns_of, factorize_rows
 from clwl_spark.routing.choice.binding_index import NO_ROW, BindingIndex, IdFilter, key_digests
 from clwl_spark.routing.planning.name_classes import QUEUE_PLACEHOLDER
 from clwl_spark.routing.plans.bucket_plans import (
@@ -80,6 +80,11 @@ class _Targets(NamedTuple):
 
     row: NDArray[np.int64]
     distinct: pa.Table
+
+    @classmethod
+    def of(cls, names: pa.Table, sender: NDArray[np.int32]) -> "_Targets":
+        row, distinct = factorize_rows(names.append_column(_SENDER, pa.array(sender, pa.int32())))
+        return cls(row, distinct.cast(pa.schema(map(_KEYS.field, distinct.column_names))))
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,23 +164,19 @@ class Bindings:
         ids = IdFilter(keys, messages)
         for sender, log in enumerate(self._logs):
             for part in log:
-                self._index_stored(sender, part, ids)
+                rows = part.read()
+                used = np.flatnonzero(ids.may_use(rows))
+                if len(used):
+                    self._index_stored(sender, rows.take(used), part.first_row + used)
 
-    def _index_stored(self, sender: int, part: _LogPart, ids: IdFilter) -> None:
-        """Add the bindings of a stored part that pass the filter to the index."""
-        rows = part.read()
-        used = np.flatnonzero(ids.may_use(rows))
-        if not len(used):
-            return
-        rows = rows.take(used)
+    def _index_stored(self, sender: int, rows: pa.Table, log_row: NDArray[np.int64]) -> None:
         route_code, routes = factorize_rows(rows.select(ROUTE))
         numbers = np.array([self._restored_numbers[sender][route] for route in as_tuples(routes)])
-
-        slots = self._index.slots(key_digests(np.full(len(used), sender, np.int32), rows))
+        slots = self._index.slots(key_digests(np.full(len(rows), sender, np.int32), rows))
         entries = self._index.entries
         entries["route"][slots] = numbers[route_code]
         entries["time"][slots] = rows[c.PUT_TIME].to_numpy()
-        entries["row"][slots] = part.first_row + used
+        entries["row"][slots] = log_row
 
     def close(self) -> None:
         """Delete the temporary files."""
@@ -184,7 +185,7 @@ class Bindings:
 
     def number_keys(
         self, slices: Sequence[pa.Table], plans: Sequence[NDArray[np.int32]]
-    ) -> tuple[NDArray[np.int32], list[int]]:
+    ) -> tuple[NDArray[np.int32], Sequence[int]]:
         """Give each message the number of the MQOPEN or message group that binds it to one route.
 
         Args:
@@ -198,7 +199,8 @@ class Bindings:
         by_slice = [
             self.binding_kinds(keys, plan) for keys, plan in zip(slices, plans, strict=True)
         ]
-        kind = np.concatenate([kinds.kind for kinds in by_slice])
+        kinds, separate_opens = zip(*by_slice, strict=True)
+        kind = np.concatenate(kinds)
         key = np.full(len(kind), NO_KEY, dtype=np.int32)
         self.forget_keys()
 
@@ -208,12 +210,18 @@ class Bindings:
                 continue
             id_type = _KEYS.field(id_column).type
             ids = [
-                keys[id_column].combine_chunks().filter(kinds.kind == bound_by).cast(id_type)
-                for keys, kinds in zip(slices, by_slice, strict=True)
+                keys[id_column].combine_chunks().filter(own_kind == bound_by).cast(id_type)
+                for keys, own_kind in zip(slices, kinds, strict=True)
             ]
-            targets = self._targets(slices, plans, is_bound)
+            plan = np.concatenate(plans)[is_bound]
+            if c.OBJECT_NAME in slices[0].column_names:
+                # The plans are for classes of names, so only the messages have the real ones.
+                names = pa.concat_tables(keys.select(NAMES) for keys in slices).filter(is_bound)
+                targets = _Targets.of(names, self._plans.sender[plan])
+            else:
+                targets = _Targets(self._plan_targets.row[plan], self._plan_targets.distinct)
             key[is_bound] = self._add_keys(id_column, pa.concat_arrays(ids), targets)
-        return key, [kinds.separate_opens for kinds in by_slice]
+        return key, separate_opens
 
     def forget_keys(self) -> None:
         """Start a window that has no keys yet."""
@@ -227,7 +235,8 @@ class Bindings:
         """
         key_count = self._window_keys.num_rows
         bound = BoundTo(np.full(key_count, NOT_CHOSEN, np.int64), np.zeros(key_count, np.int64))
-        used = _in_order_of_last_use(key) if key_count else key[:0]
+        # The order of their last use does not depend on where windows end.
+        used = pd.unique(key[key != NO_KEY][::-1])[::-1] if key_count else key[:0]
         if not len(used):
             yield bound
             return
@@ -297,36 +306,12 @@ class Bindings:
             has_choice = self._has_several_routes.take(plan[lacks_open_id])
             separate_opens = int(np.count_nonzero(has_choice))
             kind[lacks_open_id] = NO_BINDING
-        if keys[c.GROUP_ID].null_count:
-            kind[_where_null(keys[c.GROUP_ID], among=kind == BY_GROUP)] = NO_BINDING
+        kind[_where_null(keys[c.GROUP_ID], among=kind == BY_GROUP)] = NO_BINDING
         return BindingKinds(kind, separate_opens)
-
-    def _targets(
-        self,
-        slices: Sequence[pa.Table],
-        plans: Sequence[NDArray[np.int32]],
-        is_bound: NDArray[np.bool_],
-    ) -> _Targets:
-        """Return the senders and names that a window's bound messages open."""
-        plan = np.concatenate(plans)[is_bound]
-        of_plans = self._plan_targets
-        if c.OBJECT_NAME not in slices[0].column_names:
-            return _Targets(of_plans.row[plan], of_plans.distinct)
-
-        # The plans are for classes of names, so only the messages have the real ones.
-        names = pa.concat_tables(keys.select(NAMES) for keys in slices).filter(is_bound)
-        targets = names.append_column(_SENDER, pa.array(self._plans.sender[plan]))
-        row, distinct = factorize_rows(targets)
-        return _Targets(row, distinct.cast(of_plans.distinct.schema))
 
     @cached_property
     def _plan_targets(self) -> _Targets:
-        """The sender and the names of each plan."""
-        names = self._plans.plans.select([c.OBJECT_NAME, c.OBJECT_QMGR])
-        targets = names.append_column(_SENDER, pa.array(self._plans.sender, pa.int32()))
-        row, distinct = factorize_rows(targets)
-        schema = pa.schema(map(_KEYS.field, distinct.column_names))
-        return _Targets(row, distinct.cast(schema))
+        return _Targets.of(self._plans.plans.select(NAMES), self._plans.sender)
 
     def _add_keys(self, id_column: str, ids: pa.Array, targets: _Targets) -> NDArray[np.int64]:
         """Add a key for each distinct pair of ID and target, and return each message's number."""
@@ -368,7 +353,7 @@ class Bindings:
     def _append(self, keys: pa.Table, route: NDArray[np.int64], time: NDArray[np.int64]) -> None:
         """Add bindings, which are ordered by sender, to the logs."""
         sender = keys[_SENDER].to_numpy()
-        columns = {name: keys[name] for name in _KEY}
+        columns = columns_of(keys.select(_KEY))
         columns[_ROUTE] = self._plans.route_indexes(sender, route)
         columns[c.PUT_TIME] = time
         extent = self._appended.write(pa.table(columns))
@@ -389,7 +374,6 @@ class Bindings:
 
     @cached_property
     def _coded_routes(self) -> pa.Table:
-        """All routes of the bucket, dictionary-encoded."""
         return dictionary_encode(self._plans.routes)
 
     @cached_property
@@ -397,12 +381,6 @@ class Bindings:
         """Whether each route's destination object is the placeholder of a class of names."""
         matches = pc.match_substring_regex(self._plans.routes[c.DEST_OBJECT], QUEUE_PLACEHOLDER)
         return np.array(matches, np.bool_)
-
-
-def _in_order_of_last_use(key: NDArray[np.int32]) -> NDArray[np.int32]:
-    """Return the distinct keys in an order that does not depend on where windows end."""
-    latest_first: NDArray[np.int32] = pd.unique(key[key != NO_KEY][::-1])
-    return latest_first[::-1]
 
 
 def _where_null(column: pa.ChunkedArray, among: NDArray[np.bool_]) -> NDArray[np.bool_]:

@@ -11,6 +11,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 from itertools import pairwise
 from typing import Any, Final, NamedTuple, Self
 
@@ -80,32 +81,15 @@ class BucketInput:
 
     Attributes:
         facts: each sender's parsed document of `planning.facts`, in order of name.
-        states: each sender's routing state, in the same order. Routing changes them in place.
+        stored: their serialized routing states. A sender without one starts from an empty one.
     """
 
     facts: Mapping[str, Mapping[str, Any]]
-    states: Mapping[str, RoutingState]
+    stored: Mapping[str, bytes]
     refs: Sequence[SnapshotRef]
     binding: BindingRules
     form: BlockForm
     message_exit: MessageExit | None
-
-    @classmethod
-    def of(
-        cls,
-        facts: Mapping[str, Mapping[str, Any]],
-        stored: Mapping[str, bytes],
-        refs: Sequence[SnapshotRef],
-        binding: BindingRules,
-        form: BlockForm,
-        message_exit: MessageExit | None,
-    ) -> Self:
-        """Start each sender from its serialized state in `stored`, or else from an empty one."""
-        states = {
-            qmgr: parse_state(stored[qmgr], qmgr) if qmgr in stored else RoutingState()
-            for qmgr in facts
-        }
-        return cls(facts, states, refs, binding, form, message_exit)
 
 
 class SavedState(NamedTuple):
@@ -191,13 +175,11 @@ class Bucket:
                 yield missing_plans_block(missing)
                 return
 
-            inputs = BucketInput.of(
+            inputs = BucketInput(
                 documents, self._states, self._refs, self._binding, self._form, self._exit
             )
             batch = BucketBatch(inputs)
-            if earlier is not None:
-                batch.reject_duplicates(earlier)
-            yield from batch.route(self._spool)
+            yield from batch.route(self._spool, earlier)
 
             self._states |= batch.changed_states()
             self.routed = frozenset(batch.chosen)
@@ -225,63 +207,83 @@ class BucketBatch:
     """
 
     def __init__(self, bucket: BucketInput) -> None:
-        self._states = bucket.states
         self._form = bucket.form
         self._exit = bucket.message_exit
         self._ttl = bucket.binding.ttl
         self._follows_records = bucket.binding.follows_records
         self._schedule = snapshot_schedule(bucket.refs)
 
-        # A stored state may have been built under other snapshots.
+        self._states: dict[str, RoutingState] = {}
         self._availability = []
+        bindings = []
+        bound_routes = {}
         for qmgr, document in bucket.facts.items():
-            availability = Availability(bucket.refs, document.get(AVAILABLE) or ())
-            availability.resume(bucket.states[qmgr])
-            self._availability.append(availability)
+            is_known = qmgr in bucket.stored
+            state = parse_state(bucket.stored[qmgr], qmgr) if is_known else RoutingState()
+            self._states[qmgr] = state
+            # A stored state may have been built under other snapshots.
+            self._availability.append(Availability(bucket.refs, document.get(AVAILABLE) or ()))
+            self._availability[-1].resume(state)
+            # A stored binding may have a route that no plan has, so those are added to the plans.
+            bindings.append(StoredBindings.of(state.bindings))
+            bound_routes[qmgr] = bindings[-1].routes()
+        self._highest = [state.highest_put_seq for state in self._states.values()]
+        """By sender, the highest put_seq of earlier batches."""
 
-        # A stored binding may have a route that no plan has, so those are added to the plans.
-        stored = {qmgr: StoredBindings.of(bucket.states[qmgr].bindings) for qmgr in bucket.facts}
-        bound_routes = {qmgr: bindings.routes() for qmgr, bindings in stored.items()}
         snapshot_ids = [ref.snapshot_id for ref in bucket.refs]
         self._plans = read_facts(bucket.facts, snapshot_ids, bound_routes)
         self._bindings = Bindings(
-            self._plans,
-            list(stored.values()),
-            bound_routes,
-            shares_null_opens=bucket.binding.shares_null_opens,
+            self._plans, bindings, bound_routes, shares_null_opens=bucket.binding.shares_null_opens
         )
         self._senders = [
-            Sender(self._plans, index, bucket.states[qmgr], snapshot_ids)
+            Sender(self._plans, index, self._states[qmgr], snapshot_ids)
             for index, qmgr in enumerate(self._plans.qmgrs)
         ]
 
         self._answers = Answers(self._plans)
         self._outcomes = OutcomeCollector(self._answers, bucket.form, self._schedule)
-        self._duplicates = DuplicateFilter(qmgrs=(), highest=(), earlier=None)
         self._records = RecordReader(self._plans)
         self._separate_opens: Counter[int] = Counter()
         """By block, the messages that were put ON_OPEN without an open_id."""
         self.chosen: dict[str, pa.Table] = {}
 
-    def reject_duplicates(self, earlier: RoutedKeys | RecentPuts) -> None:
-        """Turn on the rejection of duplicate messages, given the keys of earlier batches."""
-        highest = [self._states[qmgr].highest_put_seq for qmgr in self._plans.qmgrs]
+    def route(self, spool: Spool, earlier: RoutedKeys | RecentPuts | None) -> Iterator[RoutedBlock]:
+        """Yield each block's results once they are complete, and then the balancing history."""
         if isinstance(earlier, RecentPuts):
-            self._duplicates = RecentFilter(self._plans.qmgrs, highest, earlier)
+            duplicates: DuplicateFilter = RecentFilter(self._plans.qmgrs, self._highest, earlier)
         else:
-            self._duplicates = DuplicateFilter(self._plans.qmgrs, highest, earlier)
-
-    def route(self, spool: Spool) -> Iterator[RoutedBlock]:
-        """Route a batch's messages. Yield the routed blocks, and then the balancing history."""
+            duplicates = DuplicateFilter(self._plans.qmgrs, self._highest, earlier)
         with closing(self._bindings):
             keys = map(spool.read_keys, range(len(spool.blocks)))
             self._bindings.match_stored(keys, sum(block.messages for block in spool.blocks))
-            yield from self._route_messages(spool)
-            if self._duplicates.is_asking:
+            for slices in spool.windows():
+                yield from self._route_window(slices, spool, duplicates)
+            if duplicates.is_asking:
                 return
             self._update_states()
         if self.chosen:
             yield self._history_block()
+
+    def _route_window(
+        self, slices: list[Slice], spool: Spool, duplicates: DuplicateFilter
+    ) -> Iterator[RoutedBlock]:
+        """Sort, deduplicate and route the messages in one put_seq range."""
+        payloads = Payloads(spool, self._form)
+        window = sort_window(self._build_window(slices), slices, payloads)
+        window = duplicates.remove_from(window, payloads)
+        yield from duplicates.drain()
+        if duplicates.is_asking:
+            return
+        for day_starts, messages in self._split_by_day(window):
+            yield from saved_blocks(self._begin_days(day_starts))
+            self._route_part(messages, ExitInput(slices, payloads), spool)
+
+        for part in slices:
+            block = spool.blocks[part.block]
+            routed_messages = block.messages - duplicates.rows[part.block]
+            if routed_messages and block.taken == block.messages:
+                separate_opens = self._separate_opens.pop(part.block, 0)
+                yield self._outcomes.routed(part.block, routed_messages, spool, separate_opens)
 
     def changed_states(self) -> dict[str, bytes]:
         """Serialize the routing state of each queue manager that has routed a message."""
@@ -300,53 +302,21 @@ class BucketBatch:
         statistics = {CHANNELS: rows.num_rows, TIMES: (reached, overtaken_from, oldest)}
         return RoutedBlock(KIND_HISTORY, data=to_ipc(rows), statistics=json.dumps(statistics))
 
-    def _route_messages(self, spool: Spool) -> Iterator[RoutedBlock]:
-        """Route each window, and yield a block's results as soon as they are complete."""
-        for slices in spool.windows():
-            yield from self._route_window(slices, Payloads(spool, self._form))
-            yield from self._duplicates.drain()
-            if not self._duplicates.is_asking:
-                for part in slices:
-                    yield from self._result_if_complete(part.block, spool)
-
-    def _result_if_complete(self, index: int, spool: Spool) -> Iterator[RoutedBlock]:
-        """Yield a block's outcomes if all its messages are routed, and not all are duplicates."""
-        block = spool.blocks[index]
-        routed_messages = block.messages - self._duplicates.rows[index]
-        if routed_messages and block.taken == block.messages:
-            separate_opens = self._separate_opens.pop(index, 0)
-            yield self._outcomes.routed(index, routed_messages, spool, separate_opens)
-
-    def _route_window(self, slices: list[Slice], payloads: Payloads) -> Iterator[RoutedBlock]:
-        """Sort, deduplicate and route the messages in one put_seq range, collecting the outcomes.
-
-        This yields only the routing states that are saved when a sender reaches a new day.
-        """
-        exit_input = None if self._exit is None else ExitInput(slices, payloads)
-        window = sort_window(self._build_window(slices), slices, payloads)
-        window = self._duplicates.remove_from(window, payloads)
-        if self._duplicates.is_asking or not len(window.plan):
-            return
-        for day_starts, messages in self._split_by_day(window):
-            yield from saved_blocks(self._begin_days(day_starts))
-            self._route_part(messages, exit_input, payloads.spool)
-
     def _build_window(self, slices: list[Slice]) -> Window:
         """Combine slices of blocks into unsorted arrays, with each message's plan and key."""
         keys = [part.keys for part in slices]
-        plans = [self._plan_indexes(table) for table in keys]
+        plans = []
+        for table in keys:
+            ids = plan_ids(table)
+            distinct = [self._plans.index[plan_id] for plan_id in ids.dictionary.to_pylist()]
+            requested = np.array(distinct, dtype=np.int32).take(ids.indices.to_numpy())
+            # The plan that is in force depends on the put_time.
+            plans.append(self._plans.steps.at(requested, table[c.PUT_TIME].to_numpy()))
         binding_key, separate_opens = self._bindings.number_keys(keys, plans)
         for part, count in zip(slices, separate_opens, strict=True):
             self._separate_opens[part.block] += count
         plan = np.concatenate(plans)
         return Window.of(slices, self._plans.sender[plan], plan, binding_key)
-
-    def _plan_indexes(self, keys: pa.Table) -> NDArray[np.int32]:
-        """Return the index of the plan that is in force for each message at its put_time."""
-        ids = plan_ids(keys)
-        distinct = [self._plans.index[plan_id] for plan_id in ids.dictionary.to_pylist()]
-        requested = np.array(distinct, dtype=np.int32).take(ids.indices.to_numpy())
-        return self._plans.steps.at(requested, keys[c.PUT_TIME].to_numpy())
 
     def _split_by_day(self, window: Window) -> Iterator[tuple[Window, Window]]:
         """Split sorted messages into rounds: every sender's first day, then its second, and so on.
@@ -388,10 +358,14 @@ class BucketBatch:
             state.span = Span(after=put_seq, oldest=put_time, newest=put_time)
         return saved
 
-    def _route_part(self, window: Window, exit_input: ExitInput | None, spool: Spool) -> None:
+    def _route_part(self, window: Window, exit_input: ExitInput, spool: Spool) -> None:
         """Choose a route for each of some sorted messages, and collect the outcomes."""
         copies = self._plans.copies[window.plan]
-        is_late = self._advance_times(window)
+        is_late = np.empty(len(window.plan), dtype=np.bool_)
+        for index, rows in by_sender(window):
+            is_late[rows] = self._senders[index].advance(
+                window.put_seq[rows], window.put_time[rows]
+            )
         has_records = self._follows_records and spool.with_records
         records = self._records.by_outcome(window, spool) if has_records else NO_RECORDS
         with self._bindings.lend_to_kernel(window.key) as bound_to:
@@ -410,21 +384,12 @@ class BucketBatch:
         )
         self._outcomes.add(per_outcome(window.block), outcomes)
 
-    def _advance_times(self, window: Window) -> NDArray[np.bool_]:
-        """Advance each sender's times and put_seq. Return whether each message is out of order."""
-        is_late = np.empty(len(window.plan), dtype=np.bool_)
-        for index, rows in by_sender(window):
-            sender = self._senders[index]
-            sender.note_times(window.put_seq[rows], window.put_time[rows])
-            is_late[rows] = sender.late(window.put_seq[rows])
-        return is_late
-
     def _choose(
         self,
         window: Window,
         copies: NDArray[np.int32],
         bound_to: BoundTo,
-        exit_input: ExitInput | None,
+        exit_input: ExitInput,
         records: Records,
     ) -> NDArray[np.int64]:
         """Run MQ's workload balancing on sorted messages, and return each outcome's answer code.
@@ -436,7 +401,10 @@ class BucketBatch:
         first_outcome = np.cumsum(copies, dtype=np.int64)
         first_outcome -= copies
         outcome_count = int(first_outcome[-1] + copies[-1])
-        snapshot = self._snapshot_indexes(window)
+        if self._schedule is None:
+            snapshot = self._plans.snapshot[window.plan]
+        else:  # Snapshots share plans.
+            snapshot = self._schedule.indexes_at(window.put_time)
 
         # Each sender's kernel fills its part of these.
         chosen = np.full(outcome_count, NOT_CHOSEN, dtype=np.int64)
@@ -452,20 +420,12 @@ class BucketBatch:
                 first=first_outcome[rows],
             )
             chooser = None
-            if self._exit is not None and exit_input is not None:
-                chooser = self._exit.of(self._plans, index, exit_input.of(window.taken(rows)))
-            sender_records = records
-            if len(is_recorded):
-                sender_records = self._records.of_sender(records, index)
+            if self._exit is not None:
+                messages = exit_input.of(window.taken(rows))
+                chooser = partial(self._exit.choose, self._plans, index, messages)
+            own_records = self._records.of_sender(records, index) if len(is_recorded) else records
             self._senders[index].choose(
-                puts,
-                bound_to,
-                self._ttl,
-                chosen,
-                is_bound,
-                chooser,
-                records=sender_records,
-                recorded=is_recorded,
+                puts, bound_to, self._ttl, chosen, is_bound, chooser, own_records, is_recorded
             )
 
         plan = window.plan
@@ -475,12 +435,6 @@ class BucketBatch:
             copy = np.arange(outcome_count) - np.repeat(first_outcome, copies)
         codes = self._answers.codes(plan, copy, chosen, is_bound)
         return self._answers.with_recorded(codes, is_recorded) if len(is_recorded) else codes
-
-    def _snapshot_indexes(self, window: Window) -> NDArray[np.int32]:
-        """Return each message's snapshot: by its put_time if snapshots share plans."""
-        if self._schedule is None:
-            return self._plans.snapshot[window.plan]
-        return self._schedule.indexes_at(window.put_time)
 
     def _update_states(self) -> None:
         """Update the routing state of each queue manager that has routed a message."""

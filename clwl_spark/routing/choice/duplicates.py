@@ -97,17 +97,10 @@ class SpilledKeys:
         put_seq = from_ipc(keys)[c.PUT_SEQ].to_numpy()
         offset = file.tell()
         file.write(keys)
-        return cls(
-            file=file.name,
-            at=offset,
-            size=len(keys),
-            rows=len(put_seq),
-            low=int(put_seq.min()),
-            high=int(put_seq.max()),
-        )
+        low, high = int(put_seq.min()), int(put_seq.max())
+        return cls(file.name, offset, len(keys), len(put_seq), low, high)
 
     def read(self) -> pa.Table:
-        """Read the keys back from their temporary file."""
         with Path(self.file).open("rb") as file:
             file.seek(self.at)
             return from_ipc(file.read(self.size))
@@ -250,7 +243,10 @@ class DuplicateFilter:
         if needs_lookup.any():
             self._request_lookup(suspects.where(needs_lookup), is_twice=False)
 
-        is_duplicate = _is_repeated(suspects)
+        by_key = suspects.keys().group_by(_ROUTED.names, use_threads=False)
+        firsts = by_key.aggregate([(_INDEX, "min")])[f"{_INDEX}_min"]
+        is_duplicate = np.ones(len(suspects.ids), dtype=np.bool_)
+        is_duplicate[firsts.to_numpy()] = False
         if self._earlier.is_joined and self._earlier.by_qmgr:
             marks = payloads.lookup_columns(suspects.messages, [c.MESSAGE_ID, WAS_ROUTED])
             is_duplicate |= is_late & marks[WAS_ROUTED].to_numpy()
@@ -284,7 +280,8 @@ class DuplicateFilter:
                 keys = spilled.read()
                 put_seq = keys[c.PUT_SEQ].to_numpy()
                 in_range = keys.filter((low <= put_seq) & (put_seq <= high))
-                tables.append(_with_sender_index(sender, in_range))
+                senders = pa.repeat(pa.scalar(sender, pa.int32()), in_range.num_rows)
+                tables.append(pa.table([senders, *in_range.columns], schema=_ROUTED))
         return pa.concat_tables(tables)
 
     def _reject(self, duplicates: _Suspects, payloads: Payloads) -> None:
@@ -293,7 +290,7 @@ class DuplicateFilter:
         for block in np.unique(messages.block).tolist():
             is_in_block = messages.block == block
             rows = messages.row[is_in_block]
-            rejects = payloads.reject_payload(block, rows)
+            rejects = payloads.form.read_rejects(payloads.spool.payload(block), rows)
             if rejects is None:
                 self._request_lookup(duplicates.where(is_in_block), is_twice=True)
                 continue
@@ -314,17 +311,3 @@ class DuplicateFilter:
         ]
         keys = pa.Table.from_arrays(columns, schema=LOOKUP_SCHEMA)
         self._pending.append(RoutedBlock(KIND_LOOKUP, data=to_ipc(keys)))
-
-
-def _with_sender_index(sender: int, keys: pa.Table) -> pa.Table:
-    """Add a first column with a queue manager's index to a table of its keys."""
-    senders = pa.repeat(pa.scalar(sender, pa.int32()), keys.num_rows)
-    return pa.Table.from_arrays([senders, *keys.columns], schema=_ROUTED)
-
-
-def _is_repeated(suspects: _Suspects) -> NDArray[np.bool_]:
-    """Return whether each message has the key and the OPENED of an earlier one."""
-    firsts = suspects.keys().group_by(_ROUTED.names, use_threads=False).aggregate([(_INDEX, "min")])
-    is_repeated = np.ones(len(suspects.ids), dtype=np.bool_)
-    is_repeated[firsts[f"{_INDEX}_min"].to_numpy()] = False
-    return is_repeated

@@ -12,10 +12,10 @@ then choose differently.
 Source: SEMANTICS 5, 6, C1, P15, P21.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -64,11 +64,8 @@ class ChoiceRows(NamedTuple):
     is_default: NDArray[np.bool_]
 
 
-class Chooser(Protocol):
-    """Overrides the algorithm's choices, as a message exit does."""
-
-    def __call__(self, offered: ChoiceRows) -> NDArray[np.bool_]:
-        """Return whether each destination is taken; exactly one of each choice."""
+Chooser = Callable[[ChoiceRows], NDArray[np.bool_]]
+"""Returns whether a message exit takes each destination; exactly one of each choice."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,7 +146,10 @@ def _route_until_stable(
     """Route a chunk repeatedly until the exit accepts every route. Fills `chosen` and `bound`."""
     balancing = chunk.balancing
     history = balancing.history
-    _apply_pending_resets(history, chunk.puts.snapshot[0])
+    snapshot = chunk.puts.snapshot[0]
+    if snapshot > history.newest_snapshot[0]:
+        apply_resets(history.newest_snapshot[0], snapshot, history.pending, history.balance)
+        history.newest_snapshot[0] = snapshot
     before = _SavedHistory(history, chunk.puts.key)
     overrides = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
 
@@ -179,14 +179,6 @@ def _route_until_stable(
     raise ExitFunctionError(NOT_DETERMINISTIC)
 
 
-def _apply_pending_resets(history: History, snapshot: int) -> None:
-    """Apply the history resets of all snapshots up to this one, unless that has been done."""
-    applied_up_to = history.newest_snapshot[0]
-    if snapshot > applied_up_to:
-        apply_resets(applied_up_to, snapshot, history.pending, history.balance)
-        history.newest_snapshot[0] = snapshot
-
-
 class _SavedHistory:
     """A copy of the parts of a sender's history that some messages can change."""
 
@@ -198,7 +190,6 @@ class _SavedHistory:
         self._key_time = history.key_time[self._keys]
 
     def restore(self, history: History) -> None:
-        """Roll a sender's balancing history and bindings back to this copy."""
         history.counter[0] = self.counter
         history.balance[:] = self.balance
         history.key_route[self._keys] = self._key_route

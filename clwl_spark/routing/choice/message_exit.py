@@ -17,6 +17,7 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.errors import ExitFunctionError
+from clwl_spark.routing.arrow_rows import columns_of, names_in
 from clwl_spark.routing.choice.exit_rounds import ChoiceRows
 from clwl_spark.routing.plans.bucket_plans import BucketPlans
 from clwl_spark.routing.plans.classes import with_real_names
@@ -69,9 +70,8 @@ _OF_MESSAGE: Final = (
     c.GROUP_ID,
     *EXIT_ONLY_COLUMNS,
 )
-_OF_KEYS: Final = (
-    pa.field(c.BIND, pa.int64()),
-    *map(DESTINATIONS.field, (c.OPEN_ID, c.GROUP_ID, *NAMES)),
+_OF_KEYS: Final = pa.schema(
+    [(c.BIND, pa.int64()), *map(DESTINATIONS.field, (c.OPEN_ID, c.GROUP_ID, *NAMES))]
 )
 _OF_PLAN: Final = (c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.PLAN_ID)
 _OF_ROUTE: Final = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CHANNEL_CLUSTER, c.IS_LOCAL)
@@ -92,20 +92,14 @@ class ExitInput:
         groups = window.indexes_by_block()
         keys = in_window_order([self._bind_columns(window, group) for group in groups], groups)
         carried = self._payloads.lookup_columns(window, [c.MESSAGE_ID, *EXIT_ONLY_COLUMNS])
-        return pa.table(
-            {
-                c.PUT_SEQ: pa.array(window.put_seq),
-                c.PUT_TIME: pa.array(window.put_time).cast(pa.timestamp("us", "UTC")),
-                _PLAN: pa.array(window.plan),
-                **{name: carried[name] for name in carried.column_names},
-                **{name: keys[name] for name in keys.column_names},
-            }
-        )
+        put_time = pa.array(window.put_time).cast(pa.timestamp("us", "UTC"))
+        columns = {c.PUT_SEQ: window.put_seq, c.PUT_TIME: put_time, _PLAN: window.plan}
+        return pa.table(columns | columns_of(carried) | columns_of(keys))
 
     def _bind_columns(self, window: Window, indexes: NDArray[np.int64]) -> pa.Table:
         """Read the bind keys, and any real names, of some messages that are in one block."""
         part = self._slices[int(window.block[indexes[0]])]
-        schema = pa.schema([field for field in _OF_KEYS if field.name in part.keys.column_names])
+        schema = pa.schema(map(_OF_KEYS.field, names_in(part.keys, _OF_KEYS.names)))
         rows = window.row[indexes] - part.start
         return part.keys.select(schema.names).take(pa.array(rows)).cast(schema)
 
@@ -121,7 +115,7 @@ def at_later_hops(
     """
     first_plans = plans.plans.take(messages[_PLAN])
     later_plans = plans.plans.take(plan)
-    columns = {name: messages[name] for name in messages.column_names}
+    columns = columns_of(messages)
     columns[_PLAN] = plan
 
     channel_put = {
@@ -135,10 +129,9 @@ def at_later_hops(
         columns[name] = pc.if_else(at_seq == 0, columns[name], value)
 
     # A name that has not changed since the first put may be a placeholder for the real one.
-    for name in NAMES:
-        if name in columns:
-            is_unchanged = pc.equal(first_plans[name], later_plans[name])
-            columns[name] = pc.if_else(is_unchanged, columns[name], later_plans[name])
+    for name in names_in(messages, NAMES):
+        is_unchanged = pc.equal(first_plans[name], later_plans[name])
+        columns[name] = pc.if_else(is_unchanged, columns[name], later_plans[name])
     return pa.table(columns)
 
 
@@ -149,9 +142,36 @@ class MessageExit:
         self._reference = reference
         self._function = function
 
-    def of(self, plans: BucketPlans, sender: int, messages: pa.Table) -> "_ExitChooser":
-        """Return a callable that asks the user's exit to route one queue manager's messages."""
-        return _ExitChooser(self, plans, sender, messages)
+    def choose(
+        self, plans: BucketPlans, sender: int, puts: pa.Table, offered: ChoiceRows
+    ) -> NDArray[np.bool_]:
+        """Return whether the exit takes each destination on offer to one sender's `puts`."""
+        messages = puts.take(offered.message)
+        route_index = offered.route + int(plans.first_planned_route[sender])
+        planned = pa.table(
+            {
+                c.QMGR: pa.repeat(plans.qmgrs[sender], len(route_index)),
+                **columns_of(plans.plans.select(_OF_PLAN).take(messages[_PLAN])),
+                **columns_of(plans.routes.select(_OF_ROUTE).take(route_index)),
+            }
+        )
+        if c.OBJECT_NAME in messages.column_names:  # The plans are for classes of names.
+            planned = plans.with_requests(planned)
+            planned = with_real_names(planned, planned, messages)
+
+        begins_message = np.diff(offered.message, prepend=-1) != 0
+        begins_copy = np.diff(offered.copy, prepend=-1) != 0
+        columns = {
+            **columns_of(planned),
+            **columns_of(messages.select(_OF_MESSAGE)),
+            CHOICE: np.cumsum(begins_message | begins_copy) - 1,
+            c.BIND: pa.array(_BIND_NAMES).take(messages[c.BIND]),
+            c.CLWLWGHT: plans.weight[route_index],
+            c.DEST_SEQ_NUMBER: offered.number,
+            c.DEST_SEQ_FACTOR: offered.factor,
+            IS_DEFAULT: offered.is_default,
+        }
+        return self.answer(pa.table(columns).select(DESTINATIONS.names).cast(DESTINATIONS))
 
     def answer(self, destinations: pa.Table) -> NDArray[np.bool_]:
         """Call the user's message exit, and return whether it selects each destination.
@@ -162,7 +182,10 @@ class MessageExit:
         try:
             returned = self._function(destinations)
         except USER_ERRORS as error:
-            problem = _describe_failure(error, destinations)
+            problem = f"raised {type(error).__name__}: {error}"
+            if isinstance(error, KeyError) and (missing := _NO_COLUMN.search(str(error))):
+                available = destinations.column_names
+                problem = f"asks for column '{missing[1]}': the available columns are {available}"
             raise ExitFunctionError(
                 f"your message exit '{self._reference}' {problem}. Correct the function, then run "
                 "`clwl route` again"
@@ -195,70 +218,11 @@ class MessageExit:
         return taken
 
     def _invalid_result_error(self, what: str) -> ExitFunctionError:
-        """Build the error for a user's message exit that returned an invalid selection."""
         return ExitFunctionError(
             f"your message exit '{self._reference}' {what}. It must return one boolean for each "
             "row of its input table, true for exactly one destination of each message, or None "
             "to accept MQ's choices"
         )
-
-
-def _describe_failure(error: BaseException, destinations: pa.Table) -> str:
-    """Describe an exit's exception. If it used an unknown column, list the existing ones."""
-    missing = _NO_COLUMN.search(str(error)) if isinstance(error, KeyError) else None
-    if not missing:
-        return f"raised {type(error).__name__}: {error}"
-    return f"asks for column '{missing[1]}': the available columns are {destinations.column_names}"
-
-
-class _ExitChooser:
-    """A `Chooser` that asks a message exit about one sender's messages."""
-
-    def __init__(
-        self, message_exit: MessageExit, plans: BucketPlans, sender: int, messages: pa.Table
-    ) -> None:
-        self._exit = message_exit
-        self._plans = plans
-        self._sender = sender
-        self._messages = messages
-
-    def __call__(self, offered: ChoiceRows) -> NDArray[np.bool_]:
-        """Return whether the exit takes each destination."""
-        return self._exit.answer(self._build_input(offered))
-
-    def _build_input(self, offered: ChoiceRows) -> pa.Table:
-        """Build the message exit's input table: a row per choice and possible destination."""
-        plans = self._plans
-        messages = self._messages.take(pa.array(offered.message))
-        message_plans = plans.plans.take(messages[_PLAN].combine_chunks())
-        route_index = offered.route + int(plans.first_planned_route[self._sender])
-        routes = plans.routes.take(pa.array(route_index))
-
-        begins_message = np.diff(offered.message, prepend=-1) != 0
-        begins_copy = np.diff(offered.copy, prepend=-1) != 0
-        columns = {
-            CHOICE: pa.array(np.cumsum(begins_message | begins_copy) - 1),
-            c.QMGR: pa.repeat(plans.qmgrs[self._sender], len(route_index)),
-            c.BIND: pa.array(_BIND_NAMES).take(messages[c.BIND].combine_chunks()),
-            **{name: messages[name] for name in _OF_MESSAGE},
-            **{name: message_plans[name] for name in _OF_PLAN},
-            **{name: routes[name] for name in _OF_ROUTE},
-            c.CLWLWGHT: pa.array(plans.weight[route_index]),
-            c.DEST_SEQ_NUMBER: pa.array(offered.number),
-            c.DEST_SEQ_FACTOR: pa.array(offered.factor),
-            IS_DEFAULT: pa.array(offered.is_default),
-        }
-        if c.OBJECT_NAME in messages.column_names:  # The plans are for classes of names.
-            columns |= self._real_names(columns, messages)
-        return pa.table({name: columns[name] for name in DESTINATIONS.names}).cast(DESTINATIONS)
-
-    def _real_names(self, columns: dict[str, pa.Array], messages: pa.Table) -> dict[str, pa.Array]:
-        """Return the plans' and routes' columns with the messages' names for their placeholders."""
-        names = (*_OF_PLAN, *_OF_ROUTE)
-        planned = pa.table({name: columns[name] for name in (c.QMGR, *names)})
-        planned = self._plans.with_requests(planned)
-        real = with_real_names(planned, planned, messages)
-        return {name: real[name] for name in names}
 
 
 def load_message_exit(reference: str) -> MessageExit | None:

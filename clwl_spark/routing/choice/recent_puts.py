@@ -61,22 +61,14 @@ class RecentPuts:
         is_duplicate = np.zeros(len(hashes), np.bool_)
         is_duplicate[np.delete(tied, firsts)] = True
         is_late = has_id & (window.put_seq <= highest[window.sender])
-        is_duplicate[is_late] |= self.has(hashes[is_late])
-
-        self.add(hashes[has_id & ~is_duplicate])
-        return is_duplicate
-
-    def has(self, hashes: NDArray[np.int64]) -> NDArray[np.bool_]:
-        """Return whether each hash is among them."""
         known = pa.array(np.frombuffer(self.hashes, _HASH))
-        # The set is built from the new hashes, which are usually few.
-        found = known.filter(pc.is_in(known, pa.array(hashes)))
-        return np.isin(hashes, found.to_numpy())
+        # The set is built from the late hashes, which are usually few.
+        found = known.filter(pc.is_in(known, pa.array(hashes[is_late])))
+        is_duplicate[is_late] |= np.isin(hashes[is_late], found.to_numpy())
 
-    def add(self, hashes: NDArray[np.int64]) -> None:
-        """Append some hashes, and forget the oldest beyond the limit."""
-        kept_bytes = self.limit * np.dtype(_HASH).itemsize
-        self.hashes = (self.hashes + hashes.astype(_HASH).tobytes())[-kept_bytes:]
+        added = hashes[has_id & ~is_duplicate].astype(_HASH)
+        self.hashes = (self.hashes + added.tobytes())[-self.limit * added.itemsize :]
+        return is_duplicate
 
 
 class RecentFilter(DuplicateFilter):
@@ -92,39 +84,24 @@ class RecentFilter(DuplicateFilter):
         is_duplicate = self._recent.find_repeats(window, keys, self._highest)
         duplicates = window.taken(is_duplicate)
         for block in np.unique(duplicates.block).tolist():
-            self._reject_from(block, duplicates.taken(duplicates.block == block), payloads)
+            own = duplicates.taken(duplicates.block == block)
+            carried = from_ipc(payloads.spool.payload(block)).take(own.row)
+            qmgrs = self._qmgrs.take(own.sender)
+            self.rows[block] += len(carried)
+            self._pending.append(repeats_block(qmgrs, own.put_seq, own.put_time, carried))
         return window.taken(~is_duplicate)
-
-    def _reject_from(self, block: int, duplicates: Window, payloads: Payloads) -> None:
-        """Reject some messages of one block, with the columns that they carry."""
-        carried = from_ipc(payloads.spool.payload(block)).take(pa.array(duplicates.row))
-        qmgrs = self._qmgrs.take(pa.array(duplicates.sender))
-        self.rows[block] += len(carried)
-        self._pending.append(repeats_block(qmgrs, duplicates.put_seq, duplicates.put_time, carried))
 
 
 def repeats_block(
     qmgrs: pa.Array, put_seq: NDArray[np.int64], put_time: NDArray[np.int64], carried: pa.Table
 ) -> RoutedBlock:
     """Pack a stream's duplicates as rejects, with the columns that they carry."""
-    puts = zip(
-        qmgrs.to_pylist(),
-        put_seq.tolist(),
-        put_time.tolist(),
-        carried[OPENED].to_pylist(),
-        strict=True,
-    )
-    rejects = carried.append_column(REJECT, pa.array([_document(*put) for put in puts]))
+    puts = pa.table({c.QMGR: qmgrs, c.PUT_SEQ: put_seq, c.PUT_TIME: put_time}).to_pylist()
+    documents = []
+    for put, opened in zip(puts, carried[OPENED].to_pylist(), strict=True):
+        put[c.PUT_TIME] = from_epoch_micros(put[c.PUT_TIME]).isoformat()
+        put[c.ERROR] = RejectError.DUPLICATE.value
+        names = zip(OPENED_PARTS, opened.split("@", len(OPENED_PARTS) - 1), strict=True)
+        documents.append(json.dumps(put | {name: text or None for name, text in names}))
+    rejects = carried.append_column(REJECT, pa.array(documents))
     return RoutedBlock(KIND_REJECTS, len(rejects), payload=to_ipc(rejects))
-
-
-def _document(qmgr: str, put_seq: int, put_time: int, opened: str) -> str:
-    """Return a duplicate's REJECT."""
-    put = {
-        c.QMGR: qmgr,
-        c.PUT_SEQ: put_seq,
-        c.PUT_TIME: from_epoch_micros(put_time).isoformat(),
-        c.ERROR: RejectError.DUPLICATE.value,
-    }
-    names = zip(OPENED_PARTS, opened.split("@", len(OPENED_PARTS) - 1), strict=True)
-    return json.dumps(put | {name: text or None for name, text in names})

@@ -35,6 +35,7 @@ class Sender:
         reached: the same without the puts of a clock that is far ahead.
         overtaken_from: the earliest time of a put that should have come before one of an earlier
             batch: by its put_seq, or by its turn among forwarded puts.
+        history: the arrays that the kernel changes, without any bindings.
     """
 
     def __init__(
@@ -56,33 +57,23 @@ class Sender:
         self._earlier_turn = state.own_newest
         self._earlier_forwarded = state.forwarded
 
-        # The kernel's `History`. Channels that only the state knows follow those of the plans.
+        # Channels that only the state knows follow those of the plans.
         self._channels = list(dict.fromkeys([*plans.channels_of(index), *state.balance]))
-        self._counter = np.array([state.counter], dtype=np.int64)
-        self._balance = balance_array(state, self._channels)
-        self._resets_applied_up_to = np.array([-1], dtype=np.int64)
-        self._is_reset_pending = np.zeros(len(snapshots), dtype=np.bool_)
-        for snapshot_id in plans.resets[index] - state.brought:
-            if snapshot_id in plans.position:
-                self._is_reset_pending[plans.position[snapshot_id]] = True
+        self.history = History(
+            counter=np.array([state.counter], dtype=np.int64),
+            balance=balance_array(state, self._channels),
+            newest_snapshot=np.array([-1], dtype=np.int64),
+            pending=np.zeros(len(snapshots), dtype=np.bool_),
+            key_route=np.empty(0, np.int64),
+            key_time=np.empty(0, np.int64),
+        )
+        for snapshot_id in plans.position.keys() & (plans.resets[index] - state.brought):
+            self.history.pending[plans.position[snapshot_id]] = True
 
     @property
     def has_routed(self) -> bool:
         """Whether the queue manager has routed any message of this batch."""
         return self.newest > _BEFORE_ALL
-
-    @property
-    def history(self) -> History:
-        """The arrays of its balancing history, without any bindings. They are not copies."""
-        no_bindings = np.empty(0, np.int64)
-        return History(
-            counter=self._counter,
-            balance=self._balance,
-            newest_snapshot=self._resets_applied_up_to,
-            pending=self._is_reset_pending,
-            key_route=no_bindings,
-            key_time=no_bindings,
-        )
 
     def turns(self, put_seq: Longs, put_time: Longs) -> Longs:
         """Return, for each of some sorted messages, the greatest put_time up to its put_seq."""
@@ -161,8 +152,11 @@ class Sender:
             if future_time <= self._credible_until:
                 self._credible_until = future_time + WRONG_CLOCK
 
-    def note_times(self, put_seq: Longs, put_time: Longs) -> None:
-        """Track the oldest, newest and overtaken put times, given the next sorted messages."""
+    def advance(self, put_seq: Longs, put_time: Longs) -> NDArray[np.bool_]:
+        """Track the times and the highest put_seq, given the next sorted messages.
+
+        Return which of them are out of order, as a higher put_seq was already routed.
+        """
         state = self._state
         newest_before = state.span.newest
         oldest = int(put_time.min())
@@ -177,29 +171,19 @@ class Sender:
         self.newest = max(self.newest, int(put_time.max()))
         reached = newest_credible if newest_credible > FIRST else newest_before
         self.reached = max(self.reached, reached)
-        self._note_overtaken(put_seq, put_time)
 
-    def _note_overtaken(self, put_seq: Longs, put_time: Longs) -> None:
-        """Track the earliest of these puts that belongs before one of an earlier batch."""
         late_count = np.searchsorted(put_seq, self._earlier_put_seq, side="right")
         self.overtaken_from = int(put_time[:late_count].min(initial=self.overtaken_from))
-
         # A forwarded put with a later turn may already have used the balancing history.
         first_turn = max(self._earlier_turn, int(put_time[0]))
         if first_turn < self._earlier_forwarded.last_choice:
             self.overtaken_from = min(self.overtaken_from, first_turn)
 
-    def late(self, put_seq: Longs) -> NDArray[np.bool_]:
-        """Return which sorted messages are out of order, as a higher put_seq was already routed.
+        is_late = put_seq < state.highest_put_seq
+        state.highest_put_seq = max(state.highest_put_seq, int(put_seq[-1]))
+        return is_late
 
-        This also records the queue manager's highest put_seq.
-        """
-        highest = self._state.highest_put_seq
-        late = put_seq < highest
-        self._state.highest_put_seq = max(highest, int(put_seq[-1]))
-        return late
-
-    def choose(  # noqa: PLR0913
+    def choose(  # noqa: PLR0913, PLR0917
         self,
         puts: Puts,
         bound_to: tuple[Longs, Longs],
@@ -207,7 +191,6 @@ class Sender:
         chosen: Longs,
         bound: NDArray[np.bool_],
         chooser: Chooser | None = None,
-        *,
         records: Records = NO_RECORDS,
         recorded: NDArray[np.bool_] = NO_RECORDS.is_open,
     ) -> None:
@@ -234,11 +217,11 @@ class Sender:
     def write_back_history(self) -> None:
         """Copy the kernel's arrays back into the queue manager's routing state."""
         state = self._state
-        state.counter = int(self._counter[0])
-        by_channel = zip(self._channels, self._balance.tolist(), strict=True)
+        state.counter = int(self.history.counter[0])
+        by_channel = zip(self._channels, self.history.balance.tolist(), strict=True)
         state.balance = {channel: (number, factor) for channel, (number, factor) in by_channel}
 
-        passed_snapshots = self._snapshots[: int(self._resets_applied_up_to[0]) + 1]
+        passed_snapshots = self._snapshots[: int(self.history.newest_snapshot[0]) + 1]
         applied = frozenset(state.brought)
         # Queue managers share one set as long as it is unchanged, so avoid a needless copy.
         if not applied.issuperset(passed_snapshots):

@@ -53,15 +53,12 @@ class Conversion:
     has_later_times: bool = False
 
     def __call__(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        """Convert a partition, in `mapInArrow`."""
+        """Add the converted columns to a partition, in `mapInArrow`."""
         for batch in batches:
-            yield from self.extend(pa.table(batch)).to_batches()
-
-    def extend(self, rows: pa.Table) -> pa.Table:
-        """Return the rows with their converted columns, whose names start with CONVERTED."""
-        for name, cells in self.columns(rows).items():
-            rows = rows.append_column(CONVERTED + name, cells)
-        return rows
+            rows = pa.table(batch)
+            for name, cells in self.columns(rows).items():
+                rows = rows.append_column(CONVERTED + name, cells)
+            yield from rows.to_batches()
 
     def columns(self, rows: pa.Table) -> dict[str, pa.Array]:
         """Return the converted columns of some rows. Their types do not depend on the values."""

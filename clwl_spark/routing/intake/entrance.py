@@ -22,6 +22,7 @@ from pyspark.sql.types import StructType
 
 from clwl_spark.errors import InputError, MissingColumnsError, UsageError, did_you_mean
 from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.routing.arrow_rows import columns_of
 from clwl_spark.routing.intake.conversion import CONVERTED, PARSED, Conversion
 from clwl_spark.routing.intake.user_frame import POSSIBLE_CALL
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
@@ -266,8 +267,11 @@ def _from_arrow(
 ) -> tuple[DataFrame, Sequence[str]]:
     """Do the same for the rows of a pandas DataFrame, on the driver."""
     added = conversion.columns(rows)
-    columns = dict(zip(rows.column_names, rows.columns, strict=True))
-    columns |= {CONVERTED + name: _narrowed(cells) for name, cells in added.items()}
+    columns = columns_of(rows)
+    for name, cells in added.items():
+        # Converted numbers become integers, if all of them were readable.
+        is_whole = pa.types.is_decimal(cells.type) and (pc.max(cells).as_py() or 0) < 2**63
+        columns[CONVERTED + name] = cells.cast(pa.int64()) if is_whole else cells
     try:
         table = pa.table({name: _for_spark(cells) for name, cells in columns.items()})
         return frame_from_arrow(spark, table), list(added)
@@ -275,12 +279,6 @@ def _from_arrow(
         raise InputError(
             f"a column has a type that Spark does not support ({error}). Convert it to text"
         ) from error
-
-
-def _narrowed(cells: pa.Array) -> pa.Array:
-    """Return converted numbers as integers, if all of them were readable."""
-    is_whole = pa.types.is_decimal(cells.type) and (pc.max(cells).as_py() or 0) < 2**63
-    return cells.cast(pa.int64()) if is_whole else cells
 
 
 def _for_spark(cells: pa.ChunkedArray) -> pa.ChunkedArray:

@@ -97,7 +97,7 @@ def select_block_columns(  # noqa: PLR0913
             rejected.
         carried: columns to pass through unchanged, in addition to message_id.
         amend: takes the result of `with_requests`, and can reject more of it by setting `error`.
-        has_classes: add the REQUESTED columns.
+        has_classes: add the REQUESTED columns, which are null for invalid messages.
         by_id: a duplicate must have been put to the same object.
     """
     messages = _in_new_method(messages)
@@ -126,7 +126,11 @@ def select_block_columns(  # noqa: PLR0913
         rows = _join_suspects(rows, suspects)
         columns += _suspect_columns(reject_cells, opened_column(by_id=by_id))
     if has_classes:
-        columns += _requested_columns()
+        columns += [
+            F.when(F.col(c.ERROR).isNull(), F.col(name)).alias(copy)
+            for name, copy in REQUESTED.items()
+            if name != c.QMGR  # Every block has this already.
+        ]
     payload_names = dict.fromkeys((c.MESSAGE_ID, *carried))
     columns += [F.col(_original_name(name)).alias(name) for name in payload_names]
     return rows.select(*columns)
@@ -148,15 +152,6 @@ def opened_column(*, by_id: bool) -> Column:
 def _original_name(column: str) -> str:
     """Return the column in which a message's value is kept as it was before `with_requests`."""
     return f"given_{column}" if column in _NORMALIZED_COLUMNS else column
-
-
-def _requested_columns() -> list[Column]:
-    """Return the REQUESTED columns, null for invalid messages. Every block already has qmgr."""
-    return [
-        F.when(F.col(c.ERROR).isNull(), F.col(name)).alias(copy)
-        for name, copy in REQUESTED.items()
-        if name != c.QMGR
-    ]
 
 
 def _in_new_method(messages: DataFrame) -> DataFrame:
@@ -194,14 +189,6 @@ def _suspect_columns(reject_cells: Sequence[Column], opened: Column) -> list[Col
     ]
 
 
-def _reject_cell(column: str, put_time: Column) -> Column:
-    """Return a rejected message's column as the user supplied it, made safe to store as JSON."""
-    if column == c.PUT_TIME:
-        return put_time
-    cells = F.col(_original_name(column))
-    return make_valid_utf8(cells) if column in _STRING_COLUMNS else cells
-
-
 def routable_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
     """Select the snapshot, sender and target columns of each message that passes validation."""
     return valid_messages(messages, refs).select(*REQUEST)
@@ -219,17 +206,12 @@ def valid_messages(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFram
 def _first_error(messages: DataFrame) -> Column:
     """Return the first reason why a message cannot be routed, or null."""
     known_valid = _STRING_COLUMNS if HAS_VALID_TEXT in messages.columns else frozenset()
-    errors = [
-        F.when(_violates(messages, rule), F.lit(rule.error.value))
-        for rule in REJECT_RULES
-        if rule.condition is RejectCondition.EMPTY or not known_valid.issuperset(rule.columns)
-    ]
+    errors = []
+    for rule in REJECT_RULES:
+        if rule.condition is RejectCondition.EMPTY or not known_valid.issuperset(rule.columns):
+            by_column = (_meets_condition(messages, rule, column) for column in rule.columns)
+            errors.append(F.when(reduce(or_, by_column), F.lit(rule.error.value)))
     return F.coalesce(*errors)
-
-
-def _violates(messages: DataFrame, rule: RejectRule) -> Column:
-    """True where a message meets a reject rule's condition in any of the rule's columns."""
-    return reduce(or_, (_meets_condition(messages, rule, column) for column in rule.columns))
 
 
 def _meets_condition(messages: DataFrame, rule: RejectRule, column: str) -> Column:
@@ -242,22 +224,23 @@ def _meets_condition(messages: DataFrame, rule: RejectRule, column: str) -> Colu
             return F.col(column).isNull() & ~unread(messages, column)
         case RejectCondition.UNKNOWN:
             return ~F.col(column).isin(sorted(map(str, rule.words)))
+        case RejectCondition.UNREAD if column in _STRING_COLUMNS:
+            return ~is_valid_utf8(column)
         case RejectCondition.UNREAD:
-            return _is_unreadable(messages, column)
+            is_unread = unread(messages, column)
+            return is_unread | ~_is_valid_time() if column == c.PUT_TIME else is_unread
         case RejectCondition.INVALID:
             return is_invalid(column)
-
-
-def _is_unreadable(messages: DataFrame, column: str) -> Column:
-    """True where a cell has a value that the column's type cannot hold."""
-    if column in _STRING_COLUMNS:
-        return ~is_valid_utf8(column)
-    is_unread = unread(messages, column)
-    if column == c.PUT_TIME:
-        return is_unread | ~_is_valid_time()
-    return is_unread
 
 
 def _is_valid_time() -> Column:
     """True where put_time is in the years 1 to 9999. Input files can have others."""
     return F.unix_micros(c.PUT_TIME).between(FIRST, LAST)
+
+
+def _reject_cell(column: str, put_time: Column) -> Column:
+    """Return a rejected message's column as the user supplied it, made safe to store as JSON."""
+    if column == c.PUT_TIME:
+        return put_time
+    cells = F.col(_original_name(column))
+    return make_valid_utf8(cells) if column in _STRING_COLUMNS else cells

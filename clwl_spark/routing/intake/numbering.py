@@ -32,7 +32,7 @@ _LAST_SENDER: Final = "clwl_last_sender"
 
 def has_put_seq(messages: DataFrame) -> bool:
     """Return whether the user has numbered the messages."""
-    return any(name.lower() == c.PUT_SEQ for name in messages.columns)
+    return c.PUT_SEQ in map(str.lower, messages.columns)
 
 
 def put_order(messages: DataFrame) -> list[Column]:

@@ -26,7 +26,9 @@ def repeated_hour_doubts(
     """Describe the first change that some puts may have been made before or after."""
     for before, after in pairwise(refs):
         change = after.valid_from
-        if not _clocks_change_near(change, zone):
+        earlier = from_epoch_micros(change - 2 * HOUR).astimezone(zone)
+        later = from_epoch_micros(change + 2 * HOUR).astimezone(zone)
+        if earlier.utcoffset() == later.utcoffset():
             continue
         puts = accept_messages(source.spark, messages, fields, zone, has_later_times=True)
         if LATER_TIME not in puts.columns:
@@ -42,9 +44,3 @@ def repeated_hour_doubts(
             )
             return (doubt,)
     return ()
-
-
-def _clocks_change_near(micros: int, zone: ZoneInfo) -> bool:
-    earlier = from_epoch_micros(micros - 2 * HOUR).astimezone(zone)
-    later = from_epoch_micros(micros + 2 * HOUR).astimezone(zone)
-    return bool(earlier.utcoffset() != later.utcoffset())

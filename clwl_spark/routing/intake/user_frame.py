@@ -111,13 +111,10 @@ class UserFrame:
         with a recorded route get `route_source`, so that others keep the schema of their sinks.
         """
         present = set(rows.columns)
-        table_columns = []
-        for column in table.columns:
-            if column.name in present:
-                table_columns.append(F.col(column.name))
-            else:
-                table_columns.append(F.lit(None).cast(column.type).alias(column.name))
-
+        table_columns = [
+            F.col(own.name) if own.name in present else F.lit(None).cast(own.type).alias(own.name)
+            for own in table.columns
+        ]
         extra_columns = [F.col(alias).alias(name) for alias, name in self.names.items()]
         user_names = {name.lower() for name in self.names.values()}
         if self.has_records and c.ROUTE_SOURCE not in user_names:

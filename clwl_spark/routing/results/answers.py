@@ -11,7 +11,7 @@ Source: SEMANTICS R5, 7, P14, P16, P24, P46.
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Final, NamedTuple
+from typing import Final
 
 import numpy as np
 import pandas as pd
@@ -22,7 +22,7 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.transmit import current_xmitq
 from clwl_spark.mq.vocabulary import PlanKind, Reason, RouteSource
-from clwl_spark.routing.arrow_rows import as_tuples, compact_dictionary
+from clwl_spark.routing.arrow_rows import as_tuples, columns_of, compact_dictionaries
 from clwl_spark.routing.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.plans.bucket_plans import BucketPlans, read_facts
 from clwl_spark.routing.plans.classes import split_by_name, with_real_names, without_placeholders
@@ -70,16 +70,6 @@ class CodedAnswers:
     row: NDArray[np.int32]
     reason: NDArray[np.int32]
     answers: bytes
-
-
-class _Decoded(NamedTuple):
-    """The parts of some answer codes, as parallel arrays. See `AnswerCodes.codes`."""
-
-    plan: NDArray[np.int64]
-    copy: NDArray[np.int64]
-    chosen: NDArray[np.int64]
-    is_bound: NDArray[np.bool_]
-    is_recorded: NDArray[np.bool_]
 
 
 class AnswerCodes:
@@ -131,7 +121,12 @@ class AnswerCodes:
     def answers(self, codes: NDArray[np.int64]) -> pa.Table:
         """Decode answer codes into rows of ANSWER_SCHEMA."""
         plans = self._plans
-        plan, copy, chosen, is_bound, is_recorded = self._decode(codes)
+        recorded, codes = np.divmod(codes, self._code_count)
+        plan = np.searchsorted(self._range_start, codes, side="right") - 1
+        within_plan, bound = np.divmod(codes - self._range_start[plan], 2)
+        copy, result = np.divmod(within_plan, self._results[plan])
+        chosen = result - 1
+        is_bound = bound != 0
 
         # The rows of `_destinations` are first the routes, and then one for each choice.
         has_route = chosen != NOT_CHOSEN
@@ -152,7 +147,7 @@ class AnswerCodes:
 
         requests = self._requests.take(pa.array(plan))
         columns = {
-            **{name: requests[name] for name in _REQUEST_COLUMNS},
+            **columns_of(requests),
             c.REASON: pc.coalesce(destinations[c.REASON], pa.array(put_reason)),
             c.DEST_QMGR: destinations[c.DEST_QMGR],
             c.DEST_OBJECT: _dest_objects(destinations, requests, is_bound),
@@ -161,18 +156,10 @@ class AnswerCodes:
             c.XMITQ: self._transmission_queues(other_xmitqs, plan, remote_route),
             c.IS_LOCAL: is_local,
             c.BOUND: pa.array(is_bound),
-            c.ROUTE_SOURCE: route_sources(is_recorded),
+            c.ROUTE_SOURCE: route_sources(recorded != 0),
             CLASS_ID: pa.nulls(len(codes), pa.int64()),
         }
-        return pa.table([columns[name] for name in ANSWER_SCHEMA.names], schema=ANSWER_SCHEMA)
-
-    def _decode(self, codes: NDArray[np.int64]) -> _Decoded:
-        """Undo `with_recorded` and `codes`."""
-        recorded, codes = np.divmod(codes, self._code_count)
-        plan = np.searchsorted(self._range_start, codes, side="right") - 1
-        within_plan, bound = np.divmod(codes - self._range_start[plan], 2)
-        copy, result = np.divmod(within_plan, self._results[plan])
-        return _Decoded(plan, copy, result - 1, is_bound=bound != 0, is_recorded=recorded != 0)
+        return pa.table(columns, schema=ANSWER_SCHEMA)
 
     def _put_reasons(
         self, plan: NDArray[np.int64], route: NDArray[np.int64], has_route: NDArray[np.bool_]
@@ -285,8 +272,7 @@ class AnswerCodes:
         """
         plans = self._plans
         plan_of_choice = np.repeat(np.arange(len(plans.copies)), plans.copies)
-        rows = plans.plans.take(pa.array(plan_of_choice))
-        plan = {name: rows[name].combine_chunks() for name in rows.column_names}
+        plan = plans.plans.take(plan_of_choice)
         sender = pa.array(plans.qmgrs, pa.string()).take(pa.array(plans.sender[plan_of_choice]))
 
         local_queue = plans.takes
@@ -299,7 +285,12 @@ class AnswerCodes:
             return pc.if_else(is_local, if_local, pc.if_else(is_sent, if_sent, null))
 
         no_reason = pa.scalar(Reason.NONE.value, pa.int32())
-        failure = self._failure_reasons(plan[c.REASON].to_numpy(), plans.copies[plan_of_choice])
+        # Each copy of a publication has its own reason; the plan has only the lowest.
+        plan_reason = plan[c.REASON].to_numpy()
+        uses_plan_reason = (plan_reason != 0) & (plans.copies[plan_of_choice] <= 1)
+        reason = np.where(uses_plan_reason, plan_reason, Reason.NO_DESTINATIONS_AVAILABLE.value)
+        reason_of_routes = plans.fails  # not 0 if all the choice's routes fail
+        failure = pa.array(np.where(reason_of_routes != 0, reason_of_routes, reason), pa.int32())
         columns = {
             c.REASON: pc.if_else(pc.or_(is_local, is_sent), no_reason, failure),
             c.DEST_QMGR: by_case(sender, plan[c.RESOLVED_QMGR]),
@@ -310,16 +301,6 @@ class AnswerCodes:
             c.IS_LOCAL: is_local,
         }
         return pa.table(columns)
-
-    def _failure_reasons(
-        self, plan_reason: NDArray[np.int32], copies: NDArray[np.int32]
-    ) -> pa.Array:
-        """Return the reason code of each choice if its put fails, given those of its plan."""
-        # Each copy of a publication has its own reason; the plan has only the lowest.
-        uses_plan_reason = (plan_reason != 0) & (copies <= 1)
-        reason = np.where(uses_plan_reason, plan_reason, Reason.NO_DESTINATIONS_AVAILABLE.value)
-        reason_of_routes = self._plans.fails  # not 0 if all the choice's routes fail
-        return pa.array(np.where(reason_of_routes != 0, reason_of_routes, reason), pa.int32())
 
 
 def _dest_objects(
@@ -336,17 +317,14 @@ def _dest_objects(
     return pc.if_else(pa.array(is_bound), named, planned.cast(pa.string())).dictionary_encode()
 
 
-class Answers:
+class Answers(AnswerCodes):
     """A cache of a bucket's decoded answers, which its blocks mostly have in common.
 
     With 600 plans of eight routes each, one block has thousands of answers.
     """
 
     def __init__(self, plans: BucketPlans) -> None:
-        self._plans = plans
-        self._coder = AnswerCodes(plans)
-        self.codes = self._coder.codes
-        self.with_recorded = self._coder.with_recorded
+        super().__init__(plans)
         self._rows = Numbering()
         self._table = ANSWER_SCHEMA.empty_table()
         self._serialized: CodedAnswers | None = None
@@ -362,7 +340,7 @@ class Answers:
             if self._serialized is None:
                 self._serialized = _serialize_answers(self._table, rows)
             return replace(self._serialized, row=rows)
-        table = _compact_dictionaries(self._table.take(pa.array(rows)))
+        table = compact_dictionaries(self._table.take(pa.array(rows)))
         return _serialize_answers(table, np.arange(len(codes), dtype=np.int32))
 
     def table_with_names(
@@ -374,21 +352,20 @@ class Answers:
         answer_row, class_answer, names = split_by_name(cache_row, keys, row)
         of_classes = self._plans.with_requests(self._table).take(class_answer)
         named = with_real_names(of_classes, of_classes, names).select(ANSWER_SCHEMA.names)
-        return _serialize_answers(_compact_dictionaries(named), answer_row)
+        return _serialize_answers(compact_dictionaries(named), answer_row)
 
     def decode_new(self, codes: NDArray[np.int64]) -> NDArray[np.int32]:
         """Return the cache's row for each of some distinct codes, and decode those that are new."""
         rows = self._rows.of(codes).astype(np.int32)
         new_codes = np.sort(codes[rows >= self._table.num_rows])  # `Numbering` sorts them too.
         if len(new_codes):
-            extended = pa.concat_tables([self._table, self._coder.answers(new_codes)])
+            extended = pa.concat_tables([self._table, self.answers(new_codes)])
             self._table = extended.unify_dictionaries().combine_chunks()
             self._serialized = None
         return rows
 
 
 def route_sources(is_recorded: NDArray[np.bool_]) -> pa.DictionaryArray:
-    """Build the column `route_source`."""
     names = [RouteSource.SIMULATED.value, RouteSource.RECORDED.value]
     return pa.DictionaryArray.from_arrays(is_recorded.astype(np.int32), names)
 
@@ -430,15 +407,6 @@ def decode_dictionaries(answers: pa.Table) -> pa.Table:
 def _serialize_answers(table: pa.Table, row: NDArray[np.int32]) -> CodedAnswers:
     """Serialize a table of puts and destinations as Arrow IPC, with its reason codes and `row`."""
     return CodedAnswers(row, table[c.REASON].to_numpy(), to_ipc(table))
-
-
-def _compact_dictionaries(answers: pa.Table) -> pa.Table:
-    """Remove the unused values from all dictionary columns of an Arrow table."""
-    columns = [
-        compact_dictionary(column.combine_chunks()) if column.type == _DICTIONARY else column
-        for column in answers.columns
-    ]
-    return pa.table(columns, schema=answers.schema)
 
 
 def dictionary_encode(rows: pa.Table) -> pa.Table:

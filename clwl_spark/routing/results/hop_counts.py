@@ -6,6 +6,7 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.routing.arrow_rows import columns_of
 from clwl_spark.routing.plans.classes import COUNT
 from clwl_spark.routing.results.output import GROUP, group_results
 from clwl_spark.tables import HOPS
@@ -30,7 +31,7 @@ HOP_COUNTS: Final = pa.schema(
 def count_hops(legs: pa.Table, blocks: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
     """Yield the HOP_COUNTS of each routed block."""
     for rows in group_results((), blocks, legs, COUNTED):
-        columns = dict(zip(rows.column_names, rows.columns, strict=True))
+        columns = columns_of(rows)
         columns[COUNT] = pc.list_value_length(rows[GROUP])
         absent = pa.nulls(len(rows))
         cells = [columns.get(field.name, absent).cast(field.type) for field in HOP_COUNTS]

@@ -11,6 +11,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.walk import CAME_BACK, CODES_PER_LEG, WAS_RECORDED
 from clwl_spark.mq.vocabulary import End
+from clwl_spark.routing.arrow_rows import columns_of
 from clwl_spark.routing.plans.classes import placeholders_of, split_by_name, with_real_names
 from clwl_spark.routing.results.answers import ANSWER_SCHEMA, route_sources
 from clwl_spark.routing.transport.blocks import CLASS_ID, FOR_COUNTS, ROW, from_ipc
@@ -46,15 +47,10 @@ class CodedRows(NamedTuple):
 
     def expanded(self, names: Sequence[str]) -> pa.Table:
         """Return whole rows. Strings stay dictionary-encoded."""
-        codes = pa.array(self.codes)
-        message_columns = set(self.messages.column_names)
-        columns = {}
-        for name in names:
-            if name in message_columns:
-                columns[name] = self.messages[name]
-            else:
-                columns[name] = self.answers[name].take(codes)
-        return pa.table(columns)
+        shared = self.answers.select(list(set(names).difference(self.messages.column_names)))
+        return pa.table(columns_of(shared.take(self.codes)) | columns_of(self.messages)).select(
+            names
+        )
 
 
 class WalkedPaths(NamedTuple):
@@ -131,16 +127,21 @@ class WalkedBlock:
         code_count = CODES_PER_LEG * self._legs.num_rows
         answer_index, pairs = pd.factorize(first_leg[self._row] * code_count + self._code)
 
-        names = None
-        if self._has_classes and CLASS_ID in shared:
-            answer_index, class_answer, names = split_by_name(answer_index, self._keys, self._row)
-            pairs = pairs[class_answer]
         step_codes = pairs % code_count
         first_legs = self._legs.take(pairs // code_count)
         legs = legs_of(self._legs, step_codes)
-        if names is not None:
+        if self._has_classes and CLASS_ID in shared:
+            answer_index, of_class, names = split_by_name(answer_index, self._keys, self._row)
+            step_codes = step_codes[of_class]
+            first_legs = first_legs.take(of_class)
+            legs = legs.take(of_class)
             legs = with_real_names(legs, placeholders_of(legs, first_legs), names)
-            first_legs = _name_first_legs(first_legs, names, _one_row_each(answer_index, self._row))
+
+            # The answers of one message have the same first leg, so they share the work.
+            message = _one_row_each(answer_index, self._row)
+            _, distinct, index = np.unique(message, return_index=True, return_inverse=True)
+            first_legs = first_legs.take(distinct)
+            first_legs = with_real_names(first_legs, first_legs, names.take(distinct)).take(index)
         return answer_index, _hop_columns(first_legs, legs, step_codes, shared)
 
     def paths(self) -> WalkedPaths:
@@ -187,14 +188,6 @@ def legs_of(legs: pa.Table, codes: NDArray[Any]) -> pa.Table:
     return rows.set_column(legs.column_names.index(c.ROUTE_SOURCE), c.ROUTE_SOURCE, sources)
 
 
-def _name_first_legs(first_legs: pa.Table, names: pa.Table, message: NDArray[np.int32]) -> pa.Table:
-    """Put real names into first legs. Rows with the same `message` are equal and share the work."""
-    _, distinct_rows, distinct_index = np.unique(message, return_index=True, return_inverse=True)
-    of_classes = first_legs.take(distinct_rows)
-    named = with_real_names(of_classes, of_classes, names.take(distinct_rows))
-    return named.take(distinct_index)
-
-
 def _hop_columns(
     first_legs: pa.Table, legs: pa.Table, step_codes: NDArray[Any], names: Sequence[str]
 ) -> pa.Table:
@@ -209,7 +202,7 @@ def _hop_columns(
         hop_columns.CAME_BACK: came_back,
         hop_columns.ENDS: pc.if_else(is_loop, End.LOOP.value, ends).dictionary_encode(),
     }
-    return pa.table({name: derived[name] if name in derived else legs[name] for name in names})
+    return pa.table(columns_of(legs) | derived).select(names)
 
 
 def _one_row_each(codes: NDArray[Any], row: NDArray[np.int32]) -> NDArray[np.int32]:

@@ -15,12 +15,12 @@ from numpy.typing import NDArray
 from pyspark.sql.types import ArrayType, StringType, StructField, StructType
 
 from clwl_spark.errors import EngineError, InputError
+from clwl_spark.routing.arrow_rows import columns_of
 from clwl_spark.routing.plans.bucket_plans import SnapshotSchedule
 from clwl_spark.routing.plans.classes import class_members
 from clwl_spark.routing.results.answers import (
     ANSWER_SCHEMA,
     Answers,
-    CodedAnswers,
     decode_dictionaries,
 )
 from clwl_spark.routing.results.hop_rows import (
@@ -77,8 +77,7 @@ _OUTCOME_SCHEMA: Final = pa.schema(
 )
 
 
-@dataclass(frozen=True, slots=True)
-class RoutedBlock:
+class RoutedBlock(NamedTuple):
     """One result of a bucket: a block's outcomes or rejects, or something about the whole bucket.
 
     Attributes:
@@ -165,7 +164,14 @@ class OutcomeCollector:
             separate_opens: how many were put ON_OPEN without an open_id.
         """
         outcomes = Outcomes.concatenate(self._by_block.pop(block))
-        answers, answer_row = self._answers_for(outcomes, spool.keys(block))
+        keys = spool.keys(block)
+        if CLASS_ID in keys.column_names:
+            answers = self._answers.table_with_names(outcomes.code, keys, outcomes.row)
+            answer_row = answers.row
+        else:
+            code_index, distinct_codes = pd.factorize(outcomes.code)
+            answers = self._answers.table_for_codes(distinct_codes)
+            answer_row = answers.row[code_index]
         statistics = {
             "outcomes": len(answer_row),
             "out_of_order": int(outcomes.is_late.sum()),
@@ -182,17 +188,6 @@ class OutcomeCollector:
             statistics=json.dumps(statistics),
             split=spool.blocks[block].split,
         )
-
-    def _answers_for(
-        self, outcomes: Outcomes, keys: pa.Table
-    ) -> tuple[CodedAnswers, NDArray[np.int32]]:
-        """Return the answer table of a block with these keys, and each outcome's row in it."""
-        if CLASS_ID in keys.column_names:
-            answers = self._answers.table_with_names(outcomes.code, keys, outcomes.row)
-            return answers, answers.row
-        code_index, distinct_codes = pd.factorize(outcomes.code)
-        answers = self._answers.table_for_codes(distinct_codes)
-        return answers, answers.row[code_index]
 
     def _as_table(self, outcomes: Outcomes, answer_row: NDArray[np.int32]) -> pa.Table:
         """Return the columns of outcomes that the engine wants back."""
@@ -216,6 +211,7 @@ ANSWERS: Final = "answers"
 _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 _PER_MESSAGE: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, c.OUT_OF_ORDER)
 ROUTED_COLUMNS: Final = [name for name in OUTCOMES.names if name != c.RUN_ID]
+_HOP_COLUMNS: Final = [name for name in HOPS.names if name != c.RUN_ID]
 GROUP: Final = "grouped"
 """The column with the list of the messages that share an answer."""
 
@@ -228,13 +224,6 @@ class ResultReader:
     has_hops: bool = False
 
     @property
-    def names(self) -> Sequence[str]:
-        """The columns that `rows` yields: those of the table, without run_id."""
-        if self.has_hops:
-            return [name for name in HOPS.names if name != c.RUN_ID]
-        return ROUTED_COLUMNS
-
-    @property
     def grouped_schema(self) -> StructType:
         """The schema of the rows that `grouped` yields."""
         schema = results_schema((), has_hops=self.has_hops)
@@ -243,33 +232,30 @@ class ResultReader:
         answers = from_arrow_schema(HOPS.arrow(STORED_ANSWERS))
         return StructType([*answers, schema[GROUP], schema[c.ERROR]])
 
-    def coded(
-        self, batches: Iterable[pa.RecordBatch], passed: Sequence[str] = ()
-    ) -> Iterator[CodedRows]:
-        """Yield each block's distinct answers and its messages, with their `passed` columns."""
+    def coded(self, batches: Iterable[pa.RecordBatch]) -> Iterator[CodedRows]:
+        """Yield each block's distinct answers and its messages."""
         for batch in batches:
             for row in range(batch.num_rows):
                 streams = _BlockStreams.of(batch, row)
                 if self.legs is None:
-                    yield _read_outcome_block(streams, passed)
+                    yield _read_outcome_block(streams, passed=())
                 elif self.has_hops:
-                    yield WalkedBlock(self.legs, *streams).hops(passed, shared=STORED_ANSWERS)
+                    yield WalkedBlock(self.legs, *streams).hops(shared=STORED_ANSWERS)
                 else:
                     yield WalkedBlock(self.legs, *streams).outcomes()
 
     def rows(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.Table]:
-        """Yield each block as a table with a row per outcome or hop."""
+        """Yield each block as a table with a row per outcome or hop, but without run_id."""
+        names = _HOP_COLUMNS if self.has_hops else ROUTED_COLUMNS
         for coded in self.coded(batches):
-            yield coded.expanded(self.names)
+            yield coded.expanded(names)
 
-    def grouped(
-        self, batches: Iterable[pa.RecordBatch], passed: Sequence[str] = ()
-    ) -> Iterator[pa.RecordBatch]:
+    def grouped(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         """Yield a row of `results_schema` per put and destination, with a list of its messages.
 
         The many strings of each then reach the JVM once instead of once per message.
         """
-        for coded in self.coded(batches, passed):
+        for coded in self.coded(batches):
             yield from _grouped_rows(coded)
 
     def members(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
@@ -306,11 +292,12 @@ def results_schema(passed: Sequence[StructField], *, has_hops: bool = False) -> 
 
 def _result_columns(*, has_hops: bool) -> tuple[pa.Schema, pa.Schema]:
     """Return the columns of outcomes or hops that an answer has, and those of each message."""
-    table = HOPS if has_hops else OUTCOMES
+    if has_hops:
+        table, answer_names, message_names = HOPS, HOP_ANSWERS, PER_HOP
+    else:
+        table, answer_names, message_names = OUTCOMES, ANSWER_SCHEMA.names, _PER_MESSAGE
     types = {field.name: field.type for field in table.arrow(table.names)}
     types[CLASS_ID] = pa.int64()
-    answer_names = HOP_ANSWERS if has_hops else ANSWER_SCHEMA.names
-    message_names = PER_HOP if has_hops else _PER_MESSAGE
     answer_schema = pa.schema({name: types[name] for name in answer_names})
     message_schema = pa.schema({name: types[name] for name in message_names})
     return answer_schema, message_schema
@@ -338,11 +325,10 @@ def group_results(
             walked = WalkedBlock(legs, *_BlockStreams.of(block, 0))
             yield from _grouped_rows(walked.hops(passed, shared))
         elif kind == KIND_OUTCOMES:
-            yield from ResultReader().grouped([block], passed)
+            yield from _grouped_rows(_read_outcome_block(_BlockStreams.of(block, 0), passed))
         elif kind == KIND_REJECTS:
             payload = from_ipc(block[PAYLOAD][0].as_buffer())
-            rejects = _unpack_reject_block(payload, passed, has_hops=legs is not None)
-            yield from rejects.to_batches()
+            yield from _unpack_reject_block(payload, passed, has_hops=legs is not None)
         elif kind == KIND_HELD:
             stranded += block[MESSAGES][0].as_py()
         elif kind == KIND_MISSING:
@@ -364,14 +350,8 @@ def check_none_stranded(held: int) -> None:
         )
 
 
-def _grouped_rows(coded: CodedRows) -> Iterator[pa.RecordBatch]:
-    """Yield routed messages as rows of `results_schema`. Their `error` is null."""
-    rows = _group_by_answer(coded)
-    yield from rows.append_column(c.ERROR, pa.nulls(len(rows), pa.string())).to_batches()
-
-
-def _group_by_answer(coded: CodedRows) -> pa.Table:
-    """Return a row per answer, with a list column of its messages."""
+def _grouped_rows(coded: CodedRows, errors: pa.Array | None = None) -> list[pa.RecordBatch]:
+    """Return a row of `results_schema` per answer, with a list column of its messages."""
     answer_count = coded.answers.num_rows
     # NumPy sorts 16-bit numbers by radix, which is several times faster.
     sort_keys = coded.codes.astype(np.uint16) if answer_count <= 1 << 16 else coded.codes
@@ -380,10 +360,14 @@ def _group_by_answer(coded: CodedRows) -> pa.Table:
     ends = np.cumsum(np.bincount(coded.codes, minlength=answer_count))
     offsets = pa.array(np.append(0, ends), pa.int32())
     groups = pa.ListArray.from_arrays(offsets, messages.to_struct_array().combine_chunks())
-    return decode_dictionaries(coded.answers).append_column(GROUP, groups)
+    rows = decode_dictionaries(coded.answers).append_column(GROUP, groups)
+    rows = rows.append_column(c.ERROR, errors or pa.nulls(answer_count, pa.string()))
+    return list(rows.to_batches())
 
 
-def _unpack_reject_block(payload: pa.Table, passed: Sequence[str], *, has_hops: bool) -> pa.Table:
+def _unpack_reject_block(
+    payload: pa.Table, passed: Sequence[str], *, has_hops: bool
+) -> list[pa.RecordBatch]:
     """Convert rejected messages from JSON to rows in the schema of routed ones, with an `error`."""
     documents = [json.loads(text) for text in payload[REJECT].to_pylist()]
     if has_hops:  # A rejected message has one hop, on its sender.
@@ -403,12 +387,12 @@ def _unpack_reject_block(payload: pa.Table, passed: Sequence[str], *, has_hops: 
         c.MESSAGE_ID: payload[c.MESSAGE_ID],
         c.PUT_TIME: column(c.PUT_TIME, pa.string()).cast(_TIMESTAMP),
         order_field.name: column(order_field.name, order_field.type),
-        **{name: payload[name] for name in passed},
+        **columns_of(payload.select(passed)),
     }
     answers = pa.table({field.name: column(field.name, field.type) for field in answer_schema})
     one_answer_each = np.arange(len(documents))
-    rows = _group_by_answer(CodedRows(answers, one_answer_each, pa.table(messages)))
-    return rows.append_column(c.ERROR, column(c.ERROR, pa.string()))
+    coded = CodedRows(answers, one_answer_each, pa.table(messages))
+    return _grouped_rows(coded, column(c.ERROR, pa.string()))
 
 
 def unpack_rows(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:

@@ -23,6 +23,7 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
+from clwl_spark.routing.arrow_rows import columns_of, names_in
 from clwl_spark.routing.transport.side_groups import side_key
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
@@ -118,6 +119,7 @@ _NOT_CARRIED: Final = frozenset(
 )
 _ADDED_KEYS: Final = (CLASS_ID, *NAMES, START, TRAITS)
 _DICTIONARIES: Final = (c.PLAN_ID, c.OPEN_ID, c.GROUP_ID, CLASS_ID, *NAMES, c.RECORDED_ROUTE)
+"""The keys that have few distinct values."""
 _UNCOMPRESSED: Final = pa.ipc.IpcWriteOptions()
 """Passed explicitly, because pyarrow otherwise reads environment variables on every call."""
 _COMPRESSED: Final = pa.ipc.IpcWriteOptions(compression=pa.Codec("zstd", 1), use_threads=False)
@@ -203,32 +205,21 @@ def pack_blocks(
     tables = (pa.Table.from_batches([batch]) for batch in batches)
     for table in gather_tables(tables, buckets):
         carried = [name for name in table.column_names if name not in _NOT_CARRIED]
-        valid, rejected = split_off_rejects(_with_all_keys(table))
+        columns = columns_of(table)
+        for name in OPTIONAL_KEYS.keys() - columns.keys():
+            columns[name] = pa.repeat(OPTIONAL_KEYS[name], table.num_rows)
+        valid, rejected = split_off_rejects(pa.table(columns))
         if add_keys is not None and valid.num_rows:
             valid, unplanned = split_off_rejects(_reject_unplanned(add_keys(valid)))
             rejected = pa.concat_tables([rejected, unplanned.select(rejected.column_names)])
 
         blocks = list(fact_requests(passed_qmgrs, buckets, seen_qmgrs))
         blocks += message_blocks(valid, buckets, seen_qmgrs, carried, compress=compress)
-        blocks += _reject_blocks(rejected, buckets, carried)
+        for part in bounded_parts(rejected.select([REJECT, *carried])):
+            # Any bucket can pass rejects on, so all go to that of the first.
+            bucket = bucket_for_qmgr(rejected[c.QMGR][0].as_py() or "", buckets)
+            blocks.append(reject_block(bucket, part, compress=True))
         yield from block_rows(blocks, rows_per_byte, has_side_groups=has_side_groups)
-
-
-def _reject_blocks(rejected: pa.Table, buckets: int, carried: Sequence[str]) -> Iterator[BlockRow]:
-    """Pack rejected messages. Any bucket can pass them on, so all go to that of the first."""
-    if not rejected.num_rows:
-        return
-    bucket = bucket_for_qmgr(rejected[c.QMGR][0].as_py() or "", buckets)
-    for part in bounded_parts(rejected.select([REJECT, *carried])):
-        yield reject_block(bucket, part, compress=True)
-
-
-def _with_all_keys(messages: pa.Table) -> pa.Table:
-    """Add the columns bind, open_id and group_id with their defaults, if messages lack them."""
-    for name, default in OPTIONAL_KEYS.items():
-        if name not in messages.column_names:
-            messages = messages.append_column(name, pa.repeat(default, messages.num_rows))
-    return messages
 
 
 def _reject_unplanned(messages: pa.Table) -> pa.Table:
@@ -237,21 +228,18 @@ def _reject_unplanned(messages: pa.Table) -> pa.Table:
         return messages
 
     is_unplanned = messages[CLASS_ID].is_null()
-    names = [name for name in (*REQUEST, c.PUT_SEQ, c.PUT_TIME) if name != c.SNAPSHOT_ID]
+    names = [*REQUEST[1:], c.PUT_SEQ, c.PUT_TIME]  # without the snapshot
     puts = messages.select([REQUESTED.get(name, name) for name in names]).rename_columns(names)
     documents = np.full(messages.num_rows, None)
-    documents[is_unplanned.to_numpy()] = [
-        _unplanned_document(put) for put in puts.filter(is_unplanned).to_pylist()
-    ]
+    for row, put in zip(
+        np.flatnonzero(is_unplanned), puts.filter(is_unplanned).to_pylist(), strict=True
+    ):
+        put_time = from_epoch_micros(put[c.PUT_TIME]).isoformat()
+        documents[row] = json.dumps(put | {c.PUT_TIME: put_time, c.ERROR: NOT_PLANNED})
 
     position = messages.schema.get_field_index(REJECT)
     field = messages.field(position)
     return messages.set_column(position, field, pa.array(documents, field.type))
-
-
-def _unplanned_document(put: dict[str, Any]) -> str:
-    put_time = from_epoch_micros(put[c.PUT_TIME]).isoformat()
-    return json.dumps(put | {c.PUT_TIME: put_time, c.ERROR: NOT_PLANNED})
 
 
 def plan_ids(keys: pa.Table) -> pa.DictionaryArray:
@@ -285,22 +273,16 @@ def _rows_for_large_blocks(sample: pa.Table, buckets: int) -> int:
     Many distinct puts need more rows: with 29,500 puts of eight routes each, GATHERED_ROWS gave as
     many distinct results as messages.
     """
-    qmgrs = max(map(_count_distinct, sample[c.QMGR].chunks), default=0)
+    encoded = sample[c.QMGR].dictionary_encode()
+    qmgrs = max((len(chunk.dictionary) for chunk in encoded.chunks), default=0)
     used_buckets = min(qmgrs, buckets) if buckets else qmgrs
     has_classes = REQUESTED[c.OBJECT_NAME] in sample.column_names
     plans = 0 if has_classes else pc.count_distinct(sample[c.PLAN_ID]).as_py()
     return max(_ROWS_PER_BLOCK * used_buckets, _ROWS_PER_PLAN * plans)
 
 
-def _count_distinct(column: pa.Array) -> int:
-    """Count a column's distinct values. For a dictionary column, this is an upper bound."""
-    if pa.types.is_dictionary(column.type):
-        return len(column.dictionary)
-    return int(pc.count_distinct(column).as_py())
-
-
 def split_off_rejects(table: pa.Table) -> tuple[pa.Table, pa.Table]:
-    """Split messages into those that can be routed and those that are rejected."""
+    """Return the messages that can be routed, and those that are rejected."""
     if table[REJECT].null_count == table.num_rows:
         return table, table.slice(0, 0)
     rejected = pc.is_valid(table[REJECT])
@@ -316,14 +298,14 @@ def block_rows(
     """
     rows: list[BlockRow] = []
     for block in blocks:
-        streams = [cell for cell in block.values() if isinstance(cell, bytes)]
+        streams = (block.get(KEYS, b""), block.get(PAYLOAD, b""))
         size = sum(map(len, streams))
         group = str(block[BUCKET])
         if has_side_groups and size > _SIDE_BYTES:
             checksum = sum(map(zlib.crc32, streams))
             group = side_key(group, checksum % _SIDE_GROUPS)
         rows.append({**block, BUCKET: group})
-        rows.extend({BUCKET: group} for _ in range(padding_rows(size, rows_per_byte)))
+        rows += [{BUCKET: group}] * padding_rows(size, rows_per_byte)
     if rows:
         yield pa.RecordBatch.from_pylist(rows, schema=_BLOCK_ARROW)
 
@@ -338,7 +320,6 @@ def padding_rows(size: int, rows_per_byte: float) -> int:
 
 
 def to_ipc(table: pa.Table, *, compress: bool = False) -> bytes:
-    """Serialize a table as an Arrow IPC stream."""
     sink = pa.BufferOutputStream()
     options = _COMPRESSED if compress else _UNCOMPRESSED
     with pa.ipc.new_stream(sink, table.schema, options=options) as writer:
@@ -347,7 +328,6 @@ def to_ipc(table: pa.Table, *, compress: bool = False) -> bytes:
 
 
 def from_ipc(data: bytes) -> pa.Table:
-    """Read a table from an Arrow IPC stream."""
     return pa.ipc.open_stream(data, options=_ONE_THREAD).read_all()
 
 
@@ -369,9 +349,7 @@ def message_blocks(
     """
     if table.num_rows == 0:
         return
-    qmgrs = table[c.QMGR].combine_chunks()
-    if not pa.types.is_dictionary(qmgrs.type):
-        qmgrs = qmgrs.dictionary_encode()
+    qmgrs = table[c.QMGR].combine_chunks().dictionary_encode()
     yield from fact_requests(qmgrs.unique().to_pylist(), buckets, seen_qmgrs)
 
     if SLICE in table.column_names:
@@ -383,26 +361,24 @@ def message_blocks(
         bucket_by_code = distinct_buckets.tolist()
         codes = code_by_qmgr.astype(np.int32)[qmgrs.indices.to_numpy()]
 
-    keys = _key_columns(table)
+    keys = [*_KEY_COLUMNS, *names_in(table, _ADDED_KEYS)]
+    if c.RECORDED_ROUTE in table.column_names and table[c.RECORDED_ROUTE].null_count < len(table):
+        keys.append(c.RECORDED_ROUTE)
     for code, messages in _by_code(table.select([*keys, *payload]), codes):
         for part in bounded_parts(messages):
+            own_keys = part.select(keys).combine_chunks()
+            encoded = {
+                name: own_keys[name].dictionary_encode()
+                for name in names_in(own_keys, _DICTIONARIES)
+            }
             yield {
                 BUCKET: bucket_by_code[code],
                 KIND: KIND_MESSAGES,
                 MESSAGES: part.num_rows,
-                KEYS: to_ipc(_encode_keys(part.select(keys)), compress=compress),
+                KEYS: to_ipc(pa.table(columns_of(own_keys) | encoded), compress=compress),
                 PAYLOAD: to_ipc(part.select(payload).combine_chunks(), compress=compress),
                 SPLIT: split,
             }
-
-
-def _key_columns(messages: pa.Table) -> list[str]:
-    """List the columns that go into the keys of these messages' blocks."""
-    present = messages.column_names
-    keys = [*_KEY_COLUMNS, *(name for name in _ADDED_KEYS if name in present)]
-    if c.RECORDED_ROUTE in present and messages[c.RECORDED_ROUTE].null_count < messages.num_rows:
-        keys.append(c.RECORDED_ROUTE)
-    return keys
 
 
 def _by_code(messages: pa.Table, codes: NDArray[np.int32]) -> Iterator[tuple[int, pa.Table]]:
@@ -429,23 +405,13 @@ def bounded_parts(table: pa.Table) -> Iterator[pa.Table]:
     for start in range(0, table.num_rows, BLOCK_ROWS):
         part = table.slice(start, BLOCK_ROWS)
         # A slice shares its column's whole dictionary, so cutting would not make that smaller.
-        plain = [column for column in part.columns if not pa.types.is_dictionary(column.type)]
-        size = sum(column.nbytes for column in plain)
+        size = sum(cells.nbytes for cells in part.columns if not pa.types.is_dictionary(cells.type))
         if size > BLOCK_BYTES and part.num_rows > 1:
             half = part.num_rows // 2
             yield from bounded_parts(part[:half])
             yield from bounded_parts(part[half:])
         else:
             yield part
-
-
-def _encode_keys(keys: pa.Table) -> pa.Table:
-    """Dictionary-encode the key columns that have few distinct values."""
-    keys = keys.combine_chunks()
-    for position, name in enumerate(keys.column_names):
-        if name in _DICTIONARIES:
-            keys = keys.set_column(position, name, pc.dictionary_encode(keys[name]))
-    return keys
 
 
 def reject_block(bucket: str, rejected: pa.Table, *, compress: bool = False) -> BlockRow:
@@ -468,9 +434,9 @@ def is_sorted_by_group(codes: NDArray[Any], put_seq: NDArray[np.int64]) -> bool:
 
 
 def equal_runs(values: NDArray[Any]) -> Iterator[slice]:
-    """Yield the slice of each run of equal neighbours in an array that is not empty."""
+    """Yield the slice of each run of equal neighbours in an array."""
     changes = np.flatnonzero(values[1:] != values[:-1]) + 1
-    for start, end in pairwise([0, *changes.tolist(), len(values)]):
+    for start, end in pairwise(sorted({0, *changes.tolist(), len(values)})):
         yield slice(start, end)
 
 

@@ -52,8 +52,11 @@ class TableFile:
 
     def read(self, *extents: Extent) -> list[pa.Table]:
         """Map some tables into memory, without copying them."""
-        mapped = pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
+        mapped = self.mapped()
         return [from_ipc(mapped[start:end]) for start, end in extents]
+
+    def mapped(self) -> pa.Buffer:
+        return pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
 
     def write_bytes(self, data: bytes) -> Extent:
         """Append a table that is already serialized, and return where it is."""

@@ -80,7 +80,6 @@ class StateProcessor(StatefulProcessor):
         self._state_schema = state_schema
 
     def init(self, handle: StatefulProcessorHandle) -> None:
-        """Open the value in which Spark keeps each group's state."""
         self._value = handle.getValueState(_STATE_NAME, self._state_schema)
 
     def handleInputRows(  # noqa: N802  (Spark's name)
@@ -89,7 +88,6 @@ class StateProcessor(StatefulProcessor):
         rows: Any,  # noqa: ANN401  (frames, as they come in pandas)
         timerValues: TimerValues,  # noqa: ARG002, N803
     ) -> Iterator[pd.DataFrame]:
-        """Pass one group's rows and state to the wrapped function."""
         state = cast(GroupState, _GroupState(self._value))
         return self._function(key, rows, state)
 

@@ -7,12 +7,10 @@ Beyond a limit the blocks wait on local disk, and the worker holds only one *win
 Source: SEMANTICS C2, P25.
 """
 
-import mmap
-import os
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, fields
-from typing import Any, Final
+from dataclasses import dataclass
+from typing import Any, Final, NamedTuple, cast
 
 import numpy as np
 import pyarrow as pa
@@ -32,7 +30,7 @@ from clwl_spark.routing.transport.blocks import (
     is_sorted_by_group,
     rank_message_ids,
 )
-from clwl_spark.routing.transport.scratch import Extent, scratch_file
+from clwl_spark.routing.transport.scratch import Extent, TableFile
 from clwl_spark.tables import columns as c
 
 BYTES_PER_MESSAGE: Final = 400
@@ -92,7 +90,7 @@ class Spool:
         self._next_put_seq: dict[int, int] = {}
         """By block. A block whose messages have all gone into windows has no entry."""
 
-        self._file = scratch_file()
+        self._file = TableFile()
         self._mapped: pa.Buffer | None = None
         self._max_bytes_in_memory = min(half_bytes, _MAX_BYTES_IN_MEMORY)
         self._bytes_in_memory = 0
@@ -117,7 +115,11 @@ class Spool:
 
         self._bytes_in_memory += len(keys) + len(payload)
         if self._bytes_in_memory > self._max_bytes_in_memory:
-            self._spill()
+            for block in self.blocks[self._blocks_on_disk :]:
+                block.keys = self._file.write_bytes(cast("bytes", block.keys))
+                block.payload = self._file.write_bytes(cast("bytes", block.payload))
+            self._blocks_on_disk = len(self.blocks)
+            self._bytes_in_memory = 0
         return table
 
     def windows(self) -> Iterator[list[Slice]]:
@@ -126,7 +128,10 @@ class Spool:
         Each range is a list of slices, ordered by their first message, so those that do not overlap
         need no sorting. A block is read only for the ranges that it has messages in.
         """
-        for last_put_seq in self._window_bounds():
+        samples = np.sort(np.concatenate(self._samples))
+        samples_per_window = max(self.window // SAMPLE_EVERY, 1)
+        bounds = np.append(samples[samples_per_window - 1 :: samples_per_window], samples[-1])
+        for last_put_seq in np.unique(bounds).tolist():
             next_put_seq = self._next_put_seq
             due = [block for block, put_seq in next_put_seq.items() if put_seq <= last_put_seq]
             due.sort(key=next_put_seq.__getitem__)
@@ -134,7 +139,6 @@ class Spool:
             yield [self._take_slice(block, last_put_seq) for block in due]
 
     def payload(self, block: int) -> bytes:
-        """Return a block's serialized payload."""
         return self._read_bytes(self.blocks[block].payload)
 
     def payload_table(self, block: int) -> pa.Table:
@@ -151,7 +155,6 @@ class Spool:
         return keys.drop_columns(c.RECORDED_ROUTE) if block in self.with_records else keys
 
     def close(self) -> None:
-        """Release the memory map and delete the temporary file."""
         self._mapped = None
         self._file.close()
 
@@ -160,16 +163,8 @@ class Spool:
         if not isinstance(data, Extent):
             return from_ipc(data)
         if self._mapped is None or self._mapped.size < data.end:
-            self._file.flush()
-            self._mapped = pa.py_buffer(mmap.mmap(self._file.fileno(), 0, access=mmap.ACCESS_READ))
+            self._mapped = self._file.mapped()
         return from_ipc(self._mapped[data.start : data.end])
-
-    def _window_bounds(self) -> list[int]:
-        """Estimate from the samples the last put_seq of each window."""
-        samples = np.sort(np.concatenate(self._samples))
-        samples_per_window = max(self.window // SAMPLE_EVERY, 1)
-        bounds = np.append(samples[samples_per_window - 1 :: samples_per_window], samples[-1])
-        return [int(bound) for bound in np.unique(bounds)]
 
     def _take_slice(self, index: int, last_put_seq: int) -> Slice:
         """Return a block's unread messages up to a put_seq, and mark them as read."""
@@ -186,35 +181,17 @@ class Spool:
             self._next_put_seq[index] = int(put_seq[end])
         return Slice(index, start, keys.slice(start, end - start))
 
-    def _spill(self) -> None:
-        """Move all blocks that are in memory to the temporary file."""
-        for block in self.blocks[self._blocks_on_disk :]:
-            block.keys = self._write_bytes(block.keys)
-            block.payload = self._write_bytes(block.payload)
-        self._blocks_on_disk = len(self.blocks)
-        self._bytes_in_memory = 0
-
-    def _write_bytes(self, data: bytes | Extent) -> Extent:
-        """Append bytes to the file unless they are in it, and return where they are."""
-        if isinstance(data, Extent):
-            return data
-        start = self._file.seek(0, os.SEEK_END)
-        self._file.write(data)
-        return Extent(start, start + len(data))
-
     def _read_bytes(self, data: bytes | Extent) -> bytes:
-        """Return bytes that are in memory, or read them from the file."""
-        if not isinstance(data, Extent):
-            return data
-        self._file.seek(data.start)
-        return self._file.read(data.end - data.start)
+        return self._file.read_bytes(data) if isinstance(data, Extent) else data
 
 
 _NO_ID: Final = -(2**63)
+_TIE_BREAKERS: Final = pa.schema(
+    {c.PLAN_ID: pa.int64(), c.BIND: pa.int64(), c.OPEN_ID: pa.int64(), c.GROUP_ID: pa.binary()}
+)
 
 
-@dataclass(frozen=True, slots=True)
-class Window:
+class Window(NamedTuple):
     """Messages as parallel arrays, which `sort_window` puts in routing order.
 
     Attributes:
@@ -259,7 +236,7 @@ class Window:
 
     def taken(self, which: NDArray[Any] | slice) -> "Window":
         """Select messages by indexes, a Boolean mask or a slice."""
-        return Window(*(getattr(self, field.name)[which] for field in fields(self)))
+        return Window._make(column[which] for column in self)
 
     def indexes_by_block(self) -> list[NDArray[np.int64]]:
         """Group the messages' indexes by the block that they came in."""
@@ -305,24 +282,16 @@ class Payloads:
         tables = []
         all_groups = []
         for split, groups in groups_by_split.items():
-            tables.append(self.form.read_columns(split, self._payload_rows(window, groups), names))
+            rows = pa.concat_tables(
+                from_ipc(self.spool.payload(window.block[group[0]])).take(window.row[group])
+                for group in groups
+            )
+            tables.append(self.form.read_columns(split, rows, names))
             all_groups += groups
         table = in_window_order(tables, all_groups)
 
         position = table.schema.get_field_index(c.MESSAGE_ID)
         return table.set_column(position, c.MESSAGE_ID, pc.fill_null(table[c.MESSAGE_ID], b""))
-
-    def _payload_rows(self, window: Window, groups: Sequence[NDArray[np.int64]]) -> pa.Table:
-        """Read the payload rows of some groups of messages. Each group is from one block."""
-        tables = []
-        for indexes in groups:
-            payload = from_ipc(self.spool.payload(int(window.block[indexes[0]])))
-            tables.append(payload.take(pa.array(window.row[indexes])))
-        return pa.concat_tables(tables)
-
-    def reject_payload(self, block: int, rows: NDArray[np.int32]) -> pa.Table | None:
-        """Return what to store for some rejected messages of a block; None if it is not at hand."""
-        return self.form.read_rejects(self.spool.payload(block), rows)
 
 
 def sort_window(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Window:
@@ -331,11 +300,11 @@ def sort_window(window: Window, slices: Sequence[Slice], payloads: Payloads) -> 
     Ties are broken by message ID, then by the other columns that routing reads, and last by those
     that it only carries. So the order of the input's rows never matters (P25).
     """
-    if is_ascending(window):
+    if is_sorted_by_group(window.sender, window.put_seq):
         return window
     order = argsort_by_group(window.sender, window.put_seq)
     ordered = window.taken(order)
-    if is_ascending(ordered):
+    if is_sorted_by_group(ordered.sender, ordered.put_seq):
         return ordered
     is_tied = has_tied_neighbour(ordered)
     order[is_tied] = _break_ties(window, order[is_tied], slices, payloads)
@@ -347,21 +316,18 @@ def _break_ties(
 ) -> NDArray[np.int64]:
     """Sort the indexes of the messages that share their sender and put_seq with another."""
     tied = window.taken(indexes)
-    keys = [part.keys for part in slices]
-    group_ids = pa.chunked_array(
-        [pc.cast(table[c.GROUP_ID].combine_chunks(), pa.binary()) for table in keys]
-    )
+    keys = pa.concat_tables(
+        part.keys.select(_TIE_BREAKERS.names).cast(_TIE_BREAKERS) for part in slices
+    ).take(indexes)
     sort_keys = [
         tied.sender.astype(np.int64),
         tied.put_seq,
         rank_message_ids(payloads.lookup_message_ids(tied)),
         tied.put_time,
-        _int_column(keys, c.PLAN_ID)[indexes],
-        _int_column(keys, c.BIND)[indexes],
-        _int_column(keys, c.OPEN_ID)[indexes],
-        rank_message_ids(group_ids.take(pa.array(indexes))),
+        *(keys[name].fill_null(_NO_ID).to_numpy() for name in (c.PLAN_ID, c.BIND, c.OPEN_ID)),
+        rank_message_ids(keys[c.GROUP_ID]),
     ]
-    order = _argsort_by(sort_keys)
+    order = np.lexsort(sort_keys[::-1])  # It takes the most significant key last.
 
     carried_names = payloads.carried_names(int(tied.block[0]))
     if not carried_names:
@@ -374,13 +340,8 @@ def _break_ties(
     run = np.append(0, np.cumsum(~equals_next))
     carried = payloads.lookup_columns(tied, [c.MESSAGE_ID, *carried_names])
     carried_ranks = [_rank(carried[name])[order] for name in carried_names]
-    order = order[_argsort_by([run, *carried_ranks])]
+    order = order[np.lexsort([*reversed(carried_ranks), run])]
     return indexes[order]
-
-
-def _argsort_by(keys: list[NDArray[np.int64]]) -> NDArray[np.int64]:
-    """Return the indexes that sort rows by several keys, the most significant first."""
-    return np.lexsort(keys[::-1])
 
 
 def _rank(column: pa.ChunkedArray) -> NDArray[np.int64]:
@@ -398,18 +359,3 @@ def has_tied_neighbour(window: Window) -> NDArray[np.bool_]:
     is_tied[1:] |= equal
     is_tied[:-1] |= equal
     return is_tied
-
-
-def is_ascending(window: Window) -> bool:
-    """Return whether messages are strictly ordered by sender and put_seq."""
-    sender = window.sender
-    put_seq = window.put_seq
-    if sender[0] == sender[-1]:  # If they are ordered, there is only one sender: a cheaper test.
-        return bool(np.all(put_seq[1:] > put_seq[:-1])) and bool(np.all(sender == sender[0]))
-    return is_sorted_by_group(sender, put_seq)
-
-
-def _int_column(keys: Sequence[pa.Table], name: str) -> NDArray[np.int64]:
-    """Concatenate an integer column of several tables, with the lowest int64 in place of null."""
-    columns = (pc.cast(table[name].combine_chunks(), pa.int64()) for table in keys)
-    return np.concatenate([column.fill_null(_NO_ID).to_numpy() for column in columns])

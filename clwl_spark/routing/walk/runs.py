@@ -86,12 +86,13 @@ class Runs:
             rows = from_ipc(self._file.read_bytes(run.messages)).replace_schema_metadata()
             rows = rows.append_column(POSITION, pa.array(np.arange(first, first + len(rows))))
             first += len(rows)
-            opening = np.full(len(rows) if has_openings else 0, NO_OPENING)
             if run.openings:
-                own = rows[OPENING].to_numpy()
-                opening = np.where(own == NO_OPENING, opening, own + np.int64(number * PAIR))
-                rows = rows.drop_columns(OPENING)
-            yield rows.append_column(OPENING, pa.array(opening)) if has_openings else rows
+                own = rows[OPENING].to_numpy().astype(np.int64)
+                opening = np.where(own == NO_OPENING, NO_OPENING, own + number * PAIR)
+                rows = rows.drop_columns(OPENING).append_column(OPENING, pa.array(opening))
+            elif has_openings:
+                rows = rows.append_column(OPENING, pa.array(np.full(len(rows), NO_OPENING)))
+            yield rows
 
     def all_openings(self) -> Iterator[pa.Table]:
         """Yield the openings of each run that has any."""

@@ -19,10 +19,10 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import xxhash
 
-from clwl_spark.mq.algorithm.choose import Flags, Ints, Longs
+from clwl_spark.mq.algorithm.choose import Flags, Ints
 from clwl_spark.mq.algorithm.walk import NO_NODE
 from clwl_spark.mq.vocabulary import Via
-from clwl_spark.routing.arrow_rows import compact_dictionary, factorize_rows
+from clwl_spark.routing.arrow_rows import columns_of, compact_dictionaries, factorize_rows, names_in
 from clwl_spark.routing.choice.bindings import BindingRules, Bindings
 from clwl_spark.routing.choice.bucket import by_sender
 from clwl_spark.routing.choice.duplicates import DuplicateFilter
@@ -115,18 +115,28 @@ class Sorter:
             if duplicates.is_asking or not len(window.plan):
                 continue
 
-            rows = window.key[_likely_turn_order(window)]
+            # These are the turns that the messages have unless earlier ones delay them. The task
+            # that chooses knows the real turns, and has to sort again only where they differ.
+            turn = np.empty_like(window.put_time)
+            for _, own in by_sender(window):
+                turn[own] = np.maximum.accumulate(window.put_time[own])
+            rows = window.key[np.argsort(turn, kind="stable")]
             keys = keys.take(rows).combine_chunks()
-            payload = _payload_of(parts, payloads.spool).take(rows).combine_chunks()
+            payload = pa.concat_tables(
+                payloads.spool.payload_table(part.block).slice(part.start, len(part.keys))
+                for part in parts
+            )
+            payload = payload.take(rows).combine_chunks()
             place = f"{slice_number} {run_number}"
 
             blocks = []
-            for contents in self._block_contents(keys, payload):
-                data, carried = (to_ipc(x, compress=payloads.form.compresses) for x in contents)
+            for own_keys, own_payload in self._block_contents(keys, payload):
+                data = to_ipc(own_keys, compress=payloads.form.compresses)
+                carried = to_ipc(own_payload, compress=payloads.form.compresses)
                 digest = xxhash.xxh3_128_hexdigest(place.encode() + data + carried)
                 label = f"{block_number} {digest}"
                 block_number += 1
-                messages = contents[0].num_rows
+                messages = own_keys.num_rows
                 blocks.append((label, messages))
                 yield RoutedBlock(KIND_SORTED, messages, data, payload=carried, split=label)
 
@@ -155,15 +165,12 @@ class Sorter:
             start += carried.num_rows
             plan = self._plan_of_node[own_keys[START].to_numpy()]
             separate_opens = self._bindings.binding_kinds(own_keys, plan).separate_opens
-            columns = {name: _compact(own_keys[name]) for name in names}
-            yield pa.table(columns, metadata={SEPARATE_OPENS: str(separate_opens)}), carried
+            own_keys = compact_dictionaries(own_keys.select(names))
+            yield own_keys.replace_schema_metadata({SEPARATE_OPENS: str(separate_opens)}), carried
 
     def _run_of(self, keys: pa.Table, payload: pa.Table) -> tuple[pa.Table, bytes]:
         """Return the columns that the choices depend on, and the serialized openings."""
-        names = [
-            name for name in (START, c.PUT_SEQ, c.PUT_TIME, TRAITS) if name in keys.schema.names
-        ]
-        columns = {name: keys[name] for name in names}
+        columns = columns_of(keys.select(names_in(keys, (START, c.PUT_SEQ, c.PUT_TIME, TRAITS))))
         if REPEAT_KEY in payload.column_names:
             columns[REPEAT_KEY] = payload[REPEAT_KEY]
         if self._is_channel_put.any():
@@ -179,8 +186,7 @@ class Sorter:
         if not has_opening.any():
             return pa.table(columns), b""
 
-        wanted = (START, *OPTIONAL_KEYS, *NAMES, c.RECORDED_ROUTE)
-        opened = keys.select([name for name in wanted if name in keys.column_names])
+        opened = keys.select(names_in(keys, (START, *OPTIONAL_KEYS, *NAMES, c.RECORDED_ROUTE)))
         opening_rows, openings = factorize_rows(opened.filter(has_opening))
         columns[OPENING] = np.full(keys.num_rows, NO_OPENING, np.int32)
         columns[OPENING][has_opening] = opening_rows
@@ -198,24 +204,6 @@ class Sorter:
         return may_be_bound
 
 
-def _likely_turn_order(window: Window) -> Longs:
-    """Order sorted messages by the turns that they have if earlier messages do not delay them.
-
-    Only the task that chooses knows the real turns. It has to sort again only where they differ.
-    """
-    turn = np.empty_like(window.put_time)
-    for _, rows in by_sender(window):
-        turn[rows] = np.maximum.accumulate(window.put_time[rows])
-    return np.argsort(turn, kind="stable")
-
-
-def _payload_of(parts: Sequence[Slice], spool: Spool) -> pa.Table:
-    """Return the payload rows of a window's messages, in the order of `parts`."""
-    return pa.concat_tables(
-        spool.payload_table(part.block).slice(part.start, part.keys.num_rows) for part in parts
-    )
-
-
 def _recorded_routes(parts: Sequence[Slice], spool: Spool) -> pa.ChunkedArray:
     """Return the `recorded_route` of a window's messages as bytes, in the order of `parts`."""
     chunks = []
@@ -226,9 +214,3 @@ def _recorded_routes(parts: Sequence[Slice], spool: Spool) -> pa.ChunkedArray:
         else:
             chunks.append(pa.nulls(part.keys.num_rows, pa.binary()))
     return pa.chunked_array(chunks)
-
-
-def _compact(column: pa.ChunkedArray) -> pa.Array:
-    """Return a column whose dictionary, if it has one, depends only on its own values."""
-    cells = column.combine_chunks()
-    return compact_dictionary(cells) if pa.types.is_dictionary(cells.type) else cells

@@ -132,7 +132,7 @@ class Walk:
                 return
 
             message_exit = load_message_exit(self.message_exit)
-            inputs = BucketInput.of(
+            inputs = BucketInput(
                 self._documents, states, self.refs, self.binding, self.form, message_exit
             )
             walker = Walker(self.transitions, inputs, runs, Payloads(for_exit, self.form), recent)

@@ -74,8 +74,9 @@ def join_steps(
             if not by_kind[KIND_STEPS]:
                 continue
 
-            messages = _combined(file, [part.data for part in by_kind[KIND_STEPS]], _MESSAGES)
-            steps = _combined(file, [part.payload for part in by_kind[KIND_STEPS]], _STEPS)
+            _, message_extents, step_extents = zip(*by_kind[KIND_STEPS], strict=True)
+            messages = _combined(file, message_extents, _MESSAGES)
+            steps = _combined(file, step_extents, _STEPS)
             yield RoutedBlock(
                 kind=KIND_WALKED,
                 messages=messages.num_rows,
@@ -86,7 +87,7 @@ def join_steps(
             )
 
 
-def _combined(file: TableFile, extents: list[Extent], schema: pa.Schema) -> pa.Table:
+def _combined(file: TableFile, extents: Iterable[Extent], schema: pa.Schema) -> pa.Table:
     return pa.concat_tables(part.cast(schema) for part in file.read(*extents)).combine_chunks()
 
 

@@ -54,16 +54,12 @@ class TurnOrder:
 
     def windows(self) -> Iterator[pa.Table]:
         """Yield all messages in order of turn and sender, one window at a time."""
-        for bound in self._window_bounds():
+        samples = sorted(self._samples)
+        step = _SAMPLES_PER_WINDOW
+        for bound in sorted({*samples[step - 1 :: step], *samples[-1:]}):
             runs = [run for run, first in self._first_unread.items() if first <= bound]
             rows = self._take_from_runs(runs, bound)
             yield _in_turn(rows) if len(runs) > 1 else rows
-
-    def _window_bounds(self) -> list[_Position]:
-        """Estimate from the samples where each window ends."""
-        samples = sorted(self._samples)
-        step = _SAMPLES_PER_WINDOW
-        return sorted({*samples[step - 1 :: step], *samples[-1:]})
 
     def _take_from_runs(self, runs: list[int], bound: _Position) -> pa.Table:
         """Concatenate the unread rows of some runs up to `bound`."""

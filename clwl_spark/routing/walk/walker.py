@@ -11,6 +11,7 @@ Source: SEMANTICS 11 (turns).
 
 from collections.abc import Generator, Iterator
 from contextlib import closing
+from copy import deepcopy
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -29,7 +30,6 @@ from clwl_spark.mq.algorithm.walk import (
     FIRST_CHOICE,
     NEWEST_PUT,
     NO_LEG,
-    Handles,
     Histories,
     Legs,
     Nodes,
@@ -37,7 +37,7 @@ from clwl_spark.mq.algorithm.walk import (
     Walkers,
     walk,
 )
-from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.routing.arrow_rows import as_tuples, columns_of, names_in
 from clwl_spark.routing.choice.bindings import BoundTo
 from clwl_spark.routing.choice.bucket import (
     BucketBatch,
@@ -139,7 +139,17 @@ class Walker(BucketBatch):
         self._payloads = payloads
         self._recent = recent
         self._transitions = transitions
-        self._nodes = self._build_nodes()
+        plan = node_plans(transitions, self._plans)
+        self._nodes = Nodes(
+            qmgr=self._plans.sender[plan],
+            plan=plan,
+            snapshot=transitions.snapshot,
+            place=transitions.place,
+            takes_turn=transitions.takes_turn,
+            first_leg=transitions.first_leg,
+            first_bound=transitions.first_bound,
+            has_handle=transitions.has_handle,
+        )
         self._legs = self._build_legs()
         self._handles = OpenHandles(transitions.handles, self._states)
 
@@ -151,28 +161,9 @@ class Walker(BucketBatch):
             [state.own_newest for state in self._states.values()], np.int64
         )
         """By sender, the turn that its own puts have reached."""
-        self._highest = np.array(
-            [state.highest_put_seq for state in self._states.values()], np.int64
-        )
-        """By sender, the highest put_seq of earlier batches."""
         self._recorded_puts = np.empty(0, np.int64)
         """The channels' puts that are messages of this batch, as in `Walkers.recorded`."""
         self._before_day: dict[int, _StateBeforeDay] = {}
-
-    def _build_nodes(self) -> Nodes:
-        """Convert the table's nodes to the kernel's, which refer to this bucket's plans."""
-        table = self._transitions
-        plan = node_plans(table, self._plans)
-        return Nodes(
-            qmgr=self._plans.sender[plan],
-            plan=plan,
-            snapshot=table.snapshot,
-            place=table.place,
-            takes_turn=table.takes_turn,
-            first_leg=table.first_leg,
-            first_bound=table.first_bound,
-            has_handle=table.has_handle,
-        )
 
     def _build_legs(self) -> Legs:
         """Build the kernel's legs, with numbers by which it finds the leg of a bound route."""
@@ -267,7 +258,8 @@ class Walker(BucketBatch):
         node = run[START].to_numpy()
         sender = self._nodes.qmgr[node]
         order = argsort_by_group(sender, run[POSITION].to_numpy())
-        put_seq, put_time = (run[name].to_numpy()[order] for name in (c.PUT_SEQ, c.PUT_TIME))
+        put_seq = run[c.PUT_SEQ].to_numpy()[order]
+        put_time = run[c.PUT_TIME].to_numpy()[order]
         # Only the first three arrays are read.
         window = Window(sender[order], put_seq, put_time, node, node, node, node)
         run = run.append_column(SENDER, pa.array(sender))
@@ -275,35 +267,25 @@ class Walker(BucketBatch):
         is_repeat = np.zeros(len(node), np.bool_)
         if self._recent is not None:
             keys = run[REPEAT_KEY].take(order)
-            is_repeat[order] = self._recent.find_repeats(window, keys, self._highest)
-            yield from self._repeat_blocks(run.filter(is_repeat))
+            is_repeat[order] = self._recent.find_repeats(window, keys, np.array(self._highest))
+            position = run[POSITION].to_numpy()[is_repeat]
+            qmgrs = pa.array(self._plans.qmgrs).take(sender[is_repeat])
+            for block, part in self._runs.blocks_at(position):
+                repeats = position[part] - self._runs.block_starts[block]
+                data = to_ipc(pa.table({ROW: repeats, c.QMGR: qmgrs[part]}))
+                yield RoutedBlock(KIND_REPEATS, len(repeats), data, split=self._runs.labels[block])
             window = window.taken(~is_repeat[order])
             order = order[~is_repeat[order]]
             run = run.drop_columns(REPEAT_KEY)
 
         turn = np.empty(len(node), np.int64)
-        if len(order):
-            turn[order] = self._assign_turns(window)
+        for index, rows in by_sender(window):
+            reached = self._senders[index].turns(window.put_seq[rows], window.put_time[rows])
+            reached = np.maximum(reached, self._latest_turn[index])
+            self._latest_turn[index] = reached[-1]
+            turn[order[rows]] = reached
         run = run.append_column(TURN, pa.array(turn))
         return run.filter(~is_repeat) if is_repeat.any() else run
-
-    def _repeat_blocks(self, repeats: pa.Table) -> Iterator[RoutedBlock]:
-        """Tell the sorted blocks which of their messages are duplicates."""
-        position = repeats[POSITION].to_numpy()
-        qmgrs = pa.array(self._plans.qmgrs).take(repeats[SENDER])
-        for block, part in self._runs.blocks_at(position):
-            rows = position[part] - self._runs.block_starts[block]
-            data = to_ipc(pa.table({ROW: rows, c.QMGR: qmgrs[part]}))
-            yield RoutedBlock(KIND_REPEATS, len(rows), data, split=self._runs.labels[block])
-
-    def _assign_turns(self, window: Window) -> Longs:
-        """Return the turn of each of some sorted messages, continuing from earlier runs."""
-        turn = np.empty_like(window.put_time)
-        for sender, rows in by_sender(window):
-            reached = self._senders[sender].turns(window.put_seq[rows], window.put_time[rows])
-            turn[rows] = np.maximum(reached, self._latest_turn[sender])
-            self._latest_turn[sender] = turn[rows.stop - 1]
-        return turn
 
     def _note_recorded_puts(self, rows: pa.Table, file: ArrayFile) -> pa.Table:
         """Add the messages with IS_RECORDED to `_recorded_puts`; return all without that column."""
@@ -347,7 +329,11 @@ class Walker(BucketBatch):
         self, position: Longs, is_late: Flags, steps: Steps, room: Longs
     ) -> Iterator[RoutedBlock]:
         """Pack the steps of messages, which are in order of position, for their sorted blocks."""
-        step_counts, step_columns = _drop_unused_steps(steps, room)
+        step_counts, code, at_seq = room, steps.code, steps.at_seq
+        is_used = code != NO_LEG
+        if not is_used.all():  # Some messages took fewer steps than they had room for.
+            step_counts = np.add.reduceat(is_used, np.cumsum(room) - room, dtype=np.int64)
+            code, at_seq = code[is_used], at_seq[is_used]
         first_step = 0
         for block, part in self._runs.blocks_at(position):
             step_count = int(step_counts[part].sum())
@@ -358,7 +344,7 @@ class Walker(BucketBatch):
                 STEPS: _narrow(step_counts[part]),
                 c.OUT_OF_ORDER: is_late[part],
             }
-            own_steps = {name: _narrow(cells[step_rows]) for name, cells in step_columns.items()}
+            own_steps = {CODE: _narrow(code[step_rows]), AT_SEQ: _narrow(at_seq[step_rows])}
             yield RoutedBlock(
                 kind=KIND_STEPS,
                 messages=len(messages[ROW]),
@@ -455,7 +441,7 @@ class Walker(BucketBatch):
 
     def _puts_at(self, node: Ints, first_node: Ints, rows: pa.Table, opening: Longs) -> pa.Table:
         """Return the bind option, IDs and names of the put that each `opening` makes at a node."""
-        puts = {name: rows[name].take(opening) for name in OPTIONAL_KEYS}
+        puts = columns_of(rows.select(list(OPTIONAL_KEYS)).take(opening))
 
         # A later put is a channel's. It keeps the group, but not the application's MQOPEN.
         is_first = pa.array(node == first_node)
@@ -463,12 +449,11 @@ class Walker(BucketBatch):
             puts[name] = pc.if_else(is_first, puts[name], OPTIONAL_KEYS[name])
 
         # A name that has not changed since the first put may be a placeholder for the real one.
-        for name in NAMES:
-            if name in rows.column_names:
-                planned_names = self._plans.plans[name]
-                planned = planned_names.take(self._nodes.plan[node])
-                is_unchanged = pc.equal(planned, planned_names.take(self._nodes.plan[first_node]))
-                puts[name] = pc.if_else(is_unchanged, rows[name].take(opening), planned)
+        for name in names_in(rows, NAMES):
+            planned_names = self._plans.plans[name]
+            planned = planned_names.take(self._nodes.plan[node])
+            is_unchanged = pc.equal(planned, planned_names.take(self._nodes.plan[first_node]))
+            puts[name] = pc.if_else(is_unchanged, rows[name].take(opening), planned)
         return pa.table(puts)
 
     def _walk_until_stable(
@@ -512,21 +497,22 @@ class Walker(BucketBatch):
     def _copy_histories(self, bound: BoundTo) -> Histories:
         """Copy the histories of all queue managers into the arrays that the kernel changes."""
         histories = [sender.history for sender in self._senders]
+        counter, balance, newest_snapshot, pending, *_ = zip(*histories, strict=True)
         arrivals = [state.forwarded.arrivals for state in self._states.values()]
         # The kernel takes minima and maxima of the turns, so each starts at the opposite extreme.
         turns = np.full((len(histories), NEWEST_PUT + 1), FIRST, np.int64)
         turns[:, [FIRST_ARRIVAL, FIRST_CHOICE]] = LAST + 1
         return Histories(
-            counter=np.concatenate([history.counter for history in histories]),
-            balance=np.concatenate([history.balance for history in histories]),
-            newest_snapshot=np.concatenate([history.newest_snapshot for history in histories]),
-            pending=np.stack([history.pending for history in histories]),
+            counter=np.concatenate(counter),
+            balance=np.concatenate(balance),
+            newest_snapshot=np.concatenate(newest_snapshot),
+            pending=np.stack(pending),
             key_route=bound.route.copy(),
             key_time=bound.time.copy(),
             first_channel=self._first_channel,
             arrivals=np.array(arrivals, np.int64),
             turns=turns,
-            handles=Handles._make(array.copy() for array in self._handles.arrays),
+            handles=deepcopy(self._handles.arrays),
         )
 
     def _adopt_histories(self, histories: Histories) -> None:
@@ -584,8 +570,7 @@ class Walker(BucketBatch):
                 factor=offers.factor[rows],
                 is_default=offers.is_default[rows] != 0,
             )
-            chooser = message_exit.of(plans, qmgr, puts)
-            is_selected[rows] = chooser(choices)
+            is_selected[rows] = message_exit.choose(plans, qmgr, puts, choices)
         return is_selected
 
     def _update_state(self, index: int, state: RoutingState) -> None:
@@ -629,24 +614,16 @@ class Walker(BucketBatch):
             rows = order[ends[index] - put_counts[index] : ends[index]]
             if index in self._before_day:
                 first_turn = int(turn[rows[:1]].min(initial=first_arrival[index]))
-                saved += self._begin_day(index, first_turn)
+                qmgr = self._plans.qmgrs[index]
+                highest, span, payload = self._before_day.pop(index)
+                self._states[qmgr].begin_day(first_turn)
+                if payload:
+                    saved.append(SavedState.of(qmgr, highest, span, first_turn, payload))
             if len(rows):
-                own_put_seq = put_seq[rows]
-                sender.note_times(own_put_seq, put_time[rows])
-                is_late[rows] = sender.late(own_put_seq)
+                is_late[rows] = sender.advance(put_seq[rows], put_time[rows])
             if has_arrivals[index]:
                 sender.note_arrivals(*arrival_turns[index].tolist())
         return is_late, saved
-
-    def _begin_day(self, index: int, first_turn: int) -> list[SavedState]:
-        """Start a queue manager's new day. Return its state from before, if that is to be saved."""
-        qmgr = self._plans.qmgrs[index]
-        before = self._before_day.pop(index)
-        self._states[qmgr].begin_day(first_turn)
-        if not before.payload:
-            return []
-        saved = SavedState.of(qmgr, before.highest_put_seq, before.span, first_turn, before.payload)
-        return [saved]
 
 
 def _narrow(numbers: NDArray[Any]) -> NDArray[Any]:
@@ -662,18 +639,6 @@ def _writable(rows: pa.Table, name: str) -> NDArray[Any]:
     if name not in rows.column_names:
         return np.empty(0, np.int64)
     return np.array(rows[name].to_numpy())
-
-
-def _drop_unused_steps(
-    steps: Steps, room: NDArray[Any]
-) -> tuple[NDArray[Any], dict[str, NDArray[Any]]]:
-    """Return how many steps each message took of the `room` that it had, and those steps."""
-    is_used = steps.code != NO_LEG
-    if is_used.all():
-        return room, {CODE: steps.code, AT_SEQ: steps.at_seq}
-    first_step = np.cumsum(room) - room
-    step_counts = np.add.reduceat(is_used, first_step, dtype=np.int64)
-    return step_counts, {CODE: steps.code[is_used], AT_SEQ: steps.at_seq[is_used]}
 
 
 def _was_taken(offers: _Offers, overrides: Longs) -> Flags:
